@@ -1,7 +1,7 @@
-//! The names in a certificate, as Java writes them. A client's principal is made of its subject.
+//! Extracts the names from a certificate. A client's principal is derived from its subject, which is formatted as in Java.
 //!
-//! The text has the form of RFC 2253: the most specific part comes first. Only nine kinds of parts have a keyword. All
-//! others, the e-mail address too, are shown as an object id with the bytes of the value.
+//! The format is that of RFC 2253, with the most specific attribute first. Only nine attribute types have a keyword. All
+//! others, including the email address, are written as an object id with the value in hexadecimal.
 
 use crate::der::{self, DerReader, Element, OBJECT_ID, OCTET_STRING, SEQUENCE, SET};
 
@@ -17,13 +17,13 @@ const KEYWORDS: [(&[u8], &str); 9] = [
     (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 1, 1], "UID"),
 ];
 
-/// The subject of a certificate. `None` if the bytes are no certificate.
+/// The subject of a certificate. `None` if the bytes are not a certificate.
 pub fn subject(certificate: &[u8]) -> Option<String> {
     let (subject, _) = subject_and_rest(certificate)?;
     format_name(subject.whole)
 }
 
-/// The alternative names of a certificate, as encoded there and sorted.
+/// The subject alternative names of a certificate, DER-encoded and sorted.
 pub fn alternative_names(certificate: &[u8]) -> Vec<Vec<u8>> {
     let mut names = find_alternative_names(certificate).unwrap_or_default();
     names.sort();
@@ -33,6 +33,7 @@ pub fn alternative_names(certificate: &[u8]) -> Vec<Vec<u8>> {
 fn find_alternative_names(certificate: &[u8]) -> Option<Vec<Vec<u8>>> {
     const EXTENSIONS: u8 = 0xa3;
     const SUBJECT_ALTERNATIVE_NAME: [u8; 3] = [0x55, 0x1d, 17];
+
     let (_, mut rest) = subject_and_rest(certificate)?;
     let extensions = std::iter::from_fn(|| rest.next()).find(|element| element.tag == EXTENSIONS)?;
     let mut extensions = DerReader(DerReader(extensions.content).expect(SEQUENCE)?.content);
@@ -47,7 +48,7 @@ fn find_alternative_names(certificate: &[u8]) -> Option<Vec<Vec<u8>>> {
     None
 }
 
-/// Finds the subject. It follows the serial number, the algorithm, the issuer and the dates.
+/// Returns the subject, and a reader for the fields after it. The subject follows the optional version, the serial number, the algorithm, the issuer and the validity period.
 fn subject_and_rest(certificate: &[u8]) -> Option<(Element<'_>, DerReader<'_>)> {
     const VERSION: u8 = 0xa0;
     let signed = DerReader(certificate).expect(SEQUENCE)?;
@@ -61,7 +62,7 @@ fn subject_and_rest(certificate: &[u8]) -> Option<(Element<'_>, DerReader<'_>)> 
     Some((parts.expect(SEQUENCE)?, parts))
 }
 
-/// The text of an encoded name.
+/// Formats a DER-encoded distinguished name.
 fn format_name(name: &[u8]) -> Option<String> {
     let mut parts = DerReader(DerReader(name).expect(SEQUENCE)?.content);
     let mut texts = Vec::new();
@@ -74,6 +75,8 @@ fn format_name(name: &[u8]) -> Option<String> {
         }
         texts.push(joined.join("+"));
     }
+
+    // The certificate stores the most specific attribute last.
     texts.reverse();
     Some(texts.join(","))
 }
@@ -90,7 +93,7 @@ fn attribute_text(kind: &[u8], value: Element<'_>) -> String {
     }
 }
 
-/// The text of a string, in any of the encodings that a name may have.
+/// Decodes an attribute value. `None` if it is not a valid string of a supported ASN.1 type.
 fn string(value: Element<'_>) -> Option<String> {
     const UTF8: u8 = 0x0c;
     const LATIN: [u8; 4] = [0x12, 0x13, 0x14, 0x16];
@@ -106,6 +109,7 @@ fn string(value: Element<'_>) -> Option<String> {
     }
 }
 
+/// Escapes the special characters of an attribute value, and its leading and trailing spaces.
 fn escaped(text: &str) -> String {
     let inner = text.trim_matches(' ');
     let before = text.len() - text.trim_start_matches(' ').len();

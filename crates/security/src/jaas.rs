@@ -4,9 +4,9 @@
 //!   org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";
 //! ```
 //!
-//! Two grammars exist. The value of a key such as `sasl.jaas.config` is one entry ([`parse_entry`]). A file has named
-//! blocks of entries ([`parse_file`]), and is stricter: it has no single quotes. Both are read with the rules of Java's
-//! `StreamTokenizer`. One of its traps: a value that begins with a digit or a minus needs quotes.
+//! There are two grammars. The value of a property such as `sasl.jaas.config` is a single entry ([`parse_entry`]). A file
+//! consists of named blocks of entries ([`parse_file`]), and does not allow single quotes. Both are tokenized with the rules of
+//! Java's `StreamTokenizer`, so a value that begins with a digit or a minus sign must be quoted.
 
 use std::collections::BTreeMap;
 use std::{fmt, io};
@@ -18,7 +18,7 @@ use words::{Token, Words};
 
 use crate::java_options;
 
-/// A login module with its options. The options have passwords, so `Debug` shows only their names.
+/// A login module with its options. The options contain passwords, so `Debug` shows only their names.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JaasEntry {
     /// The class name of the module.
@@ -37,12 +37,12 @@ impl fmt::Debug for JaasEntry {
 }
 
 impl JaasEntry {
-    /// An option that is set.
+    /// The value of an option, if it is set.
     pub fn option(&self, name: &str) -> Option<&str> {
         self.options.get(name).map(String::as_str)
     }
 
-    /// The entry as the value of a key, with its secrets. [`parse_entry`] reads it.
+    /// Formats the entry, including its secrets, as a property value that [`parse_entry`] can read.
     pub fn to_text(&self) -> String {
         let quoted = |text: &str| {
             let text = text.replace('\\', "\\\\").replace('"', "\\\"");
@@ -54,8 +54,8 @@ impl JaasEntry {
     }
 }
 
-/// Why a JAAS text cannot be read. Unlike in Kafka, the text quotes no word: after a missing quote, a password
-/// stands in the place of a key or a flag.
+/// Why a JAAS configuration is invalid. Unlike Kafka's messages, this one does not include the offending token. If a quote is
+/// missing, that token may be part of a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct JaasError(pub String);
@@ -71,15 +71,15 @@ fn flag(name: Option<&str>) -> Result<&'static str, JaasError> {
     known.ok_or_else(|| JaasError("Invalid login module control flag in JAAS config".to_owned()))
 }
 
-/// Modules that Kafka refuses, because they can make the server load code from elsewhere.
+/// The login modules that Kafka disallows, because they can make the server load remote code.
 const DISALLOWED_MODULES: [&str; 2] =
     ["com.sun.security.auth.module.JndiLoginModule", "com.sun.security.auth.module.LdapLoginModule"];
 
-/// Reads the value of a key: exactly one entry.
+/// Parses the value of a property such as `sasl.jaas.config`, which must contain exactly one entry.
 ///
 /// # Errors
 ///
-/// What is wrong, in Kafka's words.
+/// The text is invalid. The message follows Kafka's wording.
 pub fn parse_entry(text: &str) -> Result<JaasEntry, JaasError> {
     let mut tokenizer = Words::new(text);
     let mut entries = Vec::new();
@@ -89,6 +89,8 @@ pub fn parse_entry(text: &str) -> Result<JaasEntry, JaasError> {
             module => entries.push(entry(&module, &mut tokenizer)?),
         }
     }
+
+    // A property configures exactly one login module, which must not be a disallowed one.
     let count = entries.len();
     match entries.pop() {
         None => reject("Login module not specified in JAAS config"),
@@ -103,12 +105,15 @@ pub fn parse_entry(text: &str) -> Result<JaasEntry, JaasError> {
     }
 }
 
+/// Parses the rest of an entry in a property value: the control flag, the options and the final semicolon.
 fn entry(module: &Token, tokenizer: &mut Words<'_>) -> Result<JaasEntry, JaasError> {
     let flag_token = tokenizer.next();
     if flag_token == Token::End {
         return reject("Login module control flag not specified in JAAS config");
     }
     let flag = flag(flag_token.text())?;
+
+    // Read `key=value` pairs up to the semicolon. An error identifies a key by its position, because the token may be part of a password.
     let mut options = BTreeMap::new();
     loop {
         let key = match tokenizer.next() {
@@ -128,24 +133,26 @@ fn entry(module: &Token, tokenizer: &mut Words<'_>) -> Result<JaasEntry, JaasErr
         };
         options.insert(key, value.to_owned());
     }
+
     match module.text().filter(|module| !module.is_empty()) {
         Some(module) => Ok(JaasEntry { module: module.to_owned(), flag, options }),
         None => reject("Login module not specified in JAAS config"),
     }
 }
 
-/// The blocks of a JAAS file, by name. A block without entries is left out.
+/// The blocks of a JAAS file, by name. Blocks without entries are omitted.
 pub type JaasFile = BTreeMap<String, Vec<JaasEntry>>;
 
-/// Reads a file. `property` gives the system properties for `${name}`.
+/// Parses a JAAS file. `property` looks up the system property for a `${name}` placeholder.
 ///
 /// # Errors
 ///
-/// What is wrong, with the number of the line.
+/// The text is invalid. For a syntax error, the message includes the line number.
 pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<JaasFile, JaasError> {
     let mut file = FileReader { tokenizer: Words::new(text), property };
     let mut blocks = JaasFile::new();
     loop {
+        // Each block has the form `name { entry... };`.
         let name = match file.tokenizer.next() {
             Token::End => return Ok(blocks),
             Token::Word(name) | Token::Quoted('"', name) => name,
@@ -157,6 +164,7 @@ pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
             entries.push(entry);
         }
         file.sign(';')?;
+
         if blocks.contains_key(&name) {
             return reject(format!("Configuration Error: Can not specify multiple entries for {name}"));
         }
@@ -166,7 +174,7 @@ pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
     }
 }
 
-/// The lines of a file with curly quotes in the place of `"`. Java takes them for letters, so they become part of a password.
+/// Returns a warning for each line that uses curly quotes instead of `"`. Java treats them as letters, so they become part of the password.
 pub fn warnings(text: &str) -> Vec<Warning> {
     let (mut tokenizer, mut warnings) = (Words::new(text), Vec::new());
     loop {
@@ -184,24 +192,29 @@ pub fn warnings(text: &str) -> Vec<Warning> {
     warnings
 }
 
-/// The system property with the name of the JAAS file.
+/// The system property that specifies the path of the JAAS file.
 const FILE_PROPERTY: &str = "java.security.auth.login.config";
 
-/// Reads the file that the options of a JVM name, as in `KAFKA_OPTS`. `read` gives the text at a path. Without such an option,
-/// there are no blocks.
+/// Reads the JAAS file that JVM options such as `KAFKA_OPTS` specify. `read` returns the contents of a path. If the options
+/// specify no file, the result is empty.
 ///
 /// # Errors
 ///
-/// The file cannot be read, or is wrong. The text names it.
+/// The file cannot be read or is invalid. The message includes its path.
 pub fn named_file(options: &str, read: impl Fn(&str) -> io::Result<String>) -> Result<JaasFile, JaasError> {
     let properties = java_options::system_properties(options);
+
+    // If the option is repeated, the last one takes precedence.
     let named = java_options::split(options).into_iter().rev().find_map(java_options::jaas_paths);
     let Some([whole, first]) = named else { return Ok(JaasFile::new()) };
+
+    // The path may contain spaces, so try all of it first, and then only its first word. If both fail, report the whole path.
     let (path, text) = match read(whole) {
         Err(error) if first != whole => read(first).map_or((whole, Err(error)), |text| (first, Ok(text))),
         text => (whole, text),
     };
     let text = text.map_err(|error| JaasError(format!("{FILE_PROPERTY}: {path}: {error}")))?;
+
     let property = |name: &str| properties.get(name).map(|value| (*value).to_owned());
     parse_file(&text, &property).map_err(|error| JaasError(format!("{FILE_PROPERTY}: {path}: {error}")))
 }
@@ -212,6 +225,7 @@ struct FileReader<'a> {
 }
 
 impl FileReader<'_> {
+    /// Fails with a syntax error, and adds a hint if `found` suggests a common mistake.
     fn reject<T>(&self, expected: &str, found: &Token) -> Result<T, JaasError> {
         let cause = match found {
             Token::Sign('#') => ". Comments begin with //, not with #",
@@ -240,6 +254,8 @@ impl FileReader<'_> {
         };
         let flag_token = self.tokenizer.next();
         let flag = flag(flag_token.text()).or_else(|_| self.reject("control flag, such as required", &flag_token))?;
+
+        // Read `key=value` pairs up to the semicolon. Unlike in a property value, placeholders are expanded.
         let mut options = BTreeMap::new();
         loop {
             let key = match self.tokenizer.next() {
@@ -256,7 +272,7 @@ impl FileReader<'_> {
         Ok(Some(JaasEntry { module, flag, options }))
     }
 
-    /// Replaces each `${name}` by the system property.
+    /// Replaces each `${name}` with the value of that system property.
     fn expand(&self, value: &str) -> Result<String, JaasError> {
         let (mut expanded, mut rest) = (String::new(), value);
         while let Some((before, after)) = rest.split_once("${") {

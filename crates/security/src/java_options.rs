@@ -1,7 +1,7 @@
-//! The options of a JVM, as `KAFKA_OPTS` has them.
+//! Parses JVM options, such as those in `KAFKA_OPTS`.
 //!
-//! No shell reads this text, so quotes may stand around a value, an option or all options. They cannot tell where a path with
-//! spaces ends. The next option does.
+//! No shell has processed the text, so quotes may surround a value, an option or the whole text. Quotes therefore do not show
+//! where a path with spaces ends. Such a path is taken to extend to the next option.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ const QUOTES: [char; 2] = ['"', '\''];
 /// The option that names a JAAS file.
 pub const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 
-/// Each option, with the words that follow it.
+/// Splits the text into options. Each option includes the words that follow it, up to the next word that starts with `-`.
 pub fn split(text: &str) -> Vec<&str> {
     let is_option = |rest: &str| {
         let name = rest.trim_start_matches(QUOTES).strip_prefix('-');
@@ -35,8 +35,8 @@ pub fn system_properties(text: &str) -> BTreeMap<&str, &str> {
     pairs.map(|(name, value)| (name, value.trim_matches(QUOTES))).collect()
 }
 
-/// If the option names a JAAS file: its path with all words, and with only the first. The second counts if the first is no file,
-/// because the other words may be something else, such as a backslash at the end of a line.
+/// If the option specifies a JAAS file, returns two candidates for its path: the whole value, and only its first word. The
+/// second is the fallback, because the other words may not belong to the path, like a backslash at the end of a line.
 pub fn jaas_paths(option: &str) -> Option<[&str; 2]> {
     let whole = option.trim_matches(QUOTES).strip_prefix(JAAS_OPTION)?.trim_matches(QUOTES);
     Some([whole, whole.split_whitespace().next().unwrap_or_default().trim_matches(QUOTES)])

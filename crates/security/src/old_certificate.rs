@@ -35,7 +35,7 @@ impl<'a> OldCertificate<'a> {
         is_issued_by(self.bytes, authority, algorithms)
     }
 
-    /// Whether its key has signed `message`, with one of these algorithms.
+    /// Whether `message` was signed with the certificate's key and one of these algorithms.
     pub fn has_signed(&self, message: &[u8], signature: &[u8], algorithms: Algorithms<'_>) -> bool {
         content(self.public_key()).is_some_and(|key| {
             algorithms.iter().any(|algorithm| verifies(*algorithm, key, message, signature))
@@ -53,7 +53,7 @@ pub(crate) fn is_issued_by(
         && is_signed(certificate, &authority.subject, &authority.subject_public_key_info, algorithms)
 }
 
-/// Whether the owner of the certificate `issuer` has signed another one.
+/// Whether `certificate` was issued and signed by the owner of the certificate `issuer`.
 pub(crate) fn has_signed_certificate(issuer: &[u8], certificate: &[u8], algorithms: Algorithms<'_>) -> bool {
     let Ok((_, issuer)) = X509Certificate::from_der(issuer) else { return false };
     let signer = content(issuer.subject().as_raw()).zip(content(issuer.public_key().raw));
@@ -69,13 +69,13 @@ fn is_signed(certificate: &[u8], issuer: &[u8], key: &[u8], algorithms: Algorith
         && fitting.any(|algorithm| verifies(*algorithm, key, signed, signature))
 }
 
-/// The signed bytes of a certificate, the algorithm and the signature.
+/// Splits a certificate into its signed bytes, its signature algorithm and its signature.
 fn parts(certificate: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     let mut parts = DerReader(content(certificate)?);
     Some((parts.expect(SEQUENCE)?.whole, parts.expect(SEQUENCE)?.content, bits(&mut parts)?))
 }
 
-/// Whether the subject's common name matches this host. As in Java, it is ignored if there is a DNS subject alternative name.
+/// Whether the subject's common name matches this host. As in Java, the common name is ignored if the certificate has a DNS subject alternative name.
 pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
     let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
     let Ok(others) = parsed.subject_alternative_name() else { return false };

@@ -8,11 +8,11 @@
 
 use fancy_regex::{Captures, Regex};
 
-/// The steps that one match may take. An expensive pattern then refuses the connection, and does not stop the server.
+/// The maximum number of backtracking steps for one match. An expensive pattern then fails the connection instead of stalling the server.
 const BACKTRACK_LIMIT: usize = 100_000;
 
-/// Java's classes of characters. They have only ASCII. With the same names the library means all of Unicode, and then a subject
-/// with a letter that only looks alike could get the name of somebody else.
+/// Java's character classes, with their ASCII-only equivalents. In Java these classes match only ASCII, but in the regex library
+/// they match Unicode. Without a translation, a subject with a look-alike letter could be mapped to another user's name.
 const CLASSES: [(&str, &str); 13] = [
     ("w", "[[:word:]]"),
     ("W", "[[:^word:]]"),
@@ -29,7 +29,7 @@ const CLASSES: [(&str, &str); 13] = [
     ("p{XDigit}", "[[:xdigit:]]"),
 ];
 
-/// The sign for Kelvin and the long s. Where case is ignored, the library takes them for `k` and `s`, and Java does not.
+/// The Kelvin sign and the long s. In a case-insensitive pattern, the regex library matches them with `k` and `s`, but Java does not.
 const LIKE_ASCII: [char; 2] = ['\u{212a}', '\u{17f}'];
 
 /// The rules of a listener.
@@ -38,7 +38,7 @@ pub struct PrincipalRules(Vec<Rule>);
 
 #[derive(Clone, Debug)]
 enum Rule {
-    /// The whole subject.
+    /// Uses the whole subject as the name.
     Default,
     Pattern {
         pattern: Box<Regex>,
@@ -67,11 +67,11 @@ impl Default for PrincipalRules {
 }
 
 impl PrincipalRules {
-    /// Reads the value of the key.
+    /// Parses the value of `ssl.principal.mapping.rules`.
     ///
     /// # Errors
     ///
-    /// The rest of the text that is no rule.
+    /// A rule is invalid. The error contains the text from that rule onwards.
     pub fn parse(text: &str) -> Result<Self, InvalidRule> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
@@ -88,13 +88,14 @@ impl PrincipalRules {
         Ok(Self(rules))
     }
 
-    /// The name for a subject. `None` if no rule applies: then the connection must end.
+    /// Maps a subject to a principal name. Returns `None` if no rule applies, in which case the connection must be closed.
     pub fn name(&self, subject: &str) -> Option<String> {
         for rule in &self.0 {
             let Rule::Pattern { pattern, ignores_case, replacement, case } = rule else {
                 return Some(subject.to_owned());
             };
-            // If it is not known whether this rule applies, a later one must not give the name.
+
+            // Fail if it is unclear whether this rule would match in Java, or if the match exceeds the backtracking limit. Trying the next rule could yield the wrong name.
             if *ignores_case && subject.contains(LIKE_ASCII) {
                 return None;
             }
@@ -110,11 +111,13 @@ impl PrincipalRules {
     }
 }
 
-/// Reads one rule, and returns the text after it.
+/// Parses one rule, and also returns the remaining text.
 fn rule(text: &str) -> Option<(Rule, &str)> {
     if let Some(rest) = text.strip_prefix("DEFAULT") {
         return Some((Rule::Default, rest));
     }
+
+    // The syntax is `RULE:pattern/replacement/`, optionally followed by `L` or `U` to change the case of the result.
     let (pattern, rest) = up_to_slash(text.strip_prefix("RULE:")?)?;
     let (replacement, rest) = up_to_slash(rest)?;
     let (case, rest) = match rest.as_bytes().first() {
@@ -122,8 +125,12 @@ fn rule(text: &str) -> Option<(Rule, &str)> {
         Some(b'U') => (Case::Upper, &rest[1..]),
         _ => (Case::Unchanged, rest),
     };
+
+    // Look for an inline flag such as `(?i)`. See `LIKE_ASCII` for why it matters.
     let has_flag = |group: &str| group.chars().take_while(char::is_ascii_alphabetic).any(|flag| flag == 'i');
     let ignores_case = pattern.split("(?").skip(1).any(has_flag);
+
+    // Anchor the pattern, because it must match the whole subject.
     let whole = format!(r"\A(?:{})\z", translated(pattern));
     let pattern = fancy_regex::RegexBuilder::new(&whole).backtrack_limit(BACKTRACK_LIMIT).build().ok()?;
     Some((
@@ -132,7 +139,7 @@ fn rule(text: &str) -> Option<(Rule, &str)> {
     ))
 }
 
-/// Writes a pattern of Java so that it means the same to the library.
+/// Translates a Java pattern into one with the same meaning for the regex library.
 fn translated(pattern: &str) -> String {
     let mut output = String::new();
     let mut rest = pattern;
@@ -142,10 +149,12 @@ fn translated(pattern: &str) -> String {
             output += class;
             rest = &escaped[name.len()..];
         } else if let Some(quoted) = escaped.strip_prefix('Q') {
+            // In Java, `\Q...\E` quotes literal text. Write each of its characters as a code point.
             let (text, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
             output.extend(text.chars().map(|c| format!(r"\u{{{:x}}}", u32::from(c))));
             rest = after;
         } else {
+            // Copy any other escape together with its next character, so that `\\w` is not mistaken for a class.
             let mut after = escaped.chars();
             output.push('\\');
             output.extend(after.next());
@@ -155,7 +164,7 @@ fn translated(pattern: &str) -> String {
     output + rest
 }
 
-/// Splits at the next slash that has no backslash before it.
+/// Splits at the first slash that is not escaped with a backslash.
 fn up_to_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     let at = text.find(|c| {
@@ -166,7 +175,7 @@ fn up_to_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Puts the groups into a replacement, with Java's rules: `$12` is group 1 and the digit 2 if there is no group 12.
+/// Substitutes the captured groups into a replacement, with Java's rules: if there is no group 12, `$12` means group 1 followed by the digit 2.
 fn expanded(replacement: &str, groups: &Captures<'_, str>) -> String {
     let mut name = String::new();
     let mut rest = replacement.chars().peekable();
@@ -182,6 +191,7 @@ fn expanded(replacement: &str, groups: &Captures<'_, str>) -> String {
                 match rest.peek().and_then(|c| c.to_digit(10)).filter(|at| (*at as usize) < groups.len()) {
                     Some(digit) => {
                         rest.next();
+                        // Take further digits as long as they still form the number of an existing group.
                         let mut at = digit as usize;
                         while let Some(longer) = rest.peek().and_then(|c| c.to_digit(10)) {
                             let longer = at * 10 + longer as usize;

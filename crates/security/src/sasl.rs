@@ -1,7 +1,7 @@
 //! The SASL mechanisms, for both clients and servers.
 //!
-//! Every exchange is a state machine: it gets the bytes of the peer and the time, and returns what to send. Its caller
-//! reads, waits and writes.
+//! Every exchange is a state machine. It receives the peer's message and the current time, and returns the message to send.
+//! The caller does the IO.
 
 pub mod assertion;
 mod bearer;
@@ -17,14 +17,14 @@ pub use bearer::{BearerRules, KeySet, KeySetError, KeySource, SignedTokens};
 pub use plain::PlainUsers;
 use protocol::scram::ScramMechanism;
 
-/// A SASL mechanism that this crate knows.
+/// A supported SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
-    /// PLAIN: name and password as they are.
+    /// PLAIN: the user name and password are sent in clear text.
     Plain,
     /// SCRAM-SHA-256 or SCRAM-SHA-512: the password is never sent.
     Scram(ScramMechanism),
-    /// OAUTHBEARER: a token that somebody else has issued.
+    /// OAUTHBEARER: the client presents a token from an identity provider.
     OauthBearer,
 }
 
@@ -38,7 +38,7 @@ impl Mechanism {
         }
     }
 
-    /// The name in configurations and requests.
+    /// The mechanism's name in the configuration and in requests.
     pub fn name(self) -> &'static str {
         match self {
             Self::Plain => "PLAIN",
@@ -47,7 +47,7 @@ impl Mechanism {
         }
     }
 
-    /// The class of the login module that belongs to the mechanism.
+    /// The class name of the mechanism's JAAS login module.
     pub fn login_module(self) -> &'static str {
         match self {
             Self::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
@@ -63,22 +63,22 @@ impl fmt::Display for Mechanism {
     }
 }
 
-/// What a server says to one message of a client.
+/// The server's response to one message of a client.
 #[derive(Debug)]
 enum Reply {
-    /// The exchange goes on after this response.
+    /// The exchange continues after this response.
     More(Vec<u8>),
-    /// The client has proved its name. This is the last answer.
+    /// The client is authenticated, and this is the final response.
     Proven(Vec<u8>, Proof),
 }
 
-/// Who a client is.
+/// The identity of an authenticated client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Proof {
     user: String,
-    /// Whether a delegation token has proved the name.
+    /// Whether the client authenticated with a delegation token.
     is_token: bool,
-    /// The time at which the proof ends, in milliseconds since 1970.
+    /// When the client's token expires, in milliseconds since 1970.
     expires_ms: Option<i64>,
 }
 
@@ -88,16 +88,16 @@ impl Proof {
     }
 }
 
-/// Why a client is refused.
+/// Why authentication failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Refusal {
-    /// The client may know the reason.
+    /// The reason is sent to the client.
     Told(String),
-    /// Only the log may know the reason.
+    /// The reason is only logged. The client gets a generic message.
     Hidden(&'static str),
 }
 
-/// The refusal of an authorization id that is not the user's name.
+/// The error for an authorization id that differs from the user name.
 fn other_authorization_id() -> Refusal {
     let reason =
         "Authentication failed: Client requested an authorization id that is different from username";

@@ -1,7 +1,9 @@
-//! Keystores and truststores: PEM texts, and the binary formats PKCS12, JKS and JCEKS.
+//! Reads keystores and truststores in the formats PEM, PKCS12, JKS and JCEKS.
 //!
-//! The configured type does not tell JKS from PKCS12: Java reads either under both names, and files in the field rely on
-//! that. So the first bytes decide. A truststore gives all its certificates, but of a key only its own, as in Java.
+//! The binary format is detected from the first bytes, and not taken from the configured type. Java reads JKS and PKCS12 under
+//! either type, and existing deployments rely on that.
+//!
+//! As in Java, all certificates of a truststore are trusted. From the chain of a key entry, only the key's own certificate is.
 
 mod des_keys;
 mod jks;
@@ -16,28 +18,28 @@ use text::Text;
 
 use crate::der::{SEQUENCE, inside};
 
-/// A private key, and the certificates that belong to it. The own certificate comes first.
+/// A private key with its certificate chain.
 #[derive(Debug)]
 pub struct KeyEntry {
-    /// The key. It is PKCS#8, and its `Debug` does not show it.
+    /// The private key, which `Debug` does not show. A key from a binary keystore is always in PKCS#8 format.
     pub key: PrivateKeyDer<'static>,
-    /// The certificates.
+    /// The certificate chain, starting with the key's own certificate.
     pub chain: Vec<CertificateDer<'static>>,
 }
 
-/// The passwords of a store.
+/// The passwords of a keystore or truststore.
 #[derive(Clone, Copy, Default)]
 pub struct Passwords<'a> {
     /// `ssl.keystore.password` or `ssl.truststore.password`.
     pub store: Option<&'a str>,
-    /// `ssl.key.password`. Without it, the password of the store counts.
+    /// `ssl.key.password`. If it is not set, the keystore's password is used.
     pub key: Option<&'a str>,
 }
 
-/// Why a store cannot be used.
+/// Why a keystore or truststore cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// A password is missing or wrong, or the content was changed.
+    /// A password is missing or wrong, or the file is corrupt.
     #[error("the password is wrong, or the file is corrupt")]
     Password,
     /// The store needs a password.
@@ -49,23 +51,23 @@ pub enum StoreError {
     /// The store has no certificate.
     #[error("it contains no certificate")]
     NoCertificate,
-    /// A PEM text was taken for a binary store. The caller knows the key that says so.
+    /// A binary keystore was expected, but the file is PEM. The caller knows which property sets the type.
     #[error("it is in PEM format")]
     IsPem,
-    /// A binary store was taken for a PEM text.
+    /// PEM was expected, but the file is a binary keystore.
     #[error("it is in JKS or PKCS12 format, not PEM")]
     IsNotPem,
-    /// The cipher is not known.
+    /// The cipher is not supported.
     #[error("it is encrypted with a cipher that is not supported, such as RC4. Export it again with AES")]
     Cipher,
-    /// Something else is wrong with the format.
+    /// The file is malformed in some other way.
     #[error("{0}")]
     Malformed(String),
 }
 
 impl From<PemError> for StoreError {
     fn from(error: PemError) -> Self {
-        // The library's own words quote the text, which can be a private key.
+        // Do not use the library's message, because it quotes the input, which may be a private key.
         let why = match error {
             PemError::MissingSectionEnd { .. } => "a section has no END line",
             PemError::Base64Decode(_) => "a section is not valid Base64",
@@ -78,9 +80,9 @@ impl From<PemError> for StoreError {
 /// The content of a store.
 #[derive(Default)]
 struct Content {
-    /// A key that cannot be opened does no harm in a truststore.
+    /// The private keys. Each has its own result, because a truststore is usable even if a key in it cannot be decrypted.
     keys: Vec<Result<KeyEntry, StoreError>>,
-    /// Those that count in a truststore.
+    /// The certificates that are trusted if the file is used as a truststore.
     certificates: Vec<CertificateDer<'static>>,
 }
 
@@ -97,11 +99,11 @@ fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
     }
 }
 
-/// What the first bytes of a file say.
+/// The format of a file, as detected from its first bytes.
 enum Kind {
     Jks,
     Pkcs12,
-    /// One certificate or key, without a store around it.
+    /// A single DER certificate or key, which is not inside a keystore.
     Der,
     Other,
 }
@@ -109,7 +111,7 @@ enum Kind {
 fn kind_of(bytes: &[u8]) -> Kind {
     match bytes {
         [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => Kind::Jks,
-        // A store begins with its version, 3.
+        // A PKCS12 file is a sequence that begins with its version, 3. Any other sequence is taken for a certificate or a key.
         [SEQUENCE, 0x80..=0x84, ..] if inside(bytes).first().is_some_and(|first| first.content != [3]) => {
             Kind::Der
         }
@@ -124,7 +126,7 @@ fn single_der() -> StoreError {
     StoreError::Malformed(why.to_owned())
 }
 
-/// Reads the key of a JKS or PKCS12 store. Of several keys the first one counts.
+/// Reads the private key of a JKS or PKCS12 keystore. If there are several keys, the first one with a certificate is used.
 ///
 /// # Errors
 ///
@@ -148,11 +150,11 @@ pub fn certificates_of_store(
     if certificates.is_empty() { Err(StoreError::NoCertificate) } else { Ok(certificates) }
 }
 
-/// Reads a private key and its certificates from PEM texts. Both may be the same text.
+/// Reads a private key and its certificate chain from PEM. `key` and `chain` may be the same text.
 ///
 /// # Errors
 ///
-/// One of them is missing or cannot be read.
+/// The key or the certificates are missing or cannot be read.
 pub fn key_of_pem(key: &[u8], chain: &[u8], password: Option<&str>) -> Result<KeyEntry, StoreError> {
     Ok(KeyEntry { key: pem::key(key, password)?, chain: pem::certificates(chain)? })
 }
@@ -161,7 +163,7 @@ pub fn key_of_pem(key: &[u8], chain: &[u8], password: Option<&str>) -> Result<Ke
 ///
 /// # Errors
 ///
-/// There is none, or one cannot be read.
+/// There is no certificate, or one of them cannot be read.
 pub fn certificates_of_pem(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, StoreError> {
     pem::certificates(text)
 }

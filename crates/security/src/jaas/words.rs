@@ -1,16 +1,16 @@
-//! Splits a JAAS text into words, with the rules of Java's `StreamTokenizer`.
+//! Splits a JAAS configuration into tokens, with the rules of Java's `StreamTokenizer`.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// A piece of the text.
+/// A token of a JAAS configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Token {
     /// A word without quotes.
     Word(String),
-    /// A text in quotes, and the kind of quotes.
+    /// A quoted string: the quote character, and the contents.
     Quoted(char, String),
-    /// A number. Kafka does not take its value.
+    /// A number. Its value is not stored, because Kafka does not accept a number as a name or a value.
     Number,
     /// Any other character.
     Sign(char),
@@ -19,7 +19,7 @@ pub(super) enum Token {
 }
 
 impl Token {
-    /// The text of a word or of quotes.
+    /// The text of a word or of a quoted string.
     pub(super) fn text(&self) -> Option<&str> {
         match self {
             Self::Word(text) | Self::Quoted(_, text) => Some(text),
@@ -37,7 +37,7 @@ fn is_numeric(c: char) -> bool {
     c.is_ascii_digit() || c == '.' || c == '-'
 }
 
-/// Letters, also those beyond ASCII from the no-break space on.
+/// Whether `c` can start a word. Every character from U+00A0 (no-break space) upwards counts as a letter.
 fn begins_word(c: char) -> bool {
     c.is_ascii_alphabetic() || c == '_' || c == '$' || c >= '\u{a0}'
 }
@@ -52,6 +52,7 @@ impl<'a> Words<'a> {
         self.line
     }
 
+    /// Consumes a character, and counts the lines. LF, CR and CRLF each end one line.
     fn take(&mut self) -> Option<char> {
         let taken = self.rest.next();
         let is_lone_return = taken == Some('\r') && self.rest.peek() != Some(&'\n');
@@ -59,6 +60,7 @@ impl<'a> Words<'a> {
         taken
     }
 
+    /// Returns the next token, skipping whitespace and comments.
     pub(super) fn next(&mut self) -> Token {
         loop {
             let Some(c) = self.take() else { return Token::End };
@@ -66,6 +68,7 @@ impl<'a> Words<'a> {
                 '\0'..=' ' => {}
                 '"' | '\'' => return Token::Quoted(c, self.quoted(c)),
                 '/' => self.skip_comment(),
+                // A minus sign starts a number only if a digit or a dot follows.
                 '-' if !self.rest.peek().is_some_and(|c| c.is_ascii_digit() || *c == '.') => {
                     return Token::Sign('-');
                 }
@@ -74,6 +77,7 @@ impl<'a> Words<'a> {
                     return Token::Number;
                 }
                 c if begins_word(c) => {
+                    // After its first character, a word may also contain digits, dots and hyphens.
                     let mut word = String::from(c);
                     while let Some(c) = self.rest.next_if(|c| begins_word(*c) || is_numeric(*c)) {
                         word.push(c);
@@ -85,7 +89,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Skips the comment after a slash. Even a single slash begins one, up to the end of the line.
+    /// Skips the comment that follows a slash. Unless it is a `/* */` comment, it runs to the end of the line, even after a single slash.
     fn skip_comment(&mut self) {
         if self.rest.next_if_eq(&'*').is_some() {
             let mut before = ' ';
@@ -100,7 +104,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The text up to the closing quote, or up to the end of the line.
+    /// Reads a quoted string, which ends at the closing quote or at the end of the line.
     fn quoted(&mut self, quote: char) -> String {
         let mut text = String::new();
         while let Some(c) = self.rest.next_if(|c| *c != '\n' && *c != '\r') {
@@ -116,6 +120,7 @@ impl<'a> Words<'a> {
         text
     }
 
+    /// Decodes the escape sequence whose first character after the backslash is `escaped`.
     fn unescaped(&mut self, escaped: char) -> char {
         match escaped {
             'a' => '\u{7}',
@@ -126,6 +131,7 @@ impl<'a> Words<'a> {
             't' => '\t',
             'v' => '\u{b}',
             '0'..='7' => {
+                // An octal escape has up to three digits, or up to two if a third would make it exceed 255.
                 let max_more_digits = if escaped <= '3' { 2 } else { 1 };
                 let mut code = escaped.to_digit(8).unwrap_or(0);
                 for _ in 0..max_more_digits {

@@ -29,12 +29,13 @@ impl Assertion<'_> {
     ///
     /// # Errors
     ///
-    /// The template is not JSON, or the key does not fit the algorithm.
+    /// The template is not JSON, or the key cannot be used with the algorithm.
     pub fn sign(self, key: &[u8], passphrase: Option<&str>) -> Result<String, String> {
         let template: Value = serde_json::from_str(self.template)
             .map_err(|error| format!("the template is not JSON: {error}"))?;
         let section = |name: &str| template[name].as_object().cloned().unwrap_or_default();
 
+        // Later values override earlier ones. The template can therefore replace the configured claims, but not the algorithm, the times or the id.
         let mut header = section("header");
         header.extend([("alg".to_owned(), self.algorithm.into()), ("typ".to_owned(), "JWT".into())]);
         let mut payload: Map<String, Value> =

@@ -1,10 +1,10 @@
-//! OAUTHBEARER (RFC 7628): the client shows a token that somebody else has issued.
+//! OAUTHBEARER (RFC 7628): the client presents a token from an identity provider.
 //!
 //! ```text
 //!   n,,^A auth=Bearer TOKEN ^A ^A        ^A is the byte 1
 //! ```
 //!
-//! Tokens are signed, or unsecured: everybody can make the latter, so they are for tests. Both have the same claims.
+//! A token is either signed or unsecured, with the same claims in both cases. Anyone can create an unsecured token, so those are only suitable for tests.
 
 mod signed;
 
@@ -16,18 +16,18 @@ pub use self::signed::{KeySet, KeySetError, KeySource, SignedTokens};
 use super::{Proof, Refusal, Reply};
 use crate::jaas::{JaasEntry, JaasError};
 
-/// What a listener demands of a token.
+/// A listener's requirements for tokens.
 #[derive(Clone, Debug)]
 pub struct BearerRules {
-    /// The claim with the name of the user.
+    /// The name of the claim that contains the user name.
     pub user_claim: String,
-    /// The claim with the scope.
+    /// The name of the claim that contains the scope.
     pub scope_claim: String,
-    /// The scope that a token needs.
+    /// The scope values that a token must all have.
     pub required_scope: Vec<String>,
-    /// How far the clocks may differ.
+    /// The allowed clock skew between the issuer and this node.
     pub clock_skew_ms: i64,
-    /// Who signs the tokens. `None` for unsecured ones.
+    /// The requirements for signed tokens. `None` if the listener accepts unsecured tokens instead.
     pub signed: Option<SignedTokens>,
 }
 
@@ -36,7 +36,7 @@ impl BearerRules {
     ///
     /// # Errors
     ///
-    /// The allowed clock skew is no number.
+    /// The allowed clock skew is not a number, or is negative.
     pub fn of(entry: &JaasEntry) -> Result<Self, JaasError> {
         let option = |name: &str| entry.option(&format!("unsecuredValidator{name}"));
         let skew = option("AllowableClockSkewMs").unwrap_or("0").parse().ok().filter(|skew| *skew >= 0);
@@ -56,22 +56,24 @@ fn split_scope(text: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-/// The refusal of a token. The client gets it as a response first, and has to send one more byte.
+/// A rejected token. The client first receives `status` as a challenge, and must acknowledge it with one byte before the exchange fails.
 #[derive(Debug)]
 pub(super) struct BadToken {
-    /// For the client.
+    /// The JSON error for the client.
     pub(super) status: String,
-    /// For the log. It never has the token.
+    /// The reason for the log. It never contains the token.
     pub(super) reason: String,
 }
 
-/// Checks the client's message.
+/// Validates the client's message. The outer error fails the exchange at once. A [`BadToken`] takes one more round trip.
 pub(super) fn check(
     rules: &BearerRules,
     message: &[u8],
     now_ms: i64,
 ) -> Result<Result<Reply, BadToken>, Refusal> {
     let (authorization_id, token) = parse(message).ok_or(Refusal::Hidden("invalid OAUTHBEARER message"))?;
+
+    // RFC 7628 reports an invalid token or scope to the client as a JSON status. The details are only logged.
     let (user, scope, expires_ms) = match read(rules, token, now_ms) {
         Ok(read) => read,
         Err(reason) => {
@@ -86,13 +88,15 @@ pub(super) fn check(
             reason: format!("its scope does not include all of \"{required}\""),
         }));
     }
+
+    // A client may not act on behalf of another user.
     if !authorization_id.is_empty() && authorization_id != user {
         return Err(super::other_authorization_id());
     }
     Ok(Ok(Reply::Proven(Vec::new(), Proof { expires_ms: Some(expires_ms), ..Proof::of(user) })))
 }
 
-/// Finds the authorization id and the token.
+/// Extracts the authorization id and the token from the client's message.
 fn parse(message: &[u8]) -> Option<(&str, &str)> {
     let (header, rest) = str::from_utf8(message).ok()?.strip_prefix("n,")?.split_once(",\u{1}")?;
     let authorization_id = if header.is_empty() { header } else { header.strip_prefix("a=")? };
@@ -103,31 +107,38 @@ fn parse(message: &[u8]) -> Option<(&str, &str)> {
     kind.eq_ignore_ascii_case("bearer").then_some((authorization_id, token.trim()))
 }
 
-/// The user, the scope and the end of a token that is valid now. The error says why it is not.
+/// Validates a token, and returns its user name, scope and expiry time. The error says why the token is invalid.
 fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<String>, i64), String> {
+    // A JWT has the form `header.claims.signature`. An unsecured one has an empty signature.
     let mut parts = token.split('.');
     let (header, claims) = (parts.next().and_then(json), parts.next().and_then(json));
     let signature = parts.next().unwrap_or_default();
     let (Some(header), Some(claims), None) = (header, claims, parts.next()) else {
         return Err("it is not a JSON Web Token".to_owned());
     };
+
+    // Verify the signature before trusting the claims. The listener's configuration decides whether one is required, so a token cannot opt out with `"alg": "none"`.
     match &rules.signed {
         Some(signed) => signed.check(token, signature, &header, &claims)?,
         None if signature.is_empty() && header["alg"] == "none" => {}
         None => return Err("it is signed, but this listener accepts only unsecured tokens".to_owned()),
     }
+
     let expires_ms = lifetime_end(rules, &claims, now_ms)?;
+
+    // The scope is either an array or a space-separated string.
     let scope = match &claims[&rules.scope_claim] {
         Value::Array(items) => items.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
         other => split_scope(other.as_str().unwrap_or_default()),
     };
+
     let user = claims[&rules.user_claim].as_str().filter(|user| !user.trim().is_empty());
     let user =
         user.ok_or_else(|| format!("its claim {} does not contain a principal name", rules.user_claim))?;
     Ok((user.to_owned(), scope, expires_ms))
 }
 
-/// The end of a token whose time has begun and is not over.
+/// Checks that `now_ms` is within the token's validity period, allowing for clock skew, and returns the expiry time.
 fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64, String> {
     let time = |claim: &str| {
         time_ms(claims, claim).ok_or_else(|| format!("its claim {claim} does not contain a timestamp"))
@@ -136,7 +147,8 @@ fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64,
     if expires_ms <= now_ms.saturating_sub(rules.clock_skew_ms) {
         return Err(format!("it expired {} s ago", now_ms.saturating_sub(expires_ms) / 1000));
     }
-    // A signed token may come from the future, if it does not say that it is not valid yet.
+
+    // A signed token must have `iat`, but that time may be in the future: only `nbf` delays its validity. An unsecured token is valid from `iat`.
     let begin = if rules.signed.is_some() { time("iat").map(|_| "nbf")? } else { "iat" };
     if !claims[begin].is_null() && time(begin)? > now_ms.saturating_add(rules.clock_skew_ms) {
         return Err(format!("it is not valid yet: its claim {begin} is in the future"));
@@ -144,7 +156,7 @@ fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64,
     Ok(expires_ms)
 }
 
-/// A part of a token.
+/// Decodes the header or the claims of a token from base64url JSON.
 fn json(part: &str) -> Option<Value> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part.trim_end_matches('=')).ok()?).ok()
 }
@@ -153,12 +165,12 @@ fn time_ms(claims: &Value, claim: &str) -> Option<i64> {
     claims[claim].as_f64().map(|seconds| (seconds * 1000.0) as i64)
 }
 
-/// The end of a token, which nobody has checked.
+/// The expiry time of a token. The token is not validated.
 pub(super) fn end_ms(token: &str) -> Option<i64> {
     time_ms(&json(token.split('.').nth(1)?)?, "exp")
 }
 
-/// The client's message.
+/// Builds the client's first message.
 pub(super) fn message(token: &str, extensions: &[(String, String)]) -> Vec<u8> {
     let mut message = format!("n,,\u{1}auth=Bearer {token}\u{1}");
     message.extend(extensions.iter().map(|(name, value)| format!("{name}={value}\u{1}")));
@@ -166,7 +178,7 @@ pub(super) fn message(token: &str, extensions: &[(String, String)]) -> Vec<u8> {
     message.into_bytes()
 }
 
-/// An unsecured token, as a client makes it for itself.
+/// Creates an unsecured token with these claims.
 pub(super) fn unsecured_token(claims: &Value) -> String {
     let part = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
     format!("{}.{}.", part(&serde_json::json!({ "alg": "none" })), part(claims))

@@ -8,10 +8,10 @@ use text::latin1;
 use super::{Mechanism, bearer, scram};
 use crate::jaas::{JaasEntry, JaasError};
 
-/// How long an unsecured token is valid that a client makes for itself.
+/// The default lifetime of an unsecured token.
 const DEFAULT_TOKEN_SECONDS: i64 = 3600;
 
-/// The name that a client proves, and how. `Debug` shows no secret.
+/// A client's SASL mechanism and credentials. `Debug` shows no secrets.
 #[derive(Clone)]
 pub struct ClientLogin {
     mechanism: Mechanism,
@@ -23,12 +23,12 @@ enum Secret {
     Password {
         user: String,
         password: String,
-        /// Whether they are the id and the secret of a delegation token.
+        /// Whether `user` and `password` are the id and the HMAC of a delegation token.
         is_token: bool,
     },
-    /// The claims of a token that the client makes for itself.
+    /// The claims and the lifetime of an unsecured token, which the client creates itself.
     Unsecured { claims: serde_json::Map<String, serde_json::Value>, seconds: i64 },
-    /// A token that somebody else has issued, and the texts that go with it.
+    /// A token from an identity provider, and the SASL extensions to send with it.
     Token { token: String, extensions: Vec<(String, String)> },
 }
 
@@ -43,7 +43,7 @@ impl ClientLogin {
     ///
     /// # Errors
     ///
-    /// An option is missing, or asks for something that does not exist here.
+    /// The login module does not match the mechanism, or an option is missing or unsupported.
     pub fn of(mechanism: Mechanism, entry: &JaasEntry) -> Result<Self, JaasError> {
         if entry.module != mechanism.login_module() {
             let expected = mechanism.login_module();
@@ -52,6 +52,8 @@ impl ClientLogin {
                 entry.module
             )));
         }
+
+        // PLAIN and SCRAM take the same options. For OAUTHBEARER, the options describe an unsecured token.
         let needed = |name: &str| {
             let value = entry.option(name).filter(|value| !value.is_empty()).map(str::to_owned);
             value.ok_or_else(|| JaasError(format!("the login module needs the option {name}")))
@@ -67,25 +69,30 @@ impl ClientLogin {
         Ok(Self { mechanism, secret })
     }
 
+    /// Reads the `unsecuredLogin...` options, which describe an unsecured token.
     fn unsecured(entry: &JaasEntry) -> Result<Secret, String> {
         let mut claims = serde_json::Map::new();
         let mut seconds = DEFAULT_TOKEN_SECONDS;
+
         for (name, value) in &entry.options {
             if let Some(claim) = name.strip_prefix("unsecuredLoginStringClaim_") {
                 claims.insert(claim.to_owned(), value.as_str().into());
             } else if let Some(claim) = name.strip_prefix("unsecuredLoginListClaim_") {
+                // The first character of the value is the separator of the list.
                 let separator = value.chars().next().unwrap_or(' ');
                 let items: Vec<&str> = value.split(separator).skip(1).collect();
                 claims.insert(claim.to_owned(), items.into());
             } else if name == "unsecuredLoginLifetimeSeconds" {
                 seconds = value.parse().map_err(|_| format!("{name} must be a number"))?;
             } else if name.starts_with("unsecuredLogin") {
-                // Other options are no mistake: a node has one login module for both sides, and Java has `debug`.
+                // Reject only unknown `unsecuredLogin` options. Other options are legitimate, because a node uses one login module as both client and server, and Java also accepts `debug`.
                 return Err(format!(
                     "the option {name} of the OAUTHBEARER login module is not supported yet"
                 ));
             }
         }
+
+        // The `sub` claim names the user. Without it, the user has probably meant to configure a token endpoint.
         if !claims.contains_key("sub") {
             return Err("OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url, or for tests the option \
                         unsecuredLoginStringClaim_sub"
@@ -94,12 +101,12 @@ impl ClientLogin {
         Ok(Secret::Unsecured { claims, seconds })
     }
 
-    /// The login with a token that somebody has issued. `extensions` go to the server with it.
+    /// Creates a login with a token from an identity provider. `extensions` are sent to the server with the token.
     pub fn with_token(token: String, extensions: Vec<(String, String)>) -> Self {
         Self { mechanism: Mechanism::OauthBearer, secret: Secret::Token { token, extensions } }
     }
 
-    /// The name that this side logs in with. `None` for a token, whose owner only the server knows.
+    /// The user name. `None` for a delegation token or an issued token, because the server determines its owner.
     pub fn user(&self) -> Option<&str> {
         match &self.secret {
             Secret::Password { user, is_token: false, .. } => Some(user),
@@ -108,7 +115,7 @@ impl ClientLogin {
         }
     }
 
-    /// The same login with the password that Java reads from a UTF-8 properties file. `None` if that makes no difference.
+    /// Returns this login with the password as Java reads it from a UTF-8 properties file, which it decodes as ISO 8859-1. `None` if there is no password or it is ASCII.
     pub fn with_java_password(&self) -> Option<Self> {
         let mut login = self.clone();
         match &mut login.secret {
@@ -125,16 +132,18 @@ impl ClientLogin {
         self.mechanism
     }
 
-    /// Begins an exchange. Returns the first message too. `nonce` is printable text that nobody can guess, without a comma.
+    /// Begins an exchange, and also returns its first message. `nonce` must be unpredictable, printable, and free of commas.
     pub fn begin(&self, nonce: &str, now_ms: i64) -> (ClientExchange<'_>, Vec<u8>) {
         match (&self.secret, self.mechanism) {
             (Secret::Password { user, password, is_token }, Mechanism::Scram(mechanism)) => {
                 let (exchange, first) = scram::ClientExchange::begin(mechanism, (user, *is_token), nonce);
                 (ClientExchange(Progress::Scram(exchange, password)), first)
             }
+            // PLAIN, with an empty authorization id.
             (Secret::Password { user, password, .. }, _) => {
                 (ClientExchange(Progress::Sent), format!("\0{user}\0{password}").into_bytes())
             }
+            // Create a new token for each exchange, so that its lifetime starts now.
             (Secret::Unsecured { claims, seconds }, _) => {
                 let mut claims = claims.clone();
                 claims.insert("iat".to_owned(), json!(now_ms / 1000));
@@ -149,41 +158,42 @@ impl ClientLogin {
     }
 }
 
-/// When a token ends, in milliseconds since 1970. `None` if it does not tell.
+/// The expiry time of a token, in milliseconds since 1970. `None` if the token is not a JWT with an `exp` claim.
 pub fn token_end_ms(token: &str) -> Option<i64> {
     bearer::end_ms(token)
 }
 
-/// Reads the response of a server that issues tokens: the token, and for how many milliseconds it is valid if the response says so.
+/// Parses the response of a token endpoint. Returns the token, and its lifetime in milliseconds if the response specifies one.
 pub fn parse_token_answer(response: &[u8]) -> Option<(String, Option<i64>)> {
     let response: serde_json::Value = serde_json::from_slice(response).ok()?;
     let field = |name: &str| response[name].as_str().map(str::trim).filter(|token| !token.is_empty());
     let token = field("access_token").or_else(|| field("id_token"))?;
-    // The token is a part of a message in which some characters have a meaning.
+
+    // Reject spaces and control characters, because they act as separators in the SASL message that carries the token.
     let is_token = token.bytes().all(|byte| byte.is_ascii_graphic());
     is_token.then(|| (token.to_owned(), response["expires_in"].as_i64().map(|s| s.saturating_mul(1000))))
 }
 
-/// An exchange that goes on.
+/// The client side of an exchange in progress.
 pub struct ClientExchange<'a>(Progress<'a>);
 
 enum Progress<'a> {
-    /// Everything was sent with the first message.
+    /// The mechanism needs only one message, which has been sent.
     Sent,
     Scram(scram::ClientExchange, &'a str),
 }
 
 impl ClientExchange<'_> {
-    /// Answers a message of the server. `None` if the exchange is complete.
+    /// Returns the response to a message from the server, or `None` if the exchange is complete.
     ///
     /// # Errors
     ///
-    /// The server's message is wrong.
+    /// The server's message is invalid.
     pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match &mut self.0 {
             Progress::Scram(exchange, password) => exchange.answer(password, message),
             Progress::Sent if message.is_empty() => Ok(None),
-            // The reason why a token is refused. The server waits for one byte, and repeats the reason as an error.
+            // The server has rejected the token, and the message is the reason. Acknowledge it with one byte. The server then repeats the reason as an error.
             Progress::Sent => Ok(Some(vec![1])),
         }
     }

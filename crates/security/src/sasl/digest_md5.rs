@@ -1,4 +1,4 @@
-//! The client's side of DIGEST-MD5 (RFC 2831), with which ZooKeeper checks passwords. Kafka's listeners do not offer it.
+//! The client side of DIGEST-MD5 (RFC 2831), which ZooKeeper uses for password authentication. Kafka's listeners do not offer it.
 //!
 //! ```text
 //!   server: realm, nonce ─▶ client: name, proof of the password ─▶ server: its own proof
@@ -10,10 +10,10 @@ use std::fmt::Write;
 use md5::{Digest, Md5};
 use subtle::ConstantTimeEq;
 
-/// A nonce is used only once.
+/// The nonce count is always 1, because a nonce is used only once.
 const NONCE_COUNT: &str = "00000001";
 
-/// A user name and a password. There is no `Debug`.
+/// A user name and a password. It does not implement `Debug`, so that the password cannot be logged.
 #[derive(Clone)]
 pub struct Credentials {
     /// The user name.
@@ -30,13 +30,14 @@ pub struct Response {
 }
 
 impl Credentials {
-    /// Responds to the first message of the server `uri`, which is `SERVICE/HOST`. `client_nonce` must be random.
+    /// Responds to the server's first message. `uri` identifies the server as `SERVICE/HOST`. `client_nonce` must be random.
     /// Returns `None` if the message is not a DIGEST-MD5 challenge.
     pub fn respond(&self, challenge: &[u8], uri: &str, client_nonce: &[u8]) -> Option<Response> {
         let directives = directives(str::from_utf8(challenge).ok()?)?;
         let (realm, nonce) = (directives.get("realm").map_or("", String::as_str), directives.get("nonce")?);
         let client_nonce = hex(client_nonce);
 
+        // Both sides derive their proofs from the same session key. The client's proof includes the method `AUTHENTICATE`, and the server's has an empty method.
         let secret = Md5::digest([self.user.as_str(), realm, &self.password].map(hashed_form).join(&b':'));
         let session_key = hex_md5(&[&secret[..], format!(":{nonce}:{client_nonce}").as_bytes()].concat());
         let proof = |method: &str| {
@@ -64,7 +65,7 @@ impl Response {
     }
 }
 
-/// Parses `name=value,name="value"`. If a name is repeated, its first value counts.
+/// Parses `name=value,name="value"`. If a name is repeated, the first value is used.
 fn directives(mut text: &str) -> Option<BTreeMap<String, String>> {
     let mut directives = BTreeMap::new();
     while !text.trim().is_empty() {
@@ -99,7 +100,7 @@ fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
-/// The RFC hashes a text as ISO 8859-1 if it can be written that way, and as UTF-8 otherwise.
+/// Encodes a string for hashing as the RFC requires: in ISO 8859-1 if possible, and otherwise in UTF-8.
 fn hashed_form(text: &str) -> Vec<u8> {
     let latin1: Option<Vec<u8>> = text.chars().map(|character| u8::try_from(character).ok()).collect();
     latin1.unwrap_or_else(|| text.as_bytes().to_vec())

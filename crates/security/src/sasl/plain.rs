@@ -9,7 +9,7 @@ use text::latin1;
 use super::{Proof, Refusal, Reply, other_authorization_id};
 use crate::jaas::JaasEntry;
 
-/// The users of a listener and their passwords. `Debug` shows only their number.
+/// The users of a listener, with their passwords. `Debug` shows only the number of users.
 #[derive(Clone, Default)]
 pub struct PlainUsers(BTreeMap<String, String>);
 
@@ -20,7 +20,7 @@ impl fmt::Debug for PlainUsers {
 }
 
 impl PlainUsers {
-    /// The options `user_NAME="password"` of the login modules. The first module that has a user counts.
+    /// Reads the `user_NAME="password"` options of the login modules. If several modules define a user, the first one takes precedence.
     pub fn of(entries: &[JaasEntry]) -> Self {
         let options = entries.iter().rev().flat_map(|entry| &entry.options);
         let users = options.filter_map(|(name, password)| Some((name.strip_prefix("user_")?, password)));
@@ -28,8 +28,10 @@ impl PlainUsers {
     }
 }
 
+/// Authenticates a client from its only message.
 pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, Refusal> {
     let reject = |reason: &str| Err(Refusal::Told(reason.to_owned()));
+
     let text = String::from_utf8_lossy(message);
     let parts: Vec<&str> = text.split('\0').collect();
     let [authorization_id, user, password] = parts[..] else {
@@ -42,8 +44,10 @@ pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, Refusal
     if password.is_empty() {
         return reject("Authentication failed: password not specified");
     }
-    // Java and earlier releases read properties in UTF-8 as ISO 8859-1. So a client with the very same password in its file
-    // sends this other form. A name has only one form, because rights belong to it.
+
+    // Accept the password in a second encoding too. Java and earlier minikafka releases decode a UTF-8 properties file as
+    // ISO 8859-1, so such a client sends that form even if its file has the same password. The user name must match exactly,
+    // because ACLs refer to it.
     let is_sent = |form: &str| form.as_bytes().ct_eq(password.as_bytes());
     let expected = users.0.get(user);
     let is_right =
@@ -51,6 +55,8 @@ pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, Refusal
     if !is_right {
         return reject("Authentication failed: Invalid username or password");
     }
+
+    // A client may not act on behalf of another user.
     if !authorization_id.is_empty() && authorization_id != user {
         return Err(other_authorization_id());
     }

@@ -1,10 +1,10 @@
-//! SCRAM (RFC 5802) without channel binding, from both sides. Kafka's differences from the standard:
+//! SCRAM (RFC 5802) without channel binding, for clients and servers. Kafka differs from the standard in these ways:
 //!
-//! - A client that could bind channels (flag `y`) is refused.
-//! - The server does not compare `c=` with the first message, but it is part of what is signed.
-//! - librdkafka before 2.6.1 repeats its own nonce before that of both sides. Kafka 3.9 accepts that, and so does this server.
-//! - An unknown user is refused after the first message.
-//! - With the extension `tokenauth=true`, the name is the id of a delegation token, and the password is its secret.
+//! - A client that supports channel binding (flag `y`) is rejected.
+//! - The server does not compare `c=` with the header of the first message, although the signature covers it.
+//! - librdkafka before 2.6.1 prefixes the combined nonce with a second copy of its own nonce. Kafka 3.9 accepts that, and so does this server.
+//! - An unknown user is rejected right after the first message.
+//! - With the extension `tokenauth=true`, the user name is the id of a delegation token, and the password is its HMAC.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,13 +14,13 @@ use subtle::ConstantTimeEq;
 
 use super::{Proof, Refusal, Reply, other_authorization_id};
 
-/// More rounds than any server needs. They would keep this process busy for seconds.
+/// The highest iteration count that the client accepts from a server. Higher counts are never needed, and would occupy this process for seconds.
 const MAX_ITERATIONS: i32 = 1_000_000;
 
-/// The longest first message of a client. The server keeps parts of it several times, for somebody who has proved nothing.
+/// The maximum size of a client's first message. The server stores several copies of its parts before the client has authenticated.
 const MAX_CLIENT_FIRST_BYTES: usize = 1024;
 
-/// The extension of a login with a delegation token.
+/// The extension that marks a login with a delegation token.
 const TOKEN: &str = "tokenauth";
 
 /// The client's first message.
@@ -28,9 +28,9 @@ struct ClientFirst<'a> {
     authorization_id: String,
     user: String,
     nonce: &'a str,
-    /// Whether the name is the id of a delegation token.
+    /// Whether `user` is the id of a delegation token.
     is_token: bool,
-    /// The message without its header. It is signed.
+    /// The message without its GS2 header. The signatures cover this part.
     bare: &'a str,
 }
 
@@ -41,6 +41,8 @@ impl<'a> ClientFirst<'a> {
             "" => String::new(),
             named => unescaped(named.strip_prefix("a=")?)?,
         };
+
+        // The attributes have a fixed order: the reserved `m`, which is ignored, then the user, the nonce and any extensions.
         let mut parts = bare.split(',').peekable();
         parts.next_if(|part| part.starts_with("m="));
         let user = unescaped(parts.next()?.strip_prefix("n=")?)?;
@@ -62,7 +64,7 @@ fn extension(part: &str) -> Option<(&str, &str)> {
     (is_name && !value.is_empty()).then_some((name, value))
 }
 
-/// Reads a name, where `=2C` is a comma and `=3D` an equals sign.
+/// Decodes a user name, in which `=2C` stands for a comma and `=3D` for an equals sign. The name must be ASCII and not empty.
 fn unescaped(name: &str) -> Option<String> {
     let mut parts = name.split('=');
     let mut text = parts.next()?.to_owned();
@@ -82,24 +84,24 @@ fn escaped(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
 
-/// The server after the first message.
+/// The server's state after the first round trip.
 #[derive(Debug)]
 pub(super) struct ServerExchange {
     mechanism: ScramMechanism,
-    /// Who the client is if it knows the password.
+    /// The identity that the client gets if it proves that it knows the password.
     proof: Proof,
     stored_key: Vec<u8>,
     server_key: Vec<u8>,
-    /// The nonce of both sides.
+    /// The combined nonce: the client's, followed by the server's.
     nonce: String,
     client_nonce: String,
-    /// The first message of each side.
+    /// The first messages of the client and the server. The signatures cover them, followed by the client's final message.
     signed: String,
 }
 
 impl ServerExchange {
-    /// Answers the first message. `find` gets the name, and whether it is the id of a delegation token. It finds what the
-    /// cluster knows, and who the client then is.
+    /// Responds to the client's first message. `find` is called with the user name, and whether that name is the id of a
+    /// delegation token. It returns the stored credential, and the identity that the client gets on success.
     pub(super) fn begin<C: AsRef<UserScramCredentialRecord>>(
         mechanism: ScramMechanism,
         message: &[u8],
@@ -108,6 +110,8 @@ impl ServerExchange {
     ) -> Result<(Self, Vec<u8>), Refusal> {
         let text = str::from_utf8(message).ok().filter(|text| text.len() <= MAX_CLIENT_FIRST_BYTES);
         let first = text.and_then(ClientFirst::parse).ok_or(Refusal::Hidden("invalid first message"))?;
+
+        // An unknown user gets the same generic error message as a wrong password.
         let found = find(&first.user, first.is_token);
         let (credential, proof) = found.ok_or(Refusal::Hidden("unknown user"))?;
         let credential = credential.as_ref();
@@ -117,6 +121,8 @@ impl ServerExchange {
         if credential.iterations < ITERATIONS.0 {
             return Err(Refusal::Hidden("the stored credential has too few iterations"));
         }
+
+        // Send the salt and the iteration count, which the client needs to derive its keys. Keep the state for `finish`.
         let nonce = format!("{}{server_nonce}", first.nonce);
         let response = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
         let exchange = Self {
@@ -131,7 +137,7 @@ impl ServerExchange {
         Ok((exchange, response.into_bytes()))
     }
 
-    /// Checks the proof in the second message.
+    /// Verifies the proof in the client's final message.
     pub(super) fn finish(&self, message: &[u8]) -> Result<Reply, Refusal> {
         let parsed = || {
             let (unsigned, proof) = str::from_utf8(message).ok()?.rsplit_once(",p=")?;
@@ -139,15 +145,21 @@ impl ServerExchange {
             Some((unsigned, nonce, STANDARD.decode(proof).ok()?))
         };
         let (unsigned, nonce, proof) = parsed().ok_or(Refusal::Hidden("invalid final message"))?;
+
+        // The nonce ties this message to this exchange. The second form is that of old librdkafka versions.
         if nonce != self.nonce && nonce.strip_prefix(&self.client_nonce) != Some(&self.nonce) {
             return Err(Refusal::Hidden("wrong nonce"));
         }
+
+        // The proof is the client key XOR the client's signature. Recover the client key, whose hash must be the stored key.
         let signed = format!("{},{unsigned}", self.signed);
         let signature = self.mechanism.hmac(&self.stored_key, signed.as_bytes());
         let client_key = xor(&proof, &signature);
         if !bool::from(self.mechanism.hash(&client_key).ct_eq(&self.stored_key)) {
             return Err(Refusal::Hidden("wrong password"));
         }
+
+        // Respond with the server's signature, which proves to the client that the server has its credential.
         let signature = self.mechanism.hmac(&self.server_key, signed.as_bytes());
         let response = format!("v={}", STANDARD.encode(signature));
         Ok(Reply::Proven(response.into_bytes(), self.proof.clone()))
@@ -158,13 +170,13 @@ fn xor(a: &[u8], b: &[u8]) -> Vec<u8> {
     a.iter().zip(b).map(|(a, b)| a ^ b).collect()
 }
 
-/// The client after its first message.
+/// The client's state after its first message.
 #[derive(Debug)]
 pub(super) struct ClientExchange {
     mechanism: ScramMechanism,
     nonce: String,
     bare: String,
-    /// What the server has to send at the end, to prove that it knows the user too.
+    /// The final message that the server must send to prove that it has the user's credential. `None` until the client has sent its proof.
     expected: Option<String>,
 }
 
@@ -181,10 +193,12 @@ impl ClientExchange {
         (Self { mechanism, nonce: nonce.to_owned(), bare, expected: None }, message)
     }
 
-    /// Answers a message of the server. `None` if the exchange is complete.
+    /// Returns the response to a message from the server, or `None` if the exchange is complete.
     pub(super) fn answer(&mut self, password: &str, message: &[u8]) -> Result<Option<Vec<u8>>, String> {
         let text = str::from_utf8(message)
             .map_err(|_| "the server's SCRAM message is not valid UTF-8".to_owned())?;
+
+        // If the proof has already been sent, this is the server's final message.
         if let Some(expected) = &self.expected {
             return match text == expected {
                 true => Ok(None),
@@ -193,6 +207,8 @@ impl ClientExchange {
                 }
             };
         }
+
+        // Otherwise it is the server's first message. Its nonce must extend the client's. A low iteration count is rejected, because it would make the password easier to guess from the proof.
         let parsed = || {
             let mut parts = text.split(',');
             let nonce = parts.next()?.strip_prefix("r=").filter(|nonce| nonce.starts_with(&self.nonce))?;
@@ -202,11 +218,15 @@ impl ClientExchange {
         };
         let (nonce, salt, iterations) =
             parsed().ok_or_else(|| "the server's first SCRAM message is invalid".to_owned())?;
+
+        // Compute the client's signature. `biws` is the header `n,,` in base64.
         let salted = self.mechanism.salted_password(password.as_bytes(), &salt, iterations);
         let unsigned = format!("c=biws,r={nonce}");
         let signed = format!("{},{text},{unsigned}", self.bare);
         let client_key = self.mechanism.hmac(&salted, b"Client Key");
         let signature = self.mechanism.hmac(&self.mechanism.hash(&client_key), signed.as_bytes());
+
+        // Compute the server's signature now too, so that its final message only needs to be compared.
         let server_key = self.mechanism.hmac(&salted, b"Server Key");
         let expected = self.mechanism.hmac(&server_key, signed.as_bytes());
         self.expected = Some(format!("v={}", STANDARD.encode(expected)));

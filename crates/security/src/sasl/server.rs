@@ -1,15 +1,17 @@
 //! The server side of SASL authentication: which requests an unauthenticated client may send, and their responses.
 //!
 //! ```text
-//!   First ──ApiVersions──▶ Versions          (an answer with an error leaves First)
+//!   First ──ApiVersions──▶ Versions          (after an error response, the state stays First)
 //!     │                       │
 //!     └────SaslHandshake──────┴──▶ Exchange ──SaslAuthenticate, or bare tokens after version 0──▶ logged in
 //! ```
 //!
-//! The same states serve a client that logs in again on an open connection ([`Login::again`], KIP-368).
+//! Re-authentication on an open connection uses the same states ([`Login::again`], KIP-368).
 //!
-//! Invariants: nothing but these three requests is served before the end of the exchange. What a client is told does not
-//! depend on whether a user exists. After a step that refuses the client, no other step follows.
+//! Invariants:
+//! - Only these three requests are served before the exchange is complete.
+//! - An unknown user gets the same error message as a wrong password. With SCRAM, however, the error comes one round trip earlier.
+//! - No step follows one that has rejected the client.
 
 use std::sync::Arc;
 
@@ -28,26 +30,26 @@ use protocol::{Encodable, ErrorCode, Principal, StrBytes, guard};
 use super::bearer::{self, BadToken};
 use super::{BearerRules, Mechanism, PlainUsers, Proof, Refusal, Reply, plain, scram};
 
-/// A client may begin to log in again after this time, counted from the last such beginning.
+/// The minimum time between the starts of two re-authentications on one connection.
 const MIN_REAUTHENTICATION_INTERVAL_MS: i64 = 1_000;
 
-/// How clients log in on a listener.
+/// The SASL configuration of a listener.
 #[derive(Clone, Debug)]
 pub struct SaslRules {
-    /// `sasl.enabled.mechanisms`, in this order.
+    /// The mechanisms of `sasl.enabled.mechanisms`, in the configured order.
     pub offers: Vec<Offer>,
 }
 
-/// A mechanism of a listener.
+/// A mechanism that a listener has enabled.
 #[derive(Clone, Debug)]
 pub struct Offer {
-    /// How names are proved.
+    /// The mechanism and its configuration.
     pub way: ServerMechanism,
-    /// `connections.max.reauth.ms`: the time after which a client has to log in again.
+    /// `connections.max.reauth.ms`: the time after which a client must re-authenticate.
     pub max_session_ms: Option<i64>,
 }
 
-/// A mechanism with what the server knows for it.
+/// A mechanism, with the configuration that the server needs for it.
 #[derive(Clone, Debug)]
 pub enum ServerMechanism {
     /// PLAIN.
@@ -74,63 +76,63 @@ pub trait Credentials: Send + Sync {
     /// The SCRAM credential of a user.
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<Arc<UserScramCredentialRecord>>;
 
-    /// The delegation token with this id, and the SCRAM credential of its bearer. By default there are no tokens.
+    /// The delegation token with this id, and the SCRAM credential for logging in with it. The default implementation has no tokens.
     fn token(&self, _mechanism: ScramMechanism, _id: &str) -> Option<TokenLogin> {
         None
     }
 }
 
-/// What a step depends on, besides the client's bytes.
+/// The inputs of a step, apart from the client's frame.
 pub struct LoginContext<'a> {
     /// Milliseconds since 1970.
     pub now_ms: i64,
-    /// Printable text that nobody can guess, without a comma.
+    /// The server's nonce. It must be unpredictable, printable, and free of commas.
     pub nonce: &'a str,
     /// The credentials.
     pub credentials: &'a dyn Credentials,
 }
 
-/// What happens after a frame of the client. Answers have no size field.
+/// The action that the caller must take after a frame from the client. The responses have no size field.
 #[derive(Debug)]
 pub enum Step {
-    /// The service answers this ApiVersions request. [`Login::versions_answered`] has to follow.
+    /// Let the service respond to this ApiVersions request, and then call [`Login::versions_answered`].
     AskVersions,
-    /// The client gets this response.
+    /// Send this response.
     Answer(Bytes),
-    /// The client gets this response, and is known from now on.
+    /// Send this response. The client is now authenticated.
     LoggedIn(Bytes, Session),
-    /// The client gets this response, if there is one, after `connection.failed.authentication.delay.ms`. Then the
-    /// connection ends. The text is for the log.
+    /// Wait for `connection.failed.authentication.delay.ms`, send the response if there is one, and close the connection.
+    /// The string is the reason for the log.
     Refused(Option<Bytes>, String),
-    /// The connection ends at once. The text is for the log.
+    /// Close the connection at once. The string is the reason for the log.
     Closed(String),
 }
 
-/// A client that has logged in.
+/// The session of an authenticated client.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Session {
-    /// Who it is.
+    /// The client's principal.
     pub principal: Arc<Principal>,
-    /// The time at which it has to log in again, in milliseconds since 1970.
+    /// The time by which the client must re-authenticate, in milliseconds since 1970.
     pub ends_ms: Option<i64>,
     mechanism: Mechanism,
-    /// When it last began to log in again.
+    /// When the latest re-authentication began.
     again_ms: Option<i64>,
 }
 
 impl Session {
-    /// Whether the session has ended.
+    /// Whether the session has expired.
     pub fn is_over(&self, now_ms: i64) -> bool {
         self.ends_ms.is_some_and(|ends| now_ms >= ends)
     }
 }
 
-/// A login that goes on.
+/// An authentication in progress.
 #[derive(Debug)]
 pub struct Login {
     rules: Arc<SaslRules>,
     state: State,
-    /// The session that this login renews.
+    /// The previous session, if this is a re-authentication.
     before: Option<Session>,
 }
 
@@ -139,15 +141,16 @@ enum State {
     First,
     Versions,
     Exchange(Exchange),
-    /// A client that logs in again has chosen another mechanism.
+    /// The client has chosen a different mechanism for its re-authentication. Its next request is rejected.
     OtherMechanism,
 }
 
-/// An exchange of the mechanism `offer`.
+/// The SASL exchange that follows the handshake.
 #[derive(Debug)]
 struct Exchange {
+    /// The index of the chosen mechanism in [`SaslRules::offers`].
     offer: usize,
-    /// The client sends the bytes of SASL without a Kafka header.
+    /// Whether the client sends raw SASL messages without a Kafka header, as it does after SaslHandshake version 0.
     is_bare: bool,
     progress: Progress,
 }
@@ -156,18 +159,18 @@ struct Exchange {
 enum Progress {
     Begun,
     Scram(scram::ServerExchange),
-    /// The client has been told that its token is bad. Its next message gets the same text as an error.
+    /// The server has sent a challenge that says why the token was rejected. The client's next message gets the same text as an error.
     BadToken(BadToken),
 }
 
 impl Login {
-    /// Begins with a new connection.
+    /// Begins the authentication of a new connection.
     pub fn new(rules: Arc<SaslRules>) -> Self {
         Self { rules, state: State::First, before: None }
     }
 
-    /// Begins again on an open connection, with a SaslHandshake. `None` if the client may not do that now: then the
-    /// request is out of place.
+    /// Begins a re-authentication, after a SaslHandshake on an authenticated connection. Returns `None` if the session never
+    /// expires, or if the previous re-authentication was too recent. The request is then invalid in this state.
     pub fn again(rules: &Arc<SaslRules>, session: &mut Session, now_ms: i64) -> Option<Self> {
         let is_too_early =
             session.again_ms.is_some_and(|before| now_ms - before < MIN_REAUTHENTICATION_INTERVAL_MS);
@@ -178,7 +181,7 @@ impl Login {
         Some(Self { rules: rules.clone(), state: State::First, before: Some(session.clone()) })
     }
 
-    /// Notes whether ApiVersions was answered without an error.
+    /// Records the outcome of an ApiVersions request. After an error, the client may send another one.
     pub fn versions_answered(&mut self, succeeded: bool) {
         if succeeded {
             self.state = State::Versions;
@@ -190,7 +193,7 @@ impl Login {
         !matches!(self.state, State::First | State::Versions)
     }
 
-    /// Why the client will be refused, if it goes on. The text is for the log.
+    /// The reason for the log, if the client's token has been rejected but the exchange has not failed yet.
     pub fn refusal(&self) -> Option<String> {
         match &self.state {
             State::Exchange(Exchange { progress: Progress::BadToken(token), .. }) => {
@@ -200,15 +203,18 @@ impl Login {
         }
     }
 
-    /// Handles a frame of the client.
+    /// Handles a frame from the client.
     pub fn step(&mut self, frame: &[u8], context: &LoginContext<'_>) -> Step {
         if matches!(&self.state, State::Exchange(exchange) if exchange.is_bare) {
             return self.bare_token(frame, context);
         }
+
         let Ok(header) = HeaderView::parse(frame) else {
             return Step::Closed("undecodable request header before authentication".to_owned());
         };
         let body = &frame[header.body_start..];
+
+        // Before the handshake, any other request suggests a client that is not configured for SASL, so the connection is closed. After the handshake, it counts as a failed authentication.
         match (&self.state, header.api_key) {
             (State::First, ApiKey::API_VERSIONS) if self.before.is_none() => Step::AskVersions,
             (State::First | State::Versions, ApiKey::SASL_HANDSHAKE) => self.handshake(&header, body),
@@ -227,11 +233,14 @@ impl Login {
         }
     }
 
+    /// Handles a SaslHandshake, in which the client chooses its mechanism.
     fn handshake(&mut self, header: &HeaderView, body: &[u8]) -> Step {
         let request: SaslHandshakeRequest = match guard::decode(header.api_version, body) {
             Ok(request) => request,
             Err(error) => return Step::Closed(format!("malformed SaslHandshake: {error}")),
         };
+
+        // The response lists the enabled mechanisms even after an error, so that the client can report them.
         let requested = &*request.mechanism;
         let names = self.rules.offers.iter().map(|offer| offer.way.mechanism().name());
         let found = names.clone().position(|name| name == requested);
@@ -241,9 +250,11 @@ impl Login {
             .with_mechanisms(names.map(StrBytes::from_static_str).collect());
         let response = encoded(header, &response);
         let Some(offer) = found else {
-            // A stranger chooses this text for the log. Real names have at most 20 characters (RFC 4422).
+            // Truncate the name for the log, because it comes from an unauthenticated client. Valid names have at most 20 characters (RFC 4422).
             return Step::Refused(response, format!("Unsupported SASL mechanism {requested:.20}"));
         };
+
+        // A re-authentication must keep the mechanism. If it does not, the handshake succeeds and the next request fails.
         let is_other = self.before.as_ref().is_some_and(|before| before.mechanism.name() != requested);
         self.state = match is_other {
             true => State::OtherMechanism,
@@ -255,17 +266,20 @@ impl Login {
         response.map_or_else(close_unencodable, Step::Answer)
     }
 
+    /// Handles a SaslAuthenticate, which wraps one message of the exchange.
     fn authenticate(&mut self, header: &HeaderView, body: &[u8], context: &LoginContext<'_>) -> Step {
         let request: SaslAuthenticateRequest = match guard::decode(header.api_version, body) {
             Ok(request) => request,
             Err(error) => return Step::Closed(format!("malformed SaslAuthenticate: {error}")),
         };
+
         let response = SaslAuthenticateResponse::default().with_error_message(Some(StrBytes::default()));
         match self.message(&request.auth_bytes, context) {
             Ok(Outcome::More(bytes)) => {
                 encoded(header, &response.with_auth_bytes(bytes.into())).map_or_else(close_unencodable, Step::Answer)
             }
             Ok(Outcome::LoggedIn(bytes, session)) => {
+                // From version 1, the response says when to re-authenticate. A lifetime of 0 means that the session never expires.
                 let lifetime = session.ends_ms.map_or(0, |ends| (ends - context.now_ms).max(0));
                 let response = response.with_auth_bytes(bytes.into());
                 let response = match header.api_version {
@@ -284,6 +298,7 @@ impl Login {
         }
     }
 
+    /// Handles a SASL message without a Kafka header. This format cannot carry an error, so a rejected client gets no response.
     fn bare_token(&mut self, token: &[u8], context: &LoginContext<'_>) -> Step {
         match self.message(token, context) {
             Ok(Outcome::More(bytes)) => Step::Answer(bytes.into()),
@@ -292,11 +307,12 @@ impl Login {
         }
     }
 
-    /// Handles a message of the mechanism.
+    /// Passes a message to the mechanism, and converts its result into a session or a rejection.
     fn message(&mut self, message: &[u8], context: &LoginContext<'_>) -> Result<Outcome, Rejection> {
         let State::Exchange(exchange) = &mut self.state else { return Err(Rejection::same("no exchange")) };
         let offer = &self.rules.offers[exchange.offer];
         let mechanism = offer.way.mechanism();
+
         match exchange.message(&offer.way, message, context) {
             Ok(Reply::More(bytes)) => Ok(Outcome::More(bytes)),
             Ok(Reply::Proven(bytes, proof)) => {
@@ -304,9 +320,11 @@ impl Login {
                 Ok(Outcome::LoggedIn(bytes, session))
             }
             Err(Refusal::Told(client_message)) => {
+                // For a rejected token, the log gets the detailed reason instead of the status that the client sees.
                 Err(Rejection { log_message: self.refusal().unwrap_or_else(|| client_message.clone()), client_message })
             }
             Err(Refusal::Hidden(reason)) => {
+                // Send a generic message, which does not reveal whether the user name or the password was wrong.
                 let when = if self.before.is_some() { "re-authentication" } else { "authentication" };
                 let client_message = format!(
                     "Authentication failed during {when} due to invalid credentials with SASL mechanism {mechanism}"
@@ -316,6 +334,7 @@ impl Login {
         }
     }
 
+    /// Creates the session of a client that has authenticated.
     fn session(
         &self,
         mechanism: Mechanism,
@@ -323,9 +342,11 @@ impl Login {
         proof: Proof,
         now_ms: i64,
     ) -> Result<Session, Rejection> {
+        // The session ends after `connections.max.reauth.ms` or when the token expires, whichever is earlier.
         let limit = max_session_ms.map(|limit| now_ms.saturating_add(limit));
         let ends_ms = limit.into_iter().chain(proof.expires_ms).min();
         let again_ms = self.before.as_ref().and_then(|before| before.again_ms);
+
         if let Some(before) = self.before.as_ref().filter(|before| before.principal.name != proof.user) {
             let (old, new) = (&before.principal, &proof.user);
             return Err(Rejection::same(format!(
@@ -333,7 +354,8 @@ impl Login {
                 old.kind, old.name
             )));
         }
-        // The name stays, but the newest proof says whether the client is the bearer of a token.
+
+        // A re-authentication keeps the name, but the latest login decides whether the client counts as authenticated by a delegation token.
         let principal =
             Arc::new(Principal { token_authenticated: proof.is_token, ..Principal::user(proof.user) });
         Ok(Session { principal, ends_ms, mechanism, again_ms })
@@ -345,7 +367,7 @@ enum Outcome {
     LoggedIn(Vec<u8>, Session),
 }
 
-/// Why a client is refused: for the client, and for the log.
+/// The reason for a failed authentication, as it is sent to the client and as it is logged.
 struct Rejection {
     client_message: String,
     log_message: String,
@@ -359,6 +381,7 @@ impl Rejection {
 }
 
 impl Exchange {
+    /// Advances the exchange with a message from the client.
     fn message(
         &mut self,
         server_mechanism: &ServerMechanism,
@@ -366,10 +389,14 @@ impl Exchange {
         context: &LoginContext<'_>,
     ) -> Result<Reply, Refusal> {
         match (server_mechanism, &self.progress) {
+            // The client's second message ends the exchange.
             (_, Progress::Scram(exchange)) => exchange.finish(message),
             (_, Progress::BadToken(token)) => Err(Refusal::Told(token.status.clone())),
+
+            // Otherwise this is the client's first message.
             (ServerMechanism::Plain(users), _) => plain::check(users, message),
             (ServerMechanism::Scram(mechanism), _) => {
+                // A client with a delegation token authenticates as the token's owner, until the token expires.
                 let find = |name: &str, is_token| match is_token {
                     false => Some((context.credentials.scram(*mechanism, name)?, Proof::of(name))),
                     true => {
@@ -395,8 +422,8 @@ impl Exchange {
     }
 }
 
-/// The response to a request that belongs elsewhere, with the error ILLEGAL_SASL_STATE. Only requests that clients have been
-/// seen to send here have one.
+/// Builds the ILLEGAL_SASL_STATE response to a request that is invalid in the current state. Only the requests that
+/// clients are known to send in this situation get a response.
 fn out_of_place(header: &HeaderView) -> Option<Bytes> {
     let error = ErrorCode::ILLEGAL_SASL_STATE;
     match header.api_key {
@@ -408,14 +435,14 @@ fn out_of_place(header: &HeaderView) -> Option<Bytes> {
         ApiKey::SASL_HANDSHAKE => {
             encoded(header, &SaslHandshakeResponse::default().with_error_code(error.code()))
         }
-        // This answer has no place for an error in its first versions.
+        // Early versions of this response have no field for the error, so send an empty one.
         ApiKey::METADATA => encoded(header, &MetadataResponse::default().with_controller_id(BrokerId(-1))),
         _ => None,
     }
 }
 
-/// The response to a SaslHandshake or a SaslAuthenticate that a client without need sends on a connection that is in use.
-/// `None` for other requests.
+/// Builds the ILLEGAL_SASL_STATE response to an unexpected SaslHandshake or SaslAuthenticate on a connection that is already
+/// in use. `None` if the response cannot be encoded.
 pub fn answer_out_of_place(header: &HeaderView) -> Option<Bytes> {
     if header.api_key != ApiKey::SASL_AUTHENTICATE {
         return out_of_place(header);

@@ -1,4 +1,4 @@
-//! Private keys that are encrypted with DES, which the library for PKCS12 leaves out.
+//! Decrypts private keys that are encrypted with DES, which the PKCS12 library does not support.
 //!
 //! ```text
 //!   PBES2 with triple DES     `openssl req -newkey` up to OpenSSL 3.4
@@ -6,7 +6,7 @@
 //!   MD5 with triple DES       stores of the type JCEKS
 //! ```
 //!
-//! These ciphers are weak. They only open the operator's own files, and nothing is encrypted with them.
+//! These ciphers are weak. They are used only to decrypt the operator's own files, and never to encrypt anything.
 
 use std::num::NonZeroU32;
 
@@ -24,17 +24,19 @@ const PBKDF2: &str = "1.2.840.113549.1.5.12";
 const TRIPLE_DES: &str = "1.2.840.113549.3.7";
 const MD5_DES: &str = "1.2.840.113549.1.5.3";
 const MD5_TRIPLE_DES: &str = "1.3.6.1.4.1.42.2.19.1";
-/// The limit of the library for PKCS12. A damaged count must not take hours.
+/// The same limit as in the PKCS12 library. Without it, a corrupt iteration count could take hours.
 const MAX_ITERATIONS: u32 = 1_000_000;
 
-/// A key of triple DES, and the first block of the chain. The same key three times is simple DES.
+/// A triple DES key and the initialization vector. Triple DES with three equal keys is the same as single DES.
 type Secret = (Vec<u8>, Vec<u8>);
 
-/// `None` if the key has another cipher.
+/// Decrypts a PKCS#8 `EncryptedPrivateKeyInfo`. Returns `None` if it does not use one of the schemes above.
 pub(super) fn decrypted(key: &[u8], password: &str) -> Option<Result<Vec<u8>, StoreError>> {
     let [scheme, bytes] = inside(key)[..] else { return None };
     let (name, parameters) = algorithm(scheme)?;
     let password = password.as_bytes();
+
+    // Derive the cipher's key and initialization vector from the password. Each scheme does this differently.
     let (key, iv) = match (&*name, &inside(parameters.whole)[..]) {
         (PBES2, [derivation, cipher]) => by_pbkdf2(*derivation, *cipher, password)?,
         (MD5_DES, [salt, count]) => {
@@ -51,11 +53,13 @@ pub(super) fn decrypted(key: &[u8], password: &str) -> Option<Result<Vec<u8>, St
         }
         _ => return None,
     };
+
+    // The ciphertext has no integrity check, so a wrong password shows only in a result that is not a valid key.
     let key = decrypt_cbc(&key, &iv, bytes.content).filter(|key| PrivateKey::from_der(key).is_ok());
     Some(key.ok_or(StoreError::Password))
 }
 
-/// The name of an algorithm, and its parameters.
+/// Parses an `AlgorithmIdentifier` into its object id and its parameters.
 fn algorithm(element: Element<'_>) -> Option<(String, Element<'_>)> {
     let [name, parameters] = inside(element.whole)[..] else { return None };
     Some((dotted(name.content), parameters))
@@ -67,11 +71,14 @@ fn rounds(count: Element<'_>) -> Option<NonZeroU32> {
     NonZeroU32::new(count.filter(|count| *count <= MAX_ITERATIONS)?)
 }
 
+/// Derives the secret for PBES2. Returns `None` unless the scheme is PBKDF2 with triple DES.
 fn by_pbkdf2(derivation: Element<'_>, cipher: Element<'_>, password: &[u8]) -> Option<Secret> {
     let (_, iv) = algorithm(cipher).filter(|(name, _)| name == TRIPLE_DES)?;
     let (_, parameters) = algorithm(derivation).filter(|(name, _)| name == PBKDF2)?;
     let parameters = inside(parameters.whole);
     let [salt, count, rest @ ..] = &parameters[..] else { return None };
+
+    // The hash function is an optional parameter, and defaults to SHA-1.
     let hash =
         rest.iter().find(|one| one.tag == SEQUENCE).and_then(|hash| inside(hash.whole).first().copied());
     let hash = match hash.map(|name| dotted(name.content)).as_deref() {
@@ -81,12 +88,13 @@ fn by_pbkdf2(derivation: Element<'_>, cipher: Element<'_>, password: &[u8]) -> O
         Some("1.2.840.113549.2.11") => pbkdf2::PBKDF2_HMAC_SHA512,
         Some(_) => return None,
     };
+
     let mut key = vec![0; 24];
     pbkdf2::derive(hash, rounds(*count)?, salt.content, password, &mut key);
     Some((key, iv.content.to_vec()))
 }
 
-/// Decrypts in the mode CBC, and removes the padding.
+/// Decrypts in CBC mode, and removes the padding.
 fn decrypt_cbc(key: &[u8], iv: &[u8], bytes: &[u8]) -> Option<Vec<u8>> {
     let cipher = TdesEde3::new_from_slice(key).ok()?;
     let (mut plain, mut before) = (Vec::new(), iv);

@@ -1,11 +1,11 @@
-//! Sun's JKS format, which keytool wrote before Java 9. JCEKS has the same entries, and another cipher for keys.
+//! Sun's JKS format, which was keytool's default before Java 9. JCEKS has the same layout, but encrypts keys with a different cipher.
 //!
 //! ```text
 //!   magic, version 2, count, entries, SHA-1 over the password, a fixed text and everything before
 //!   entry: 1, alias, date, encrypted key, chain        or: 2, alias, date, certificate
 //! ```
 //!
-//! A key is hidden by a stream of SHA-1 values, each of the password and the value before it.
+//! JKS encrypts a key by XORing it with a stream of SHA-1 hashes. Each hash covers the password and the previous hash.
 
 use protocol::wire::{DecodeError, Reader};
 use rustls_pki_types::CertificateDer;
@@ -25,6 +25,7 @@ impl From<DecodeError> for StoreError {
 }
 
 pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
+    // The file ends with a digest that depends on the password. Without a password, the integrity check is skipped.
     let (signed, digest) =
         store.split_last_chunk::<DIGEST_BYTES>().ok_or(StoreError::from(DecodeError::Truncated))?;
     if let Some(password) = passwords.store {
@@ -33,17 +34,20 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
             return Err(StoreError::Password);
         }
     }
+
     let mut input = Reader::new(signed);
     let [_magic, version, count] = [(); 3].map(|()| input.array().map(u32::from_be_bytes));
     if version? != 2 {
         return Err(StoreError::Malformed("only JKS version 2 is supported".to_owned()));
     }
+
     let mut content = Content::default();
     for _ in 0..count? {
         let kind = u32::from_be_bytes(input.array()?);
         let _alias = short(&mut input)?;
         let _created = input.array::<8>()?;
         match kind {
+            // A private key with its chain. Only the key's own certificate is trusted. A failure to decrypt the key is stored instead of returned, because a truststore does not need the key.
             1 => {
                 let encrypted = long(&mut input)?;
                 let chain = u32::from_be_bytes(input.array()?);
@@ -55,7 +59,9 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
                 });
                 content.keys.push(key.map(|key| KeyEntry { key: pkcs8(key), chain }));
             }
+            // A trusted certificate.
             2 => content.certificates.push(certificate(&mut input)?),
+            // A secret key of JCEKS. It has no length prefix, so it cannot be skipped.
             3 => {
                 let why = "it contains a Java-serialized secret key. Convert it with keytool -importkeystore \
                      -deststoretype PKCS12";
@@ -67,11 +73,13 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
     Ok(content)
 }
 
+/// Reads bytes with a 16-bit length prefix.
 fn short<'a>(input: &mut Reader<'a>) -> Result<&'a [u8], DecodeError> {
     let len = u16::from_be_bytes(input.array()?);
     input.bytes(len.into())
 }
 
+/// Reads bytes with a 32-bit length prefix.
 fn long<'a>(input: &mut Reader<'a>) -> Result<&'a [u8], DecodeError> {
     let len = u32::from_be_bytes(input.array()?);
     input.bytes(len as usize)
@@ -82,7 +90,7 @@ fn certificate(input: &mut Reader<'_>) -> Result<CertificateDer<'static>, StoreE
     Ok(long(input)?.to_vec().into())
 }
 
-/// Decrypts a key: salt, hidden bytes, and a check value.
+/// Decrypts a JKS key, which is stored as a salt, the encrypted bytes and a checksum.
 fn decrypt_key(info: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
     let encrypted = || {
         let mut parts = DerReader(DerReader(info).expect(SEQUENCE)?.content);
@@ -94,12 +102,16 @@ fn decrypt_key(info: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
     };
     let (mut digest, data, check) =
         encrypted().ok_or_else(|| StoreError::Malformed("a key in it cannot be read".to_owned()))?;
+
+    // The salt is the first input of the hash stream.
     let password = utf16(password);
     let mut key = Vec::with_capacity(data.len());
     for piece in data.chunks(DIGEST_BYTES) {
         digest = sha1(&[&password, &digest]);
         key.extend(piece.iter().zip(digest).map(|(encrypted, mask)| encrypted ^ mask));
     }
+
+    // The checksum covers the password and the decrypted key, so a mismatch indicates a wrong password.
     if sha1(&[&password, &key]) == *check { Ok(key) } else { Err(StoreError::Password) }
 }
 

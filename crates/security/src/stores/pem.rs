@@ -1,4 +1,4 @@
-//! PEM texts: certificates, and a private key that may be encrypted.
+//! Reads certificates and private keys in PEM format. A key may be encrypted.
 
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -8,7 +8,7 @@ use super::{Kind, StoreError, kind_of, pkcs8, pkcs12, single_der};
 use crate::der::DerReader;
 
 pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, StoreError> {
-    // Java takes OpenSSL's other names too, and ignores what follows the certificate in such a section.
+    // Java also accepts OpenSSL's other labels for certificates, and ignores any data after the certificate in such a section.
     let text = normalize(bytes)?.replace(" TRUSTED CERTIFICATE-", " CERTIFICATE-");
     let text = text.replace(" X509 CERTIFICATE-", " CERTIFICATE-");
     let first =
@@ -16,6 +16,7 @@ pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     let sections = CertificateDer::pem_slice_iter(text.as_bytes());
     let certificates: Vec<CertificateDer<'static>> =
         sections.map(|section| section.map(|section| first(section).into())).collect::<Result<_, _>>()?;
+
     match certificates.is_empty() {
         true if text.contains("BEGIN PKCS7") => Err(StoreError::Malformed(
             "its certificates are in PKCS#7 format. Convert it with openssl pkcs7 -print_certs".to_owned(),
@@ -25,7 +26,7 @@ pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     }
 }
 
-/// The first private key of a text. Only the form PKCS#8 has encrypted keys.
+/// Reads the first private key. An encrypted key must be in PKCS#8 format.
 pub(crate) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, StoreError> {
     let text = normalize(text)?;
     if let Some(encrypted) = encrypted_key(&text)? {
@@ -39,8 +40,10 @@ pub(crate) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'
     PrivateKeyDer::pem_slice_iter(text.as_bytes()).next().ok_or(StoreError::NoKey)?.map_err(StoreError::from)
 }
 
-/// Gives each marker a line of its own, as the library for PEM texts wants it. Kafka takes any white space, and a value that
-/// is continued with backslashes in a properties file is one line. A variable may have `\n` for each line end.
+/// Puts each BEGIN and END marker on a line of its own, as the PEM library requires.
+///
+/// Kafka accepts any whitespace there. A value that is continued with backslashes in a properties file arrives as a single
+/// line, and an environment variable may contain a literal `\n` for each line break.
 fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
     const DASHES: &str = "-----";
     let text = match kind_of(bytes) {
@@ -51,6 +54,8 @@ fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
             .content
             .replace("\\n", "\n"),
     };
+
+    // Drop comment lines, and remove all whitespace except within the markers.
     let lines = text.split(['\n', '\r']).filter(|line| !line.trim_start().starts_with('#'));
     let mut tidy = String::new();
     for part in lines.flat_map(|line| line.split(DASHES)).map(str::trim).filter(|part| !part.is_empty()) {
@@ -63,7 +68,7 @@ fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
     Ok(tidy)
 }
 
-/// The first section `ENCRYPTED PRIVATE KEY`. The library for PEM texts does not know it, but certificates have the same form.
+/// Decodes the first `ENCRYPTED PRIVATE KEY` section. The PEM library does not know this label, so the section is relabelled as a certificate, which has the same encoding.
 fn encrypted_key(text: &str) -> Result<Option<CertificateDer<'static>>, StoreError> {
     let Some((_, section)) = text.split_once("-----BEGIN ENCRYPTED PRIVATE KEY-----") else {
         return Ok(None);

@@ -1,11 +1,11 @@
 //! PKCS12 stores, the format of keytool and OpenSSL.
 //!
 //! ```text
-//!   store: version, safes, check value     safe: bags, in the open or encrypted     bag: kind, key or certificate, attributes
+//!   store: version, safes, MAC     safe: bags, plain or encrypted     bag: type, key or certificate, attributes
 //! ```
 //!
-//! The library reads a store in DER that has one password. Java reads more: a key with a password of its own, a truststore
-//! without a password, and lengths in BER. Such a store is taken apart, and the library gets each piece as a store of its own.
+//! The PKCS12 library reads only DER files with a single password. Java also accepts a key with its own password, a truststore
+//! without a password, and BER lengths. Such a file is split up here, and each piece is wrapped in a minimal PKCS12 file that the library can read.
 
 use p12_keystore::error::Error;
 use p12_keystore::{CertificateBag, Pkcs12Archive};
@@ -26,7 +26,7 @@ const KEY_ID: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 21];
 const CONTENT: u8 = 0xa0;
 const ENCRYPTED_CONTENT: u8 = 0x80;
 
-/// The keys and certificates of a store, before they are matched.
+/// The keys and certificates of a store, before each key is paired with its certificates.
 #[derive(Default)]
 struct Bags {
     keys: Vec<KeyBag>,
@@ -34,7 +34,7 @@ struct Bags {
 }
 
 struct KeyBag {
-    /// The certificate of the key has the same.
+    /// The `localKeyId` attribute. The key's certificate has the same id.
     id: Option<Vec<u8>>,
     key: Result<Vec<u8>, StoreError>,
 }
@@ -53,16 +53,19 @@ impl Bags {
 }
 
 pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
+    // Try the library first. If it fails, the file may use a feature that only Java supports.
     let mut bags = Bags::default();
     match open(store, passwords.store.unwrap_or_default()) {
         Ok(archive) => bags.add(archive),
         Err(_) => bags = read_in_pieces(store, passwords)?,
     }
+
     let chains: Vec<_> = bags.keys.iter().map(|key| chain(&bags, key)).collect();
-    // The issuers of a key are in the store to be shown to others. That does not make them trusted.
+    // A key's issuers are stored so that they can be presented to peers. They are trusted only if they are marked as such.
     let is_issuer = |der: &[u8]| chains.iter().any(|chain| chain.iter().skip(1).any(|one| **one == *der));
     let trusted = bags.certificates.iter().filter(|bag| bag.trusted || !is_issuer(bag.cert.as_der()));
     let certificates = trusted.map(|bag| owned(bag.cert.as_der())).collect();
+
     let keys = bags.keys.into_iter().zip(chains);
     let keys = keys.map(|(bag, chain)| Ok(KeyEntry { key: pkcs8(bag.key?), chain })).collect();
     Ok(Content { keys, certificates })
@@ -86,14 +89,17 @@ fn damaged() -> StoreError {
     StoreError::Malformed("the PKCS12 file is corrupt, or was copied as text".to_owned())
 }
 
-/// As in Java, a store without a password is not checked, and gives the certificates that are not encrypted.
+/// Reads a store one safe at a time. As in Java, if no password is given, the MAC is not verified and encrypted safes are skipped.
 fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreError> {
     let store = from_ber(store).ok_or_else(damaged)?;
     let parts = inside(&store);
     let safes = parts.get(1).and_then(|safes| octets(safes.whole)).ok_or_else(damaged)?;
+
     if let (Some(password), Some(check)) = (passwords.store, parts.get(2)) {
         verify(safes, check.whole, password)?;
     }
+
+    // An unencrypted safe is read bag by bag, because its keys may have their own password. An encrypted safe is passed to the library as a whole.
     let mut bags = Bags::default();
     for safe in inside(&from_ber(safes).ok_or_else(damaged)?) {
         match (octets(safe.whole), passwords.store) {
@@ -108,6 +114,8 @@ fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreE
             (None, None) => {}
         }
     }
+
+    // If no certificate was found without a password, they are presumably in the encrypted safes.
     if bags.certificates.is_empty() && passwords.store.is_none() {
         Err(StoreError::NoPassword)
     } else {
@@ -115,7 +123,7 @@ fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreE
     }
 }
 
-/// The library verifies the check value, and then looks at the kind of the content. A kind that it refuses stops it there.
+/// Verifies the MAC without decrypting anything. The library checks the MAC before the content type, so this passes it an unsupported content type. An error about that type means that the MAC is valid.
 fn verify(safes: &[u8], check: &[u8], password: &str) -> Result<(), StoreError> {
     let store = put(SEQUENCE, &[VERSION_3, &content_of(SIGNED_DATA, safes), check].concat());
     match Pkcs12Archive::from_pkcs12(&store, password) {
@@ -124,6 +132,7 @@ fn verify(safes: &[u8], check: &[u8], password: &str) -> Result<(), StoreError> 
     }
 }
 
+/// Adds a bag from an unencrypted safe.
 fn add_bag(bags: &mut Bags, bag: Element<'_>, passwords: Passwords<'_>) -> Result<(), StoreError> {
     let parts = inside(bag.whole);
     let [kind, value, attributes @ ..] = &parts[..] else { return Err(damaged()) };
@@ -131,17 +140,21 @@ fn add_bag(bags: &mut Bags, bag: Element<'_>, passwords: Passwords<'_>) -> Resul
         bags.add(open(&store_of_bag(bag.whole), "")?);
         return Ok(());
     }
+
+    // The bag is an encrypted key. Its id is needed to find its certificate later.
     let id =
         attributes.iter().flat_map(|all| inside(all.whole)).find_map(|one| match inside(one.whole)[..] {
             [name, values] if name.whole == KEY_ID => Some(inside(values.whole).first()?.content.to_vec()),
             _ => None,
         });
+
+    // Try the key password first, and then the keystore password.
     let with = |password: Option<&str>| decrypted_key(value.content, password.ok_or(StoreError::NoPassword)?);
     bags.keys.push(KeyBag { id, key: with(passwords.key).or_else(|_| with(passwords.store)) });
     Ok(())
 }
 
-/// Decrypts a key in the form of PKCS#8. PEM texts have it too.
+/// Decrypts a PKCS#8 key, from a keystore or from a PEM file.
 pub(super) fn decrypted_key(key: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
     if let Some(decrypted) = des_keys::decrypted(key, password) {
         return decrypted;
@@ -151,7 +164,7 @@ pub(super) fn decrypted_key(key: &[u8], password: &str) -> Result<Vec<u8>, Store
     keys.first().map(|bag| bag.key.as_der().to_vec()).ok_or(StoreError::NoKey)
 }
 
-/// The bytes of a content that is not encrypted.
+/// The payload of an unencrypted `ContentInfo`. `None` if it has any other content type.
 fn octets(content: &[u8]) -> Option<&[u8]> {
     match inside(content)[..] {
         [kind, value] if kind.whole == DATA => Some(inside(value.whole).first()?.content),
@@ -159,7 +172,7 @@ fn octets(content: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// An encrypted safe in DER. BER may cut its bytes into pieces.
+/// Re-encodes an encrypted safe as DER. In BER, the ciphertext may be split into several pieces.
 fn in_one_piece(safe: Element<'_>) -> Option<Vec<u8>> {
     let [kind, value] = inside(safe.whole)[..] else { return None };
     let [version, encrypted, ..] = inside(value.content)[..] else { return None };
@@ -186,11 +199,13 @@ fn store_of_bag(bag: &[u8]) -> Vec<u8> {
     store_of(&content_of(DATA, &put(SEQUENCE, bag)))
 }
 
-/// The certificate of a key, then the one of its issuer, and so on. As in Java, a single key needs no id.
+/// Builds a key's certificate chain: its own certificate, then that certificate's issuer, and so on. As in Java, a key needs no id if it is the only key.
 fn chain(bags: &Bags, key: &KeyBag) -> Vec<CertificateDer<'static>> {
     let all = &bags.certificates;
     let named = all.iter().find(|bag| key.id.is_some() && bag.local_key_id == key.id);
     let mut next = named.or_else(|| all.iter().find(|bag| bags.keys.len() == 1 && !bag.trusted));
+
+    // Follow the issuers. Skipping the certificates that are already in the chain ends the loop at a self-signed root.
     let mut chain: Vec<CertificateDer<'static>> = Vec::new();
     while let Some(bag) = next {
         chain.push(owned(bag.cert.as_der()));

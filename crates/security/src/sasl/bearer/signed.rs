@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 
-/// The public keys of those who issue tokens.
+/// The public keys of a token issuer (a JWKS).
 #[derive(Clone, Debug, Default)]
 pub struct KeySet(Vec<Key>);
 
@@ -32,23 +32,23 @@ enum Material {
     Ed25519(Vec<u8>),
 }
 
-/// Gives the key set that is valid now.
+/// Provides the issuer's current key set.
 pub trait KeySource: Send + Sync {
-    /// The keys.
+    /// The current keys.
     fn keys(&self) -> Arc<KeySet>;
 
-    /// A token names a key that is not in the set. It may be new.
+    /// Called when a token names a key that is not in the set. The issuer may have added the key since the set was loaded.
     fn lacks(&self, _id: &str) {}
 }
 
-/// What a signed token has to say, besides the name of the user.
+/// The requirements for a signed token: its signing key, audience and issuer.
 #[derive(Clone)]
 pub struct SignedTokens {
-    /// Who issues the tokens.
+    /// The issuer's keys.
     pub keys: Arc<dyn KeySource>,
-    /// `sasl.oauthbearer.expected.audience`: one of them has to be in the token. Without any, the token may name none.
+    /// `sasl.oauthbearer.expected.audience`: the token must name one of these. If the list is empty, the token must have no audience.
     pub audience: Vec<String>,
-    /// `sasl.oauthbearer.allow.unverified.audience`: without an expected audience, the token may name any.
+    /// `sasl.oauthbearer.allow.unverified.audience`: if `audience` is empty, accept a token with any audience.
     pub allows_any_audience: bool,
     /// `sasl.oauthbearer.expected.issuer`.
     pub issuer: Option<String>,
@@ -75,12 +75,12 @@ pub enum KeySetError {
 }
 
 impl KeySet {
-    /// Reads a key set in JSON. Keys of other kinds, and those that are not for signatures, are left out. The set may be
-    /// empty then: that is how an issuer withdraws all keys.
+    /// Parses a JWKS. Keys of unsupported types, and keys that are not for signatures, are skipped. An empty set is valid,
+    /// because an issuer publishes one to revoke all its keys.
     ///
     /// # Errors
     ///
-    /// The text is no key set.
+    /// The text is not a JWKS.
     pub fn parse(text: &[u8]) -> Result<Self, KeySetError> {
         let text = text::Text::decode(text)?.content;
         let set: Value = serde_json::from_str(&text)?;
@@ -102,7 +102,7 @@ impl KeySet {
         self.0.iter().any(|key| key.id.as_deref() == Some(id))
     }
 
-    /// Whether the key with this id has made the signature. Without an id, any key of the right kind may have made it.
+    /// Whether the signature was made with the key `id`. Without an id, any key that supports the algorithm is accepted.
     fn is_signed(&self, id: Option<&str>, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
         let named = self.0.iter().filter(|key| id.is_none() || key.id.as_deref() == id);
         named.into_iter().any(|key| key.material.has_signed(algorithm, message, signature))
@@ -111,6 +111,7 @@ impl KeySet {
 
 impl Key {
     fn parse(key: &Value) -> Option<Self> {
+        // Skip a key that the issuer has restricted to other purposes, such as encryption.
         let may_verify = key["key_ops"].as_array().is_none_or(|all| all.iter().any(|one| *one == "verify"));
         if !may_verify || key["use"].as_str().is_some_and(|purpose| purpose != "sig") {
             return None;
@@ -119,12 +120,14 @@ impl Key {
         // Kafka also accepts the standard base64 alphabet, which some issuers use.
         let url_safe = |text: &str| text.replace('+', "-").replace('/', "_").replace(['=', '\n', '\r'], "");
         let bytes = |name: &str| URL_SAFE_NO_PAD.decode(url_safe(key[name].as_str()?)).ok();
-        // Some issuers put a zero before a number, for its sign. Others leave out the zeros that a coordinate begins with.
+
+        // Normalize leading zeros. Some issuers add a zero as a sign byte, and others omit the leading zeros of a coordinate. An EC point is encoded in uncompressed form: the byte 4, then both coordinates at full length.
         let number =
             |name: &str| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
         let padded =
             |digits: Vec<u8>, len: usize| Some([vec![0; len.checked_sub(digits.len())?], digits].concat());
         let point = |len| Some([vec![4], padded(number("x")?, len)?, padded(number("y")?, len)?].concat());
+
         let material = match (key["kty"].as_str()?, key["crv"].as_str()) {
             ("RSA", _) => Material::Rsa { n: number("n")?, e: number("e")? },
             ("EC", Some("P-256")) => Material::P256(point(32)?),
@@ -170,8 +173,8 @@ fn rsa(algorithm: &str) -> Option<&'static RsaParameters> {
 }
 
 impl SignedTokens {
-    /// Checks that the token has a valid signature, and is meant for this cluster. `token` is the whole text, and `signature` its
-    /// last part. The error is for the log.
+    /// Checks the token's signature, audience and issuer. `token` is the whole token, and `signature` is its last part. The
+    /// error is meant for the log.
     pub(super) fn check(
         &self,
         token: &str,
@@ -180,6 +183,8 @@ impl SignedTokens {
         claims: &Value,
     ) -> Result<(), String> {
         self.check_signature(token, signature, header)?;
+
+        // The audience shows that the token was issued for this cluster. It is either an array or a single string.
         let audience: Vec<&str> = match &claims["aud"] {
             Value::Array(all) => all.iter().filter_map(Value::as_str).collect(),
             one => one.as_str().into_iter().collect(),
@@ -194,6 +199,7 @@ impl SignedTokens {
                 "its audience is {found}, but sasl.oauthbearer.expected.audience is {expected:?}"
             ));
         }
+
         match self.issuer.as_deref().filter(|issuer| claims["iss"] != *issuer) {
             Some(expected) => Err(format!(
                 "its issuer is {}, but sasl.oauthbearer.expected.issuer is {expected:?}",
@@ -204,10 +210,12 @@ impl SignedTokens {
     }
 
     fn check_signature(&self, token: &str, signature: &str, header: &Value) -> Result<(), String> {
-        // `crit` names extensions that a reader has to understand. This one knows none.
+        // `crit` lists the extensions that a verifier must understand, and none are supported here.
         if !header["crit"].is_null() {
             return Err("its header has critical extensions".to_owned());
         }
+
+        // If the key is unknown, notify the key source so that it can reload the set. This attempt still fails.
         let (id, keys) = (header["kid"].as_str(), self.keys.keys());
         if id.map_or(keys.is_empty(), |id| !keys.has(id)) {
             self.keys.lacks(id.unwrap_or_default());
@@ -217,6 +225,8 @@ impl SignedTokens {
                 keys.len()
             ));
         }
+
+        // The signature covers the token up to its last dot.
         let is_signed = || {
             let bytes = URL_SAFE_NO_PAD.decode(signature).ok()?;
             let message = token.strip_suffix(signature)?.strip_suffix('.')?;
@@ -229,7 +239,7 @@ impl SignedTokens {
     }
 }
 
-/// A value for the log. A stranger may have chosen it, so it is cut short.
+/// Formats a value for the log. It is truncated, because it may come from an unauthenticated client.
 fn for_log(value: &Value) -> String {
     if value.is_null() { "(none)".to_owned() } else { format!("{:.100}", value.to_string()) }
 }
