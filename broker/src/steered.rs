@@ -1,6 +1,6 @@
 //! The broker's side of the control API of `dev`. Nothing here is called under `minikafka start`.
 //!
-//! Each area adds its methods to [`BrokerService`] in a module of this one.
+//! Each submodule adds the methods for one feature to [`BrokerService`].
 
 mod clock;
 pub mod journal;
@@ -22,12 +22,12 @@ use crate::hooks::faults::Faults;
 use crate::metadata_cache::MetadataCache;
 use crate::server::BrokerService;
 
-/// Stands between the listeners of a broker and its handlers.
+/// A layer between a broker's listeners and its API handlers, through which `dev` injects faults.
 pub trait Front: Send + Sync {
-    /// The faults of the broker that starts on this thread.
+    /// The injected faults for the broker that is starting on this thread.
     fn faults(&self) -> Arc<dyn Faults>;
 
-    /// Serves a listener with tasks of `tasks`, and passes its requests to `broker`.
+    /// Serves a listener, and passes its requests to `broker`. Any tasks are spawned in `tasks`.
     fn serve(
         &self,
         listener: Listener,
@@ -37,10 +37,10 @@ pub trait Front: Send + Sync {
         tasks: &Tasks,
     );
 
-    /// The settings that the brokers of the cluster share.
+    /// The tolerance for slow nodes, which all brokers of the cluster share.
     fn leniency(&self) -> net::Leniency;
 
-    /// The time that the brokers of the cluster share.
+    /// The clock that all brokers of the cluster share.
     fn clock(&self) -> Option<Arc<ClusterClock>>;
 }
 
@@ -50,7 +50,7 @@ impl BrokerService {
         self.ctx.metadata.image()
     }
 
-    /// Waits until clients of this broker see metadata that `predicate`. The wait does not keep the broker alive.
+    /// Waits until the metadata that this broker's clients see satisfies `predicate`. The returned future does not keep the broker alive.
     pub fn wait_for_image<F: Fn(&MetadataImage) -> bool>(
         self: Arc<Self>,
         predicate: F,
@@ -68,7 +68,7 @@ impl BrokerService {
     }
 }
 
-/// Whether clients are told of this broker.
+/// Whether Metadata responses list the broker `node`.
 pub fn is_in_metadata(image: &MetadataImage, node: i32) -> bool {
     MetadataCache::alive(image).any(|broker| broker.id == node)
 }

@@ -1,4 +1,4 @@
-//! Advances the time of a cluster, and runs the jobs that depend on it without waiting for their timers.
+//! Advances a cluster's clock, and runs the time-dependent jobs without waiting for their timers.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::Ipv4Addr;
@@ -27,20 +27,20 @@ use crate::replica::partition::Partition;
 use crate::server::BrokerService;
 use crate::tasks::{cleaner, maintenance};
 
-/// How long a broker waits for the log starts of its leaders, which it may not reach, and for a cleaning that is under way.
+/// How long a job waits for a cleaning in progress, or for a follower to adopt its leader's log start offset. The leader may be unreachable.
 const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The time of a cluster whose brokers share a process.
+/// The clock of a cluster whose brokers all run in one process.
 #[derive(Default)]
 pub struct ClusterClock {
     ages: Arc<Ages>,
     survivors: Arc<Survivors>,
-    /// The replicas of each node, also while it is frozen or not ready.
+    /// The replicas of each node. They are accessible here even while the node is frozen or not ready.
     nodes: Mutex<BTreeMap<i32, Weak<ReplicaManager>>>,
 }
 
 impl ClusterClock {
-    /// A broker starts. It has no replica and no group yet.
+    /// Connects a starting broker to this clock. Must be called before the broker has any replicas or groups.
     pub(crate) fn attach(&self, ctx: &Context) {
         ctx.replicas.ages.get_or_init(|| self.ages.clone());
         ctx.groups.set_dev_clock(self.ages.clone());
@@ -49,18 +49,21 @@ impl ClusterClock {
         self.nodes.lock().insert(ctx.config.node_id, Arc::downgrade(&ctx.replicas));
     }
 
-    /// Makes all that exists older. What is made after the return is new. This blocks.
+    /// Makes all existing data older by `by_ms`. Data that is created after the call returns is not affected. This blocks.
     pub fn advance(&self, by_ms: i64) {
         self.ages.advance(clock::now_ms(), by_ms);
+
+        // Each log records its end offset, which separates the aged records from later ones.
         let nodes: Vec<_> = self.nodes.lock().values().filter_map(Weak::upgrade).collect();
         for replicas in nodes {
             replicas.all().iter().for_each(|partition| replicas.note_ages(partition));
         }
-        // All that has the millisecond of the advance counts as made before it.
+
+        // A timestamp from the same millisecond as the advance counts as aged, so let that millisecond pass.
         std::thread::sleep(Duration::from_millis(1));
     }
 
-    /// Sets whether running producers lose the transactional ids that advances have expired, or will expire.
+    /// Sets whether a running producer loses its transactional id when a clock advance expires the id. This applies to past and future advances.
     pub fn expire_producers(&self, expires: bool) {
         self.ages.expire_producers(expires);
     }
@@ -70,22 +73,22 @@ impl ClusterClock {
         (self.ages.advances().0.len(), self.ages.advanced_ms())
     }
 
-    /// Whether members stay in their groups however late they are.
+    /// Whether sessions are held, which means that members stay in their groups even after their timeouts expire.
     pub fn holds_sessions(&self) -> bool {
         self.ages.holds_sessions()
     }
 
-    /// Holds the sessions of members, or lets them run.
+    /// Sets whether sessions are held. See [`Self::holds_sessions`].
     pub fn hold_sessions(&self, holds: bool) {
         self.ages.hold_sessions(holds);
     }
 
-    /// The ages, to be kept with a copy of the files.
+    /// The clock advances so far, in a form that can be stored with a snapshot of the cluster's files.
     pub fn saved(&self) -> SavedAges {
         self.ages.saved()
     }
 
-    /// Goes back to these ages. All nodes are down.
+    /// Restores the clock advances of a snapshot. All nodes must be stopped.
     pub fn restore(&self, saved: SavedAges) {
         self.nodes.lock().clear();
         self.survivors.reset();
@@ -93,37 +96,37 @@ impl ClusterClock {
     }
 }
 
-/// Work after an advance. All brokers finish one job before any begins the next.
+/// A job that applies a clock advance. All brokers finish one job before any of them starts the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AgeJob {
-    /// Waits up to this long for what would happen first: transaction markers are written, and group members reconnect.
+    /// Waits up to this long for events that would precede any timeout in real time: pending transaction markers are written, and group members reconnect.
     Prepare(Duration),
-    /// Group members without a connection time out.
+    /// Expires the sessions of disconnected group members.
     Sessions,
-    /// The locks of share group members on their records expire.
+    /// Expires the record acquisition locks of share groups.
     ShareLocks,
-    /// Logs that are due are compacted.
+    /// Compacts the logs that are due for compaction.
     Compaction,
-    /// Leaders delete segments and forget producers.
+    /// Applies retention and expires producer ids on leader replicas.
     Retention,
-    /// Late transactions are aborted, and unused ids are deleted.
+    /// Aborts timed-out transactions, and deletes expired transactional ids.
     Transactions,
-    /// Offsets expire. The aborts have ended those that were pending.
+    /// Expires committed offsets. This runs after [`Self::Transactions`], whose aborts discard pending offsets.
     Offsets,
-    /// Followers delete segments, and deleted files go.
+    /// Applies retention on follower replicas, and removes the files that are scheduled for deletion.
     Files,
-    /// Delegation tokens end earlier. One broker does this for all.
+    /// Moves the expiry times of delegation tokens earlier. One broker does this for the whole cluster.
     Tokens,
 }
 
-/// What the jobs have done. Only leaders count, so the numbers do not depend on the number of replicas.
+/// The results of the jobs. Only leaders are counted, so the numbers do not depend on the replication factor.
 #[derive(Debug, Default)]
 pub struct AgeReport {
     /// Segments that retention has deleted.
     pub segments: usize,
     /// Partitions from which compaction has removed records.
     pub compacted: HashSet<(Uuid, i32)>,
-    /// Producers that were forgotten, once for each of their partitions.
+    /// Producer ids that have expired, counted once per partition.
     pub producers: usize,
     /// Transactions that were aborted.
     pub transactions: usize,
@@ -135,22 +138,22 @@ pub struct AgeReport {
     pub groups: usize,
     /// Delegation tokens that were removed.
     pub tokens: usize,
-    /// For each shard, the time until its next transaction or absent member times out.
+    /// For each coordinator shard, the time until its next transaction or disconnected member times out.
     pub timeouts_ms: Vec<i64>,
-    /// The log starts that leaders have raised.
+    /// The new log start offsets of the partitions from which retention has deleted segments.
     log_starts: HashMap<(Uuid, i32), i64>,
 }
 
 type Report = Arc<Mutex<AgeReport>>;
 
 impl BrokerService {
-    /// Does this broker's part of a job, on its runtime. It waits as long as a disk, a replica or the controller takes.
+    /// Runs this broker's part of a job. Must be called on the broker's runtime. The job may wait indefinitely for a disk, a replica or the controller.
     pub async fn run_age_job(self: Arc<Self>, job: AgeJob, report: Arc<Mutex<AgeReport>>) {
         let ctx = self.ctx.clone();
         match job {
             AgeJob::Retention => blocking(move || age_led_logs(&ctx.replicas, &report)).await,
             AgeJob::Prepare(limit) => {
-                // Lets the runtime notice connections that were closed just before the call.
+                // Give the runtime time to notice connections that were closed just before the call.
                 tokio::time::sleep(Duration::from_millis(1)).await;
                 let reconnected = ctx.groups.members_reconnected();
                 let ended = ctx.transactions.markers_written();
@@ -182,24 +185,27 @@ impl BrokerService {
         }
     }
 
-    /// The high watermark of a replica, whether it leads or follows.
+    /// The high watermark of this broker's replica, whether it is the leader or a follower.
     pub fn high_watermark(&self, (topic, index): (Uuid, i32)) -> Option<i64> {
         Some(self.ctx.replicas.by_id(topic, index).ok()?.high_watermark())
     }
 
-    /// Rolls and compacts a replica. Returns the number of records that a leader has removed, or the reason for a failure.
+    /// Rolls a replica's active segment and compacts its log. Returns the number of removed records, which only a leader counts, or the reason for a failure.
     pub async fn compact(self: Arc<Self>, (topic, index): (Uuid, i32)) -> Result<u64, &'static str> {
         const UNAVAILABLE: &str = "its log is offline, damaged or being moved; see the cluster's log";
         let ctx = self.ctx.clone();
         if !ctx.settings().log_cleaner_enable {
             return Err("log.cleaner.enable is false");
         }
+
         let compact = move |cancel| {
             ctx.replicas.open_unopened(|| true);
             let partition = ctx.replicas.by_id(topic, index).map_err(|_| UNAVAILABLE)?;
             if !partition.settings().log.cleanup_compact {
                 return Err("the topic's cleanup.policy does not include compact");
             }
+
+            // Complete the delayed fetches of followers, so that they learn the current high watermark before their own logs are compacted.
             partition.waiters.complete_follower_fetches();
             cleaner::roll_and_clean(ctx, cancel, &partition).ok_or(UNAVAILABLE)
         };
@@ -228,22 +234,26 @@ async fn age_transactions(ctx: &Context, report: &Report) {
     }
 }
 
-/// Returns the numbers of deleted segments and of forgotten producers.
+/// Applies retention and expires producer ids in one log. Returns the numbers of deleted segments and of expired producer ids.
 fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
-    // Another replica may have noted more.
+    // Refresh the ages of the log's records, because another replica may have recorded a higher end offset for an advance.
     replicas.note_ages(partition);
+
     let files = partition.files.try_lock_for(JOB_TIMEOUT);
-    // The timers leave out a directory that is slow. This work has no later turn, so it waits.
+    // Periodic retention skips a slow directory and tries again later. This job runs only once, so it waits for the lock.
     let Ok(mut state) = partition.enter() else { return (0, 0) };
     let producers = state.without_activating().log.expire_producers(clock::now_ms());
     (maintenance::apply_retention_locked(replicas, partition, files, state), producers)
 }
 
+/// Runs [`AgeJob::Retention`] on the logs that this broker leads.
 fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
     replicas.open_unopened(|| true);
     for partition in replicas.all().iter().filter(|p| p.enter().is_ok_and(|state| state.is_leader())) {
         let (segments, producers) = age_log(replicas, partition);
         report.lock().producers += producers;
+
+        // If the log start offset has moved, complete the delayed fetches so that the followers learn it now.
         if segments > 0
             && let Ok(log_start) = partition.enter().map(|state| state.log.log_start_offset())
         {
@@ -255,13 +265,17 @@ fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
     }
 }
 
-/// A follower may not know yet that its last records are committed. It would keep them, and show them if it leads next.
+/// Waits until this broker's in-sync replicas have reached the log start offsets of their leaders.
+///
+/// A follower may not know yet that its last records are committed. Retention would then keep those records, and they would reappear if the follower became the leader.
 async fn wait_for_log_starts(ctx: &Context, report: &Report) {
     let listener = ChangeListener::subscribe();
     let log_starts = report.lock().log_starts.clone();
+
     for ((topic, index), start) in log_starts {
         let Ok(partition) = ctx.replicas.by_id(topic, index) else { continue };
         loop {
+            // Listen before checking, so that a change during the check is not missed.
             let changed = listener.coming();
             let is_done = partition.is_offline()
                 || partition.try_enter().is_some_and(|state| {
@@ -281,14 +295,20 @@ fn age_followed_logs(replicas: &ReplicaManager) {
     }
 }
 
-/// A token does not say when it was last renewed, so its end moves in the metadata, as if its owner had asked for that.
+/// Moves the expiry times of delegation tokens earlier by the time that the clock has advanced.
+///
+/// A token does not record when it was last renewed, so its age cannot be derived from a timestamp. Instead, this sends ExpireDelegationToken on behalf of each token's owner.
 async fn age_tokens(ctx: &Context, report: &Report) {
     let (Some(ages), Some(tokens)) = (ctx.replicas.ages.get(), &ctx.tokens) else { return };
     let image = ctx.metadata.image();
+
     for token in image.tokens.values() {
+        // Apply only the part of the advances that no earlier call has applied to this token.
         let (id, older_by) = (&token.token_id, ages.advances().older_by(token.issue_timestamp));
         let earlier_by = older_by.saturating_sub(ages.token_shortened_ms(id));
         let Some(owner) = Principal::parse(&token.owner).filter(|_| earlier_by > 0) else { continue };
+
+        // The token's maximum lifetime has aged too. A negative period expires the token immediately.
         let ends_ms = token.expiration_timestamp.saturating_sub(earlier_by);
         let left_ms =
             ends_ms.min(token.max_timestamp.saturating_sub(older_by)).saturating_sub(clock::now_ms());
@@ -297,6 +317,8 @@ async fn age_tokens(ctx: &Context, report: &Report) {
             .with_expiry_time_period_ms(if left_ms > 0 { left_ms } else { -1 });
         let owner =
             Origin::Client(Requester { principal: Arc::new(owner), host: Ipv4Addr::LOCALHOST.into() });
+
+        // Retry until the active controller responds, then wait until this broker's metadata has the change.
         loop {
             if let Ok((response, offset)) = send(&*ctx.controller, owner.clone(), 2, "clock", &request).await
                 && !matches!(

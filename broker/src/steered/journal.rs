@@ -1,10 +1,13 @@
 //! The request log: a ring buffer with the latest requests of all brokers in a cluster.
 //!
-//! Every request of `dev` passes here, and costs one short lock. The requests that a connection handles in one turn share
-//! their clock readings, and are completed under one more lock. Readers hold the lock only to copy a few entries at a time.
+//! Every request under `dev` passes through here, and takes the lock briefly. The requests that a connection handles in
+//! one turn (before it sends their responses) share their clock readings, and take the lock once more to complete their
+//! entries. Readers hold the lock only to copy a few entries at a time.
 //!
-//! Invariants: an entry is created when its request arrives, and is complete before the response is sent. A frame that is
-//! dispatched again keeps its entry. An entry stores only the names and offsets of a request.
+//! Invariants:
+//! - An entry is created when its request arrives, and is complete before the response is sent.
+//! - A frame that is dispatched again keeps its entry.
+//! - From the body of a request, an entry stores only names and offsets, and never records.
 
 mod contents;
 
@@ -31,61 +34,61 @@ use crate::api::produce::request::ProduceRequest;
 use crate::connection_state::ConnectionState;
 use crate::server::BrokerService;
 
-/// The number of entries that are kept.
+/// The capacity of the request log.
 const MAX_ENTRIES: usize = 10_000;
-/// How many entries a reader copies before it lets requests have the lock.
+/// How many entries a reader copies before it releases the lock for waiting requests.
 const COPY_STEP: usize = 128;
 
 /// A rule that has fired for a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Fired {
-    /// The number of the rule.
+    /// The id of the rule.
     pub rule: u64,
-    /// The error that it injects. Such a rule affects only the parts of the request that get this error.
+    /// The error that the rule injects, if any. The rule then counts as affecting only the parts of the request that get this error.
     pub error: Option<ErrorCode>,
 }
 
-/// How a request has ended.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Ending {
-    /// The time since its arrival.
+    /// The time from the request's arrival to its completion.
     pub took: Duration,
-    /// The first error in its response, even if that was never sent.
+    /// The first error in the response, even if the response was never sent.
     pub error: ErrorCode,
-    /// The bytes of its response: 0 if it needs none, and `None` if the connection has ended first.
+    /// The size of the response. 0 if the request needs no response, and `None` if the connection closed first.
     pub response_bytes: Option<usize>,
 }
 
-/// One request.
+/// The request log's entry for one request.
 #[derive(Clone)]
 pub struct Entry {
-    /// Grows by one with each entry.
+    /// The sequence number, which increases by one with each entry.
     pub seq: u64,
-    /// When it has arrived.
+    /// When the request arrived.
     pub arrived: Instant,
-    /// The node that has received it.
+    /// The node that received the request.
     pub node: i32,
-    /// The node that has sent it, or `None` for a client.
+    /// The node that sent the request, or `None` for a client.
     pub from: Option<i32>,
-    /// Identifies its connection, and can be upgraded while that is open.
+    /// Identifies the request's connection. The reference can be upgraded as long as the connection is open.
     pub connection: Weak<()>,
-    /// The key of its API.
+    /// The API key.
     pub api: i16,
-    /// The version of its API.
+    /// The API version.
     pub version: i16,
     /// See [`weak_acks`].
     pub weak_acks: Option<i16>,
-    /// Whether it is a Fetch request with `isolation.level=read_uncommitted`.
+    /// Whether this is a Fetch request with `isolation.level=read_uncommitted`.
     pub reads_uncommitted: bool,
-    /// Its bytes, without the size field.
+    /// The size of the request, without its size field.
     pub request_bytes: usize,
-    /// The number of the rule that is expected to fire for it.
+    /// The id of the rule that is expected to fire for the request.
     reserved_by: Option<u64>,
     fired: Option<Fired>,
-    /// `None` while it waits.
+    /// The outcome. `None` while the request is in progress.
     pub ending: Option<Ending>,
     contents: Arc<Contents>,
-    /// The way to end the wait of a parked fetch.
+    /// If the request is a parked fetch, a handle that makes it respond immediately.
     wait: Option<Arc<dyn EarlyResponse>>,
 }
 
@@ -95,7 +98,7 @@ impl Entry {
         self.contents.client()
     }
 
-    /// Passes all that the request was about to `found`. A topic comes before its partitions.
+    /// Calls `found` with each resource that the request names. A topic comes before its partitions.
     pub fn subjects(&self, found: &mut dyn FnMut(Subject<'_>)) {
         self.contents.subjects().for_each(found);
     }
@@ -105,7 +108,7 @@ impl Entry {
         self.contents.parts()
     }
 
-    /// The first error in the selected parts of the response.
+    /// The first error in the parts of the response that `selector` selects.
     pub fn error(&self, selector: &Selector) -> Option<ErrorCode> {
         self.errors(selector).next()
     }
@@ -121,26 +124,27 @@ impl Entry {
         })
     }
 
-    /// The number of the rule that has affected the selected parts of the request.
+    /// The id of the rule that affected the selected parts of the request, if any.
     pub fn rule(&self, selector: &Selector) -> Option<u64> {
         let Fired { rule, error } = self.fired?;
+        // A rule that injects an error may have failed only partitions that are not selected.
         let is_unaffected = selector.names_partitions()
             && error.is_some()
             && !self.errors(selector).any(|found| Some(found) == error);
         (!is_unaffected).then_some(rule)
     }
 
-    /// Whether it is a fetch that waits for records.
+    /// Whether the request is a fetch that is waiting for records.
     pub fn is_parked(&self) -> bool {
         self.wait.is_some()
     }
 
-    /// Whether some names did not fit into the entry.
+    /// Whether the entry is truncated, because not all names of the request fit into it.
     pub fn is_cut(&self) -> bool {
         self.contents.is_cut
     }
 
-    /// Whether it meets all conditions of a query.
+    /// Whether the entry meets all conditions of a query.
     pub fn matches(&self, query: &Query) -> bool {
         let Query { selector, since, error, rule } = query;
         self.seq >= *since
@@ -149,7 +153,7 @@ impl Entry {
             && error.is_none_or(|error| self.errors(selector).any(|found| found == error))
     }
 
-    /// Whether the parts that did not fit might meet the conditions of a query.
+    /// Whether the entry is truncated, and the omitted names might have matched the query.
     fn may_hide_match(&self, query: &Query) -> bool {
         self.is_cut()
             && self.check(|request| query.selector.matches_header(request))
@@ -163,38 +167,39 @@ impl Entry {
     }
 }
 
-/// Conditions on entries. All must hold.
+/// The conditions that an entry must all meet to be selected.
 #[derive(Debug, Default)]
 pub struct Query {
     /// The conditions on the request.
     pub selector: Selector,
-    /// The lowest [`Entry::seq`].
+    /// The lowest [`Entry::seq`] to select.
     pub since: u64,
-    /// An error in the selected parts of the response.
+    /// An error that must occur in the selected parts of the response.
     pub error: Option<ErrorCode>,
-    /// [`Entry::rule`].
+    /// The rule that must have affected the request. See [`Entry::rule`].
     pub rule: Option<u64>,
 }
 
-/// Why the journal may lack requests that match a [`Query`].
+/// Why the request log may be missing requests that match a [`Query`].
 #[derive(Clone, Copy, Debug)]
 pub enum Gap {
-    /// The entries below this number have made room for newer ones.
+    /// The entries below this sequence number were evicted to make room for newer ones.
     Dropped(u64),
-    /// The entry with this number lacks some of its topics and partitions.
+    /// The entry with this sequence number is truncated, and lacks some of its topics and partitions.
     Cut(u64),
 }
 
 #[derive(Default)]
 struct Ring {
     entries: VecDeque<Entry>,
-    /// The entries below this number have made room for newer ones. Those that were cleared are not missed.
+    /// The entries below this sequence number were evicted. Entries removed by [`Journal::clear`] do not count as evicted.
     dropped: u64,
+    /// The sequence number of the next entry.
     next: u64,
 }
 
 impl Ring {
-    /// The place of the first entry with this number or a higher one.
+    /// The index of the first entry whose sequence number is at least `seq`.
     fn position(&self, seq: u64) -> usize {
         let first = self.next - self.entries.len() as u64;
         (seq.clamp(first, self.next) - first) as usize
@@ -206,28 +211,30 @@ impl Ring {
     }
 }
 
-/// The newest requests, oldest first.
+/// The request log: the latest requests, oldest first.
 pub struct Journal {
     ring: Mutex<Ring>,
     changed: Arc<Notify>,
-    /// One moment by both clocks, so that a request needs only the steady one.
+    /// The same instant on the monotonic clock and on the wall clock. With this pair, a request needs to read only the monotonic clock.
     origin: (Instant, i64),
 }
 
 impl Journal {
-    /// An empty journal. It notifies `changed` when a request was handled, and when a parked one has ended.
+    /// Creates an empty request log. It notifies `changed` whenever requests have been handled, or a parked request has completed.
     pub fn new(changed: Arc<Notify>) -> Arc<Self> {
         Arc::new(Self { ring: Mutex::default(), changed, origin: (Instant::now(), net::wall_ms()) })
     }
 
-    /// [`Entry::arrived`] in milliseconds since 1970.
+    /// Converts [`Entry::arrived`] to milliseconds since 1970.
     pub fn wall_ms(&self, arrived: Instant) -> i64 {
         self.origin.1 + (arrived - self.origin.0).as_millis() as i64
     }
 
-    /// Copies the entries from `since` on. Also returns the number of the next entry.
+    /// Copies the entries whose sequence number is at least `since`. Also returns the sequence number of the next entry.
     fn copy(&self, mut since: u64) -> (Vec<Entry>, u64) {
         let (mut entries, next) = (Vec::new(), self.ring.lock().next);
+
+        // Copy in steps, and let waiting requests take the lock in between. Reserve the memory before taking the lock.
         while since < next {
             entries.reserve(COPY_STEP);
             let ring = self.ring.lock();
@@ -239,14 +246,14 @@ impl Journal {
         (entries, next)
     }
 
-    /// The entries that match, and the number of the next entry.
+    /// Returns the matching entries, and the sequence number of the next entry.
     pub fn find(&self, query: &Query) -> (Vec<Entry>, u64) {
         let (mut entries, next) = self.copy(query.since);
         entries.retain(|entry| entry.matches(query));
         (entries, next)
     }
 
-    /// The number of entries that match, and why more requests may have.
+    /// Counts the matching entries. Also returns a [`Gap`] if the count may be too low.
     pub fn count(&self, query: &Query) -> (usize, Option<Gap>) {
         let (mut count, mut gap) = (0, None);
         let (entries, _) = self.copy(query.since);
@@ -254,6 +261,7 @@ impl Journal {
         if query.since < dropped {
             gap = Some(Gap::Dropped(dropped));
         }
+
         for entry in entries {
             if entry.matches(query) {
                 count += 1;
@@ -264,15 +272,15 @@ impl Journal {
         (count, gap)
     }
 
-    /// Forgets all entries. The numbers go on.
+    /// Removes all entries. The sequence numbers do not restart.
     pub fn clear(&self) {
         let mut ring = self.ring.lock();
         ring.entries.clear();
         ring.dropped = 0;
     }
 
-    /// Makes the parked fetches at these nodes answer with what is there, if they are selected. Returns their numbers.
-    /// Those that one of the rules in `exempt_rules` has reserved go on waiting.
+    /// Makes the selected parked fetches on `nodes` respond immediately with the available data, and returns their sequence
+    /// numbers. A fetch keeps waiting if it is reserved by one of the `exempt_rules`.
     pub fn hurry(&self, selector: &Selector, nodes: &[i32], exempt_rules: &[u64]) -> Vec<u64> {
         let query = Query { selector: selector.clone(), ..Query::default() };
         let (entries, _) = self.copy(0);
@@ -285,19 +293,20 @@ impl Journal {
         selected.inspect(|(_, wait)| wait.answer_now()).map(|(entry, _)| entry.seq).collect()
     }
 
-    /// Whether one of these requests still waits.
+    /// Whether any of the requests with these sequence numbers is still in progress.
     pub fn has_waiting(&self, seqs: &[u64]) -> bool {
         let mut ring = self.ring.lock();
         seqs.iter().any(|seq| ring.entry(*seq).is_some_and(|entry| entry.ending.is_none()))
     }
 
-    /// Records that a rule has fired for the request with this number.
+    /// Records that a rule has fired for the request with the sequence number `seq`.
     pub fn set_fired(&self, seq: u64, fired: Fired) {
         if let Some(entry) = self.ring.lock().entry(seq) {
             entry.fired = Some(fired);
         }
     }
 
+    /// Stores the outcomes of requests. Notifies the waiters even if `ends` is empty, because a request without an entry may have changed something.
     fn end(&self, ends: &[Completion]) {
         if !ends.is_empty() {
             let (now, mut ring) = (Instant::now(), self.ring.lock());
@@ -312,15 +321,15 @@ impl Journal {
     }
 }
 
-/// The number of an entry, [`Ending::error`] and [`Ending::response_bytes`].
+/// An entry's sequence number, with the values for [`Ending::error`] and [`Ending::response_bytes`].
 type Completion = (u64, ErrorCode, Option<usize>);
 
-/// Serves a request that rules have matched, in place of the broker.
+/// Handles a request in place of the broker, because fault injection rules match it.
 pub trait Interceptor {
-    /// The number of the rule that is expected to fire for the request.
+    /// The id of the rule that is expected to fire for the request.
     fn reserved_by(&self) -> Option<u64>;
 
-    /// Like [`Service::call`]. `seq` is the number of the request's entry.
+    /// Like [`Service::call`]. `seq` is the sequence number of the request's entry.
     fn serve(
         self: Arc<Self>,
         seq: u64,
@@ -330,41 +339,42 @@ pub trait Interceptor {
     ) -> RequestOutcome;
 }
 
-/// The entry of a request that has not ended.
+/// The entry of a request that is still in progress.
 struct OpenEntry {
     seq: u64,
     contents: Arc<Contents>,
-    /// The metadata at the arrival.
+    /// The metadata at the time the request arrived.
     image: Arc<MetadataImage>,
 }
 
 impl OpenEntry {
+    /// Runs `write`, and stores the errors and offsets that the handler reports. Also returns the first error.
     fn observe<T>(&self, write: impl FnOnce() -> T) -> (T, ErrorCode) {
         observe(self.contents.clone(), self.image.clone(), write)
     }
 }
 
-/// Writes the requests of one connection into the journal.
+/// Records the requests of one connection in the request log.
 pub struct Recorder {
     journal: Arc<Journal>,
     broker: Arc<BrokerService>,
     node: i32,
-    /// The node that has opened the connection. Its requests get an entry only if a rule matches them.
+    /// The node that opened the connection, or `None` for a client. A node's request gets an entry only if a rule matches it.
     from: Option<i32>,
     /// See [`Entry::connection`].
     connection: Arc<()>,
-    /// Whether this turn has had a request, even one without an entry: the fetch of a follower may have committed records.
+    /// Whether any request was handled in this turn. Requests without an entry count too, because a follower's fetch can commit records that a waiter is interested in.
     has_served: bool,
-    /// The arrival of the requests of this turn.
+    /// The arrival time that all requests of this turn share.
     arrived: Option<Instant>,
-    /// The requests that have ended in this turn.
+    /// The requests that have completed in this turn.
     ends: Vec<Completion>,
-    /// The key, version and correlation id of the frame that will be passed again, and its entry.
+    /// The request that got [`RequestOutcome::Early`] and will be dispatched again: its first bytes (API key, version and correlation id), and its entry.
     early: Option<([u8; 8], Option<OpenEntry>)>,
 }
 
 impl Recorder {
-    /// For a connection to the broker of `node`, which the node `from` or a client has opened.
+    /// Creates a recorder for a connection to the broker `node`. `from` is the node that opened the connection, or `None` for a client.
     pub fn new(journal: Arc<Journal>, broker: Arc<BrokerService>, node: i32, from: Option<i32>) -> Self {
         Self {
             journal,
@@ -379,12 +389,12 @@ impl Recorder {
         }
     }
 
-    /// Whether this frame was here before, and has got [`RequestOutcome::Early`].
+    /// Whether this frame is being dispatched again after [`RequestOutcome::Early`].
     pub fn is_again(&self, frame: &[u8]) -> bool {
         self.early.as_ref().is_some_and(|(start, _)| frame.starts_with(start))
     }
 
-    /// Lets the broker or the interceptor serve a frame.
+    /// Passes a frame to the interceptor if there is one, or else to the broker, and records the outcome.
     pub fn call(
         &mut self,
         connection: &mut ConnectionState,
@@ -393,18 +403,24 @@ impl Recorder {
         interceptor: Option<Arc<dyn Interceptor>>,
     ) -> RequestOutcome {
         self.has_served = true;
+
+        // A frame that is dispatched again keeps its entry, so that the request is logged only once.
         let open = if self.is_again(frame) {
             self.early.take().and_then(|(_, open)| open)
         } else {
             self.abandon_early_request();
             self.begin(frame, interceptor.as_deref())
         };
+
+        // Handle the request. If it has an entry, collect the result of each partition there.
         let len_before = out.len();
         let (outcome, error) = match (&open, interceptor) {
             (Some(open), Some(rules)) => open.observe(|| rules.serve(open.seq, connection, frame, out)),
             (Some(open), None) => open.observe(|| self.broker.call(connection, frame, out)),
             (None, _) => (self.broker.call(connection, frame, out), ErrorCode::NONE),
         };
+
+        // A finished request is queued for `turn_ended`, which completes all entries of the turn under one lock. The entry of any other request stays open.
         let response_bytes = match outcome {
             RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out.len().saturating_sub(len_before)),
             RequestOutcome::Close(_) => None,
@@ -418,7 +434,7 @@ impl Recorder {
         outcome
     }
 
-    /// Completes the entries of this turn. Its responses are sent next.
+    /// Completes the entries of this turn. Must be called before the turn's responses are sent.
     pub fn turn_ended(&mut self) {
         if std::mem::take(&mut self.has_served) {
             self.journal.end(&self.ends);
@@ -427,17 +443,21 @@ impl Recorder {
         }
     }
 
-    /// Makes the entry of a request, if it gets one.
+    /// Creates the entry for a request. Returns `None` if the header is malformed, or if another node sent the request and no rule matches it.
     fn begin(&mut self, frame: &[u8], interceptor: Option<&dyn Interceptor>) -> Option<OpenEntry> {
         if self.from.is_some() && interceptor.is_none() {
             return None;
         }
+
+        // Parse the request before taking the lock, which all connections of the cluster share.
         let header = HeaderView::parse(frame).ok()?;
         let image = self.broker.image();
         let mut contents = Contents::new(&header.client_id(frame).unwrap_or_default());
         self.broker.subjects_behind(&header, frame, &mut |subject| contents.add(subject));
         let (contents, reserved_by) = (Arc::new(contents), interceptor.and_then(Interceptor::reserved_by));
         let arrived = *self.arrived.get_or_insert_with(Instant::now);
+
+        // Add the entry, and evict the oldest one if the log is full.
         let mut ring = self.journal.ring.lock();
         if ring.entries.len() == MAX_ENTRIES {
             ring.entries.pop_front();
@@ -465,6 +485,7 @@ impl Recorder {
         Some(OpenEntry { seq, contents, image })
     }
 
+    /// Wraps a pending response, so that its entry is completed when the response is ready.
     fn park(
         &self,
         open: Option<OpenEntry>,
@@ -473,11 +494,14 @@ impl Recorder {
         wait: Option<&Arc<dyn EarlyResponse>>,
     ) -> RequestOutcome {
         let Some(open) = open else { return outcome };
+
+        // Store the handle with which `Journal::hurry` completes a parked fetch early.
         if wait.is_some()
             && let Some(entry) = self.journal.ring.lock().entry(open.seq)
         {
             entry.wait = wait.cloned();
         }
+
         let parked = |response| Box::pin(Parked { journal: Some(self.journal.clone()), open, error, response });
         match outcome {
             RequestOutcome::Pending(response) => RequestOutcome::Pending(parked(response)),
@@ -487,7 +511,7 @@ impl Recorder {
         }
     }
 
-    /// Ends the entry of a frame that is not passed again after all.
+    /// Completes the entry of a request that got [`RequestOutcome::Early`], but was never dispatched again.
     fn abandon_early_request(&mut self) {
         if let Some((_, Some(open))) = self.early.take() {
             self.ends.push((open.seq, ErrorCode::NONE, None));
@@ -502,12 +526,12 @@ impl Drop for Recorder {
     }
 }
 
-/// A pending answer that ends its entry.
+/// A pending response that completes its entry when it is ready, or when it is dropped.
 struct Parked {
-    /// `None` once the entry has ended.
+    /// `None` once the entry is complete.
     journal: Option<Arc<Journal>>,
     open: OpenEntry,
-    /// A rule may keep a response back, so the error can be known before the last poll.
+    /// The first error so far. It can be known before the last poll, because a rule may delay a response that is already built.
     error: ErrorCode,
     response: PendingResponse,
 }
@@ -521,6 +545,7 @@ impl Future for Parked {
         if !self.error.is_error() {
             self.error = error;
         }
+
         if let Poll::Ready(out) = &polled
             && let Some(journal) = self.journal.take()
         {
@@ -538,8 +563,9 @@ impl Drop for Parked {
     }
 }
 
-/// The `acks` of a Produce request, unless it is `all`, as for every transactional one.
+/// The `acks` of a Produce request. `None` for `acks=all`, for other APIs, and for transactional requests, which always use `acks=all`.
 pub fn weak_acks(header: &HeaderView, frame: &[u8]) -> Option<i16> {
+    // `acks` follows the transactional id, which exists from version 3. These are its encodings for null.
     let no_transactional_id: &[u8] = match (header.api_key, header.api_version) {
         (ApiKey::PRODUCE, ..3) => &[],
         (ApiKey::PRODUCE, 3..9) => &[0xff, 0xff],
@@ -551,7 +577,7 @@ pub fn weak_acks(header: &HeaderView, frame: &[u8]) -> Option<i16> {
 }
 
 fn reads_uncommitted(header: &HeaderView, frame: &[u8]) -> bool {
-    // The isolation level follows the wait and the two size limits, and before version 15 also the replica id.
+    // The isolation level follows `max_wait_ms`, `min_bytes` and `max_bytes`. Before version 15, the replica id precedes them.
     let position = match (header.api_key, header.api_version) {
         (ApiKey::FETCH, ..4) => return true,
         (ApiKey::FETCH, 4..15) => 16,

@@ -1,6 +1,6 @@
 //! Lets the control API read topics, logs, groups and transactions, and send requests without a connection.
 //!
-//! The async methods need the runtime of the broker.
+//! The async methods must run on the broker's runtime.
 
 mod groups;
 mod logs;
@@ -27,28 +27,28 @@ use crate::metadata_cache::{self, GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC}
 use crate::metrics::OpenConnection;
 use crate::server::BrokerService;
 
-/// A transactional id, as its coordinator knows it.
+/// The state of a transactional id at its coordinator.
 #[derive(Clone, Copy, Debug)]
 pub struct SeenTransaction {
-    /// Kafka's name of its state.
+    /// Kafka's name for the transaction's state.
     pub state: &'static str,
-    /// `transaction.timeout.ms` of its producer.
+    /// The producer's `transaction.timeout.ms`.
     pub timeout_ms: i32,
 }
 
 /// Why [`BrokerService::request`] got no response.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
-    /// The request cannot be encoded, or the response decoded.
+    /// The request cannot be encoded, or the response cannot be decoded.
     #[error("{0}")]
     Codec(String),
     /// The broker would have closed the connection for this reason.
     #[error("{0}")]
     Closed(String),
-    /// A forwarded request has failed.
+    /// The request was forwarded to the controller, and got no response.
     #[error("the controller does not respond")]
     NoController,
-    /// It is a Produce request with acks=0.
+    /// The request is a Produce with acks=0.
     #[error("the request has no response")]
     NoResponse,
 }
@@ -59,7 +59,7 @@ impl RequestError {
     }
 }
 
-/// Whether a topic is one of Kafka's own.
+/// Whether a topic is one of Kafka's internal topics.
 pub fn is_internal(topic: &str) -> bool {
     metadata_cache::is_internal(topic)
 }
@@ -69,17 +69,17 @@ pub const GROUPS_TOPIC: &str = GROUP_METADATA_TOPIC;
 /// The topic whose leaders coordinate transactions.
 pub const TRANSACTIONS_TOPIC: &str = TRANSACTION_STATE_TOPIC;
 
-/// The partition of a coordinator's topic that has a group or a transactional id.
+/// The partition of a coordinator's topic that owns a group id or a transactional id.
 pub fn partition_of_id(id: &str, partitions: usize) -> i32 {
     partition_for(id, i32::try_from(partitions).unwrap_or(i32::MAX))
 }
 
 impl BrokerService {
-    /// Handles a request with all rights and without a quota. Its response must have no records.
+    /// Handles a request in-process, without authorization or quotas. The response must not contain records.
     ///
     /// # Errors
     ///
-    /// A client would have lost its connection.
+    /// There is no response that can be decoded. See [`RequestError`].
     pub async fn request<Q: Request + Encodable>(
         &self,
         version: i16,
@@ -93,11 +93,15 @@ impl BrokerService {
         guard::decode_response::<Q>(version, response.slice(body..)).map_err(RequestError::codec)
     }
 
+    /// Dispatches a request frame, and returns the response without its size field.
     async fn respond(&self, mut frame: BytesMut) -> Result<Bytes, RequestError> {
+        // The handlers need a connection, so create a local one that serves only this request.
         let localhost = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let principal = Arc::new(Principal::anonymous());
         let info = ConnectionInfo { listener: "".into(), peer: localhost, local: localhost, principal };
         let mut connection = ConnectionState::new(&info, None, OpenConnection::default());
+
+        // After `Early`, the same frame must be dispatched again once the wait is over.
         let mut out = loop {
             let mut out = Outbox::new();
             let outcome = api::dispatch(&self.ctx, &mut connection, &mut frame, &mut out);
@@ -114,10 +118,11 @@ impl BrokerService {
                 RequestOutcome::Close(reason) => return Err(RequestError::Closed(reason)),
             }
         };
+
         Ok(Bytes::from(std::mem::take(out.buffer())).split_off(size_of::<i32>()))
     }
 
-    /// All configurations of a topic, as DescribeConfigs has them. It does not ask ZooKeeper, which may be away.
+    /// All properties of a topic, as DescribeConfigs returns them. They come from the broker's metadata, because ZooKeeper may be unavailable.
     pub fn topic_configs(&self, topic: &str) -> Vec<DescribeConfigsResourceResult> {
         let resource = DescribeConfigsResource::default()
             .with_resource_type(resource_type::TOPIC)
@@ -128,11 +133,11 @@ impl BrokerService {
         described.results.into_iter().flat_map(|result| result.configs).collect()
     }
 
-    /// A transactional id. `None` if nobody has used it.
+    /// The state of a transactional id. `None` if the id is unknown.
     ///
     /// # Errors
     ///
-    /// This broker does not coordinate it now.
+    /// This broker is not currently the id's coordinator.
     pub fn seen_transaction(&self, id: &str) -> Result<Option<SeenTransaction>, ErrorCode> {
         let known = self.ctx.transactions.describe(id)?;
         Ok(known.map(|known| SeenTransaction { state: known.state.name(), timeout_ms: known.timeout_ms }))

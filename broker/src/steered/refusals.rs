@@ -19,43 +19,47 @@ pub use crate::metrics::error_codes::with_first_error;
 use crate::server::BrokerService;
 use crate::wire::TopicKey;
 
-/// The APIs that can fail for single partitions or topics.
+/// The APIs for which an error can be injected for individual partitions or topics.
 const PARTIAL_FAILURE_APIS: [i16; 5] =
     [ApiKey::PRODUCE, ApiKey::FETCH, ApiKey::LIST_OFFSETS, ApiKey::OFFSET_COMMIT, ApiKey::METADATA];
 
-/// Whether a partition of a topic is meant. A request that names only the topic has the partition -1.
+/// A predicate that selects partitions by topic name and index. The index is -1 if the request names only the topic.
 pub type Partitions<'a> = &'a dyn Fn(&str, i32) -> bool;
 
 /// See [`BrokerService::refuse_later`].
 pub type LateRefusal = Box<dyn FnOnce(ErrorCode) -> PendingResponse + Send>;
 
 impl BrokerService {
-    /// Passes all that a request is about to `found`. `frame` is the request without its size field, before it is served.
+    /// Calls `found` with each resource that a request names. `frame` is the request without its size field, and must not
+    /// have been handled yet. `found` must not call the broker.
     ///
-    /// Topic ids become names, and unknown ids are left out. A fetch in a session is also about the partitions of the
-    /// session. A partition may come twice; its first offset counts. A malformed request gives some or none. `found` must not call the broker.
+    /// Topic ids are translated to names, and unknown ids are omitted. An incremental fetch also names all partitions of its
+    /// session. A partition may be reported twice, in which case its first offset applies. For a malformed request, some or
+    /// all resources are missing.
     pub fn subjects(&self, frame: &[u8], found: &mut dyn FnMut(Subject<'_>)) {
         if let Ok(header) = HeaderView::parse(frame) {
             self.subjects_behind(&header, frame, found);
         }
     }
 
-    /// [`Self::subjects`] for a caller that has read the header.
+    /// Like [`Self::subjects`], for a caller that has already parsed the header.
     pub(super) fn subjects_behind(
         &self,
         header: &HeaderView,
         frame: &[u8],
         found: &mut dyn FnMut(Subject<'_>),
     ) {
-        // The broker closes the connection of a malformed request.
+        // A malformed request needs no handling here, because the broker closes its connection.
         let _ = subjects::find(&self.ctx, header, frame, found);
     }
 
-    /// Takes the place of [`net::Service::call`]: answers a request with the error `code`, and does nothing for it.
+    /// Like [`net::Service::call`], but responds with the error `code` instead of executing the request.
     ///
-    /// With `only`, a Produce, Fetch, ListOffsets or OffsetCommit fails for those partitions, a Metadata for those topics,
-    /// and each is served for the others. All other APIs fail as a whole. A Produce with acks=0 closes the connection. After
-    /// [`RequestOutcome::Early`], the same frame must be refused again.
+    /// With `only`, a Produce, Fetch, ListOffsets or OffsetCommit request fails just for the selected partitions, and a Metadata
+    /// request just for the selected topics. The rest of the request is handled normally. All other APIs fail as a whole.
+    ///
+    /// A Produce request with acks=0 closes the connection. After [`RequestOutcome::Early`], the caller must pass the same
+    /// frame to this method again.
     ///
     /// `code` may be NONE only for a Produce without a transactional id, whose records are then silently discarded.
     pub fn refuse(
@@ -67,13 +71,16 @@ impl BrokerService {
         only: Option<Partitions<'_>>,
     ) -> RequestOutcome {
         let can_be_split = frame.first_chunk().is_some_and(|key| PARTIAL_FAILURE_APIS.contains(&i16::from_be_bytes(*key)));
-        // This error is about the connection, and clients do not look for it at a topic.
+        // REBOOTSTRAP_REQUIRED concerns the whole connection, and clients do not look for it in the result of a topic.
         let can_be_split = can_be_split && code != ErrorCode::REBOOTSTRAP_REQUIRED;
+
+        // The handlers find the error in the connection's state. If `only` selects nothing, the request is handled normally.
         let only = only.filter(|_| can_be_split).map(|is_selected| self.selected_partitions(frame, is_selected));
         if only.as_ref().is_none_or(|only| !only.is_empty()) {
             connection.refusal = Some(Arc::new(Refusal { code, only }));
         }
-        // Quotas, metrics and the translation of old versions treat it like any other request.
+
+        // Use the normal entry point, so that quotas, metrics and the translation of old versions apply as usual.
         let outcome = self.call(connection, frame, out);
         connection.refusal = None;
         outcome
@@ -85,8 +92,11 @@ impl BrokerService {
     pub fn refuse_later(&self, connection: &ConnectionState, frame: &[u8]) -> LateRefusal {
         let (ctx, mut connection, mut frame) =
             (self.ctx.clone(), connection.without_connection(), frame.to_vec());
+
         Box::new(move |code| {
             connection.refusal = Some(Arc::new(Refusal { code, only: None }));
+
+            // Dispatch a copy of the request directly, which bypasses quotas and metrics. `None` closes the connection.
             Box::pin(async move {
                 loop {
                     let mut out = Outbox::new();
@@ -103,7 +113,7 @@ impl BrokerService {
         })
     }
 
-    /// The partitions of a request that are meant, by the name and by the id of their topic.
+    /// The selected partitions of a request. Each topic is listed under both its name and its id, because the key that a handler uses depends on the API version.
     fn selected_partitions(&self, frame: &[u8], is_selected: Partitions<'_>) -> HashMap<TopicKey, HashSet<i32>> {
         let (image, mut selected_partitions) = (self.image(), HashMap::<_, HashSet<_>>::new());
         self.subjects(frame, &mut |subject| {
@@ -123,12 +133,12 @@ impl BrokerService {
     }
 }
 
-/// Raises the throttle time in a response to `throttle_ms`. `response` is the part of [`Outbox::buffer`] from the size field
-/// of the response on, and has no other response. Returns `false` if this version has no throttle time.
+/// Raises the throttle time in a response to at least `throttle_ms`. Returns `false` if this version has no throttle time.
+/// The connection is not muted.
 ///
-/// It does not mute the connection.
+/// `response` is the part of [`Outbox::buffer`] that starts at the response's size field. It must not contain any other response.
 pub fn set_throttle(api_key: i16, version: i16, response: &mut [u8], throttle_ms: i32) -> bool {
-    // The size and the correlation id, and in flexible versions a byte for tagged fields.
+    // Skip the size and the correlation id. A flexible header has one more byte, for its tagged fields.
     let start = 8 + usize::from(versions::response_header_version(api_key, version) == 1);
     let body = response.get_mut(start..).unwrap_or_default();
     let at = throttle::position(api_key, version, body);
@@ -137,7 +147,7 @@ pub fn set_throttle(api_key: i16, version: i16, response: &mut [u8], throttle_ms
     true
 }
 
-/// The key and Kafka's name of each API that a broker serves in some mode.
+/// The key and name of each API that a broker serves in at least one mode.
 pub fn apis() -> impl Iterator<Item = (i16, &'static str)> {
     crate::api::APIS.iter().filter_map(|api| Some((api.key, api_name(api.key)?)))
 }
@@ -152,12 +162,12 @@ pub fn api_key(name: &str) -> Option<i16> {
     apis().find(|(_, known)| *known == name).map(|(key, _)| key)
 }
 
-/// All errors, without NONE. [`ErrorCode::name`] has their names.
+/// All error codes except NONE. [`ErrorCode::name`] returns their names.
 pub fn errors() -> impl Iterator<Item = ErrorCode> {
     ErrorCode::ALL.iter().copied().filter(|code| code.is_error())
 }
 
-/// The error with this name, such as `NOT_ENOUGH_REPLICAS`. NONE is no error.
+/// The error code with this name, such as `NOT_ENOUGH_REPLICAS`. Returns `None` for the name `NONE`.
 pub fn error_code(name: &str) -> Option<ErrorCode> {
     errors().find(|code| code.name() == name)
 }

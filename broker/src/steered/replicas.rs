@@ -1,4 +1,4 @@
-//! What the control API needs to move leaders and coordinators, and to clear disk faults. Call it on the broker's runtime.
+//! Supports the control API in moving leaders and coordinators, and in clearing disk faults. These methods must run on the broker's runtime.
 
 use uuid::Uuid;
 
@@ -8,14 +8,15 @@ use crate::replica::partition::Role;
 use crate::server::BrokerService;
 
 impl BrokerService {
-    /// Whether this broker leads the partition, and cannot serve all requests for it yet. A new leader tells no offsets
-    /// until its followers have shown what is committed.
+    /// Whether this broker leads the partition, but cannot serve all requests for it yet. A new leader does not report offsets
+    /// until the fetches of its followers have shown which records are committed.
     pub fn is_taking_over(&self, topic_id: Uuid, partition: i32) -> bool {
         let Ok(partition) = self.ctx.replicas.by_id(topic_id, partition) else { return false };
-        // Its directory is stalled, which is a fault of its own.
+        // The lock is unavailable if the log directory is stalled. That is a separate fault, and not part of a takeover.
         let Some(state) = partition.try_enter() else { return false };
         match &state.role {
             Role::Leader(leadership) => {
+                // Below `min.insync.replicas`, the high watermark cannot advance, so the takeover would never seem to end.
                 partition.high_watermark() < leadership.epoch_start_offset
                     && state.isr.len() >= state.min_isr()
             }
@@ -24,15 +25,15 @@ impl BrokerService {
         }
     }
 
-    /// Ends the pause of this broker's fetcher for the partition, if it follows.
+    /// If this broker follows the partition, makes its fetcher retry now instead of finishing its backoff.
     pub fn follow_at_once(&self, topic_id: Uuid, partition: i32) {
         if let Ok(partition) = self.ctx.replicas.by_id(topic_id, partition) {
             self.ctx.replicas.follow_at_once(&partition);
         }
     }
 
-    /// The topic and the partition whose leader is the coordinator of a group. `None` if the topic is missing; its creation
-    /// has begun then.
+    /// The topic and partition whose leader coordinates a group. If the topic does not exist, this requests its creation, and
+    /// returns `None` if it still does not exist afterwards.
     pub async fn partition_of_group(&self, group: &str) -> Option<(&'static str, i32)> {
         let exists = || self.image().topics.by_name(GROUP_METADATA_TOPIC).is_some();
         if !exists() {
@@ -41,7 +42,7 @@ impl BrokerService {
         exists().then(|| (GROUP_METADATA_TOPIC, self.ctx.groups.partition_for(group)))
     }
 
-    /// The other groups in the partition of `group`. `None` unless this broker has loaded it.
+    /// The other groups in the same partition of `__consumer_offsets` as `group`. `None` unless this broker has loaded that partition.
     pub fn groups_beside(&self, group: &str) -> Option<Vec<String>> {
         let groups = &self.ctx.groups;
         if !groups.is_loaded(groups.partition_for(group)) {
@@ -51,7 +52,7 @@ impl BrokerService {
         Some(groups.list().ok()?.iter().map(|listed| listed.group_id.to_string()).filter(is_in_same_partition).collect())
     }
 
-    /// Whether a log directory is out of service.
+    /// Whether any log directory is offline.
     pub fn has_offline_dir(&self) -> bool {
         self.ctx.replicas.dirs().iter().any(DirState::is_offline)
     }

@@ -4,64 +4,67 @@ use protocol::response_parts::Scope;
 
 use super::refusals::Subject;
 
-/// A name, or the start of names if it ends with `*`.
+/// An exact name, or a prefix followed by `*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamePattern(pub String);
 
 impl NamePattern {
-    /// Whether it stands for this name.
+    /// Whether the pattern matches this name.
     pub fn matches(&self, name: &str) -> bool {
         self.matches_bytes(name.as_bytes())
     }
 
-    /// Whether it stands for these bytes, such as the key of a record.
+    /// Whether the pattern matches these bytes, such as the key of a record.
     pub fn matches_bytes(&self, name: &[u8]) -> bool {
         self.0.strip_suffix('*').map_or(self.0.as_bytes() == name, |start| name.starts_with(start.as_bytes()))
     }
 }
 
-/// Passes all that a request is about to its argument.
+/// A function that calls its argument with each resource that a request names.
 pub type Subjects<'a> = &'a dyn Fn(&mut dyn FnMut(Subject<'_>));
 
-/// What is known of a request before it is served.
+/// The attributes of a request that are known before it is handled.
 #[derive(Clone, Copy)]
 pub struct Asked<'a> {
-    /// The key of its API.
+    /// The API key.
     pub api: i16,
-    /// The node that has received it.
+    /// The node that received the request.
     pub node: i32,
     /// The client id. Empty if there is none.
     pub client: &'a str,
-    /// Called only if a selector needs it: most requests must be decoded for it.
+    /// Lists the request's resources. It is called only if a selector needs them, because most requests must be decoded first.
     pub subjects: Subjects<'a>,
 }
 
-/// Conditions that must all hold. `None` holds for every request.
+/// The conditions that a request must all meet. A field that is `None` matches every request.
 #[derive(Clone, Debug, Default)]
 pub struct Selector {
-    /// The request has one of these keys.
+    /// The request has one of these API keys.
     pub apis: Option<Vec<i16>>,
-    /// This node has received it.
+    /// This node received the request.
     pub node: Option<i32>,
-    /// Its client id.
+    /// The client id matches this pattern.
     pub client: Option<NamePattern>,
-    /// One of its groups.
+    /// The request names a matching group.
     pub group: Option<NamePattern>,
-    /// One of its transactional ids.
+    /// The request names a matching transactional id.
     pub transaction: Option<NamePattern>,
-    /// One of its topics. With `group` or `transaction`, the request names it for that one.
+    /// The request names a matching topic. If `group` or `transaction` is set, the topic must belong to the matching group or transaction.
     pub topic: Option<NamePattern>,
-    /// One of its partitions. With `topic`, it is a partition of that topic.
+    /// The request names this partition. If `topic` is set, the partition must belong to a matching topic.
     pub partition: Option<i32>,
 }
 
 impl Selector {
     /// Whether all conditions hold for a request.
     pub fn matches(&self, request: Asked<'_>) -> bool {
+        // Check the header first, because listing the subjects may require decoding the request.
         let fits_header = self.matches_header(request);
         if !fits_header || !self.names_subjects() {
             return fits_header;
         }
+
+        // A topic belongs to the group and transactional id that precede it. Track whether those match, so that all conditions are checked against the same part of the request.
         let (mut in_group, mut in_transaction) = (self.group.is_none(), self.transaction.is_none());
         let mut is_match = false;
         (request.subjects)(&mut |subject| {
@@ -87,7 +90,7 @@ impl Selector {
             && allows(self.client.as_ref(), request.client)
     }
 
-    /// Whether some of `scope` is selected.
+    /// Whether at least part of `scope` is selected.
     pub fn overlaps(&self, scope: &Scope<'_>) -> bool {
         scope.partition.zip(self.partition).is_none_or(|(index, selected)| index == selected)
             && scope.topic.is_none_or(|topic| allows(self.topic.as_ref(), topic))
@@ -104,17 +107,17 @@ impl Selector {
             && (self.transaction.is_none() || scope.transaction.is_some())
     }
 
-    /// Whether it has a condition on the body of a request.
+    /// Whether the selector has a condition on the body of a request.
     pub(super) fn names_subjects(&self) -> bool {
         self.names_partitions() || self.group.is_some() || self.transaction.is_some()
     }
 
-    /// Whether it is about some partitions, and not about all.
+    /// Whether the selector is restricted to certain topics or partitions.
     pub fn names_partitions(&self) -> bool {
         self.topic.is_some() || self.partition.is_some()
     }
 
-    /// Whether it is about this partition.
+    /// Whether this partition meets the conditions on the topic and the partition.
     pub fn has_partition(&self, topic: &str, index: i32) -> bool {
         self.partition.is_none_or(|partition| partition == index) && allows(self.topic.as_ref(), topic)
     }

@@ -1,4 +1,4 @@
-//! What an entry of the request log keeps of its request: the names in it, each with its error and offset.
+//! The part of a request that the request log stores: the resources that it names, each with its error and offset.
 //!
 //! The names never change. Only the request's connection writes the results, so readers share the contents without a lock.
 
@@ -12,9 +12,9 @@ use smallvec::SmallVec;
 
 use crate::steered::refusals::{Observer, Subject};
 
-/// The most names and partitions in one entry.
+/// The maximum number of names and partitions in one entry.
 const MAX_ITEMS: usize = 256;
-/// The most bytes of all names in one entry.
+/// The maximum total size of the names in one entry.
 const TEXT_BYTES: usize = 2048;
 const NO_OFFSET: i64 = i64::MIN;
 
@@ -28,10 +28,10 @@ enum Kind {
 
 struct Item {
     kind: Kind,
-    /// The number of a partition, or the start of a name in [`Contents::text`].
+    /// For a partition, its index. Otherwise, the position of the item's name in [`Contents::text`].
     value: i32,
     name_len: u8,
-    /// The first error that concerns the item.
+    /// The first error that was reported for this item.
     error: AtomicI16,
     offset: AtomicI64,
 }
@@ -41,17 +41,17 @@ pub(super) struct Contents {
     /// The client id, followed by the names of the items.
     text: CompactString,
     client_len: usize,
-    /// A partition belongs to the last topic before it, and a topic to the last group and transactional id.
+    /// The items in request order. A partition belongs to the preceding topic, and a topic belongs to the preceding group and transactional id.
     items: SmallVec<[Item; 3]>,
     /// The index in `items` of the topic that further partitions can be added to.
     open_topic: Option<usize>,
-    /// Something did not fit, and nothing after it was kept.
+    /// Whether an item did not fit. All later items are then omitted too.
     pub(super) is_cut: bool,
 }
 
 impl Contents {
     pub(super) fn new(client: &str) -> Self {
-        // One character more than a filter can have, so that a shortened id never equals a filter.
+        // Truncate the client id to one character more than the longest filter, so that a truncated id never equals a filter.
         let client_len = client.ceil_char_boundary(usize::from(u8::MAX) + 1);
         Self { text: client[..client_len].into(), client_len, ..Self::default() }
     }
@@ -63,6 +63,7 @@ impl Contents {
             Subject::Transaction(id) => self.push_name(Kind::Transaction, id),
             Subject::Topic(topic) => self.push_name(Kind::Topic, topic),
             Subject::Partition(topic, index) => {
+                // Consecutive partitions of a topic share one copy of its name.
                 if self.open_topic.is_none_or(|at| self.name(&self.items[at]) != topic) {
                     self.push_name(Kind::Topic, topic);
                 }
@@ -121,6 +122,7 @@ impl Contents {
         })
     }
 
+    /// Pairs each item with its scope: the transactional id, group, topic and partition that it belongs to.
     fn scoped(&self) -> impl Iterator<Item = (Scope<'_>, &Item)> {
         let mut scope = Scope::default();
         self.items.iter().map(move |item| {

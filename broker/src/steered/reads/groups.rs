@@ -11,24 +11,24 @@ use protocol::messages::ConsumerProtocolAssignment;
 
 use crate::server::BrokerService;
 
-/// A group, as its coordinator knows it.
+/// The state of a group at its coordinator.
 #[derive(Clone, Debug, Default)]
 pub struct SeenGroup {
     /// `classic`, `consumer`, `share` or `streams`.
     pub kind: &'static str,
-    /// Kafka's name of its state.
+    /// Kafka's name for the group's state.
     pub state: String,
-    /// Whether it has never had members. Its clients choose their partitions themselves.
+    /// Whether the group has never had members, because its consumers assign their partitions manually.
     pub is_simple: bool,
-    /// Its members.
+    /// The members.
     pub members: Vec<SeenMember>,
-    /// The topics that its members want to read.
+    /// The topics that the members subscribe to.
     pub subscribed: BTreeSet<String>,
-    /// The committed offsets. Those of a share group are not at this coordinator.
+    /// The committed offsets. The offsets of a share group are not included, because the share coordinator stores them.
     pub committed: BTreeMap<(String, i32), i64>,
-    /// The time of its latest offset commit, in milliseconds since 1970.
+    /// The time of the latest offset commit, in milliseconds since 1970.
     pub last_commit_ms: Option<i64>,
-    /// The sequence number of the first request that arrived after its last change.
+    /// The sequence number, in the request log, of the first request that arrived after the group last changed.
     pub assigned_at: u64,
 }
 
@@ -41,9 +41,9 @@ pub struct SeenMember {
     pub client: String,
     /// `group.instance.id`.
     pub instance: Option<String>,
-    /// Its host, as Kafka writes it.
+    /// The client's host, in the format of DescribeGroups.
     pub host: String,
-    /// Its partitions. A topic may come more than once.
+    /// The assigned partitions. A topic may occur more than once.
     pub assignment: Vec<(String, Vec<i32>)>,
 }
 
@@ -55,15 +55,17 @@ impl BrokerService {
         self.ctx.groups.loaded_group_ids()
     }
 
-    /// A group. `None` if there is none with this id.
+    /// The state of a group. `None` if no group has this id.
     ///
     /// # Errors
     ///
-    /// This broker does not coordinate it now, or the group has just changed its kind.
+    /// This broker is not currently the group's coordinator, or the group's type changed during the call.
     pub async fn seen_group(&self, id: &str) -> Result<Option<SeenGroup>, ErrorCode> {
         let groups = &*self.ctx.groups;
         let (kind, subscribed) = groups.kind_and_topics(id)?;
         let Some(kind) = kind else { return Ok(None) };
+
+        // Each type of group has its own description, which is converted to the common view.
         let described = match kind {
             "classic" => classic(groups, id),
             "consumer" => consumer(groups, id),
@@ -72,9 +74,12 @@ impl BrokerService {
         };
         let mut group = SeenGroup { kind, ..described.map_err(|(error, _)| error)? };
         group.subscribed.extend(subscribed);
-        // Read after the assignment, so that it is never that of an older one.
+
+        // Read this after the assignment, so that it never refers to an older assignment than the one returned.
         group.assigned_at = groups.assigned_at(id)?;
         group.last_commit_ms = groups.last_commit_ms(id)?;
+
+        // A negative offset means that nothing is committed.
         for (topic, offsets) in groups.fetch(id, None, false).await? {
             let offsets = offsets.into_iter().filter(|fetched| fetched.offset >= 0);
             group
@@ -93,16 +98,16 @@ impl BrokerService {
     ///
     /// # Errors
     ///
-    /// This broker does not coordinate the group now, or cannot commit the change.
+    /// This broker is not currently the group's coordinator, or cannot commit the change.
     pub async fn rebalance_group(&self, group: &str) -> Result<(), ErrorCode> {
         self.ctx.groups.rebalance(group).await
     }
 
-    /// Removes members from a group, as if their sessions had ended.
+    /// Removes members from a group, as if their sessions had expired.
     ///
     /// # Errors
     ///
-    /// This broker does not coordinate the group now, or cannot commit the change.
+    /// This broker is not currently the group's coordinator, or cannot commit the change.
     pub async fn expire_members(&self, group: &str, member_ids: &[String]) -> Result<(), ErrorCode> {
         self.ctx.groups.end_sessions(group, member_ids).await
     }
@@ -110,6 +115,8 @@ impl BrokerService {
 
 fn classic(groups: &GroupCoordinator, id: &str) -> Described {
     let group = groups.describe(id)?;
+
+    // An assignment is opaque to the coordinator. It can be decoded only if the members are consumers.
     let has_consumers = &*group.protocol_type == CONSUMER_PROTOCOL_TYPE;
     let members = group.members.into_iter().map(|member| {
         let assignment = has_consumers.then_some(member.assignment).and_then(|bytes| {
@@ -124,6 +131,7 @@ fn classic(groups: &GroupCoordinator, id: &str) -> Described {
             assignment: topics.map(|topic| (topic.topic.to_string(), topic.partitions)).collect(),
         }
     });
+
     let (state, is_simple) = (group.state.to_owned(), group.protocol_type.is_empty());
     Ok(SeenGroup { state, is_simple, members: members.collect(), ..SeenGroup::default() })
 }
@@ -161,9 +169,11 @@ fn share(groups: &GroupCoordinator, id: &str) -> Described {
     Ok(SeenGroup { state, members: members.collect(), subscribed, ..SeenGroup::default() })
 }
 
-/// The assignment of a member has the partitions that its active tasks read.
+/// Describes a streams group. A member's assignment consists of the partitions that its active tasks read.
 fn streams(groups: &GroupCoordinator, id: &str) -> Described {
     let group = groups.describe_streams(id)?;
+
+    // Collect the input topics of each subtopology, including its repartition topics.
     let parts = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
     let sources: BTreeMap<String, Vec<String>> = (parts.into_iter())
         .map(|mut part| {
@@ -171,6 +181,8 @@ fn streams(groups: &GroupCoordinator, id: &str) -> Described {
             (part.subtopology_id, part.source_topics)
         })
         .collect();
+
+    // A task reads the same partition of every input topic of its subtopology.
     let members = group.members.into_iter().map(|member| {
         let assignment = member.assignment.active_tasks.iter().flat_map(|tasks| {
             let topics = sources.get(&tasks.subtopology_id).into_iter().flatten();
@@ -184,6 +196,7 @@ fn streams(groups: &GroupCoordinator, id: &str) -> Described {
             host: member.client_host,
         }
     });
+
     let (members, subscribed) = (members.collect(), sources.values().flatten().cloned().collect());
     Ok(SeenGroup { state: group.group_state, members, subscribed, ..SeenGroup::default() })
 }

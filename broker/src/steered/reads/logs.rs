@@ -1,4 +1,4 @@
-//! The logs that a broker leads, for readers on other threads.
+//! Lets other threads read the logs that a broker leads.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::hooks::changes::ChangeListener;
 use crate::replica::partition::{LockedLog, Partition, ReadBound, Role};
 use crate::server::BrokerService;
 
-/// How long a new leader gets to learn what is committed. Until then its high watermark may be below the last leader's.
+/// How long to wait for a new leader to learn which records are committed. Until then, its high watermark may be lower than the previous leader's.
 const NEW_LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The log of a leader. It keeps nothing of the broker alive.
+/// A handle for reading a leader's log. It does not keep the broker or the partition alive.
 #[derive(Clone)]
 pub struct LedLog {
     partition: Weak<Partition>,
@@ -27,14 +27,14 @@ pub struct LedLog {
     pub end: i64,
 }
 
-/// Batches of a log, and what has become of their transactions.
+/// Consecutive batches of a log, with the status of their transactions.
 pub struct LogPiece {
-    /// At least one whole batch, unless the log has no more.
+    /// At least one complete batch, unless no committed records are left to read.
     pub slice: LogSlice,
-    /// Records below this offset are deleted, though their batch may be there.
+    /// The log start offset. Records below it are deleted, even if their batch is part of `slice`.
     pub log_start: i64,
     aborted: Vec<AbortedTxn>,
-    /// The producer and the first offset of each open transaction.
+    /// The producer id and the first offset of each open transaction.
     open: Vec<(i64, i64)>,
 }
 
@@ -55,7 +55,7 @@ impl LogPiece {
     }
 }
 
-/// The log is gone, or its disk fails or hangs.
+/// The log cannot be read, because it was removed or its disk has failed or stalled.
 struct Unreadable;
 
 impl From<ReadError> for Unreadable {
@@ -65,13 +65,15 @@ impl From<ReadError> for Unreadable {
 }
 
 impl LedLog {
-    /// Finds the batches from the one with `offset` on. `None` if the log cannot be read. It may wait for the disk.
+    /// Reads committed batches, starting with the one that contains `offset`. `None` if the log cannot be read. This may block on the disk.
     pub fn read(&self, offset: i64, max_bytes: usize) -> Option<LogPiece> {
         let partition = self.partition.upgrade()?;
         let state = partition.try_enter()?;
         let log_start = state.log.log_start_offset();
         let offset = offset.max(log_start);
         let slice = partition.read(&state, offset, max_bytes, ReadBound::HighWatermark, true).ok()?;
+
+        // Collect the aborted and open transactions under the same lock, so that they are consistent with the slice. The producers are listed only if a transaction is open.
         let aborted = state.log.aborted_transactions(offset, slice.upper_offset).ok()?;
         let producers = state.log.producers();
         let all = producers.first_undecided_offset().map(|_| producers.producers()).unwrap_or_default();
@@ -80,7 +82,7 @@ impl LedLog {
         Some(LogPiece { slice, log_start, aborted, open })
     }
 
-    /// The offset of the first record from this time on, or the end. `None` if the log cannot be read.
+    /// The offset of the first record at or after `timestamp`, or [`Self::end`] if there is none. `None` if the log cannot be read.
     pub fn offset_at(&self, timestamp: i64) -> Option<i64> {
         let partition = self.partition.upgrade()?;
         let found =
@@ -90,7 +92,7 @@ impl LedLog {
 }
 
 impl BrokerService {
-    /// For each partition its log, if this broker leads it and its disk responds.
+    /// Returns a handle for the log of each partition. An element is `None` unless this broker leads the partition and its disk responds.
     pub async fn led_logs(&self, partitions: &[(Uuid, i32)]) -> Vec<Option<LedLog>> {
         let deadline = Instant::now() + NEW_LEADER_TIMEOUT;
         let mut logs = Vec::with_capacity(partitions.len());
@@ -104,7 +106,9 @@ impl BrokerService {
     }
 }
 
+/// Returns a handle for a leader's log. If the leader is new, waits until its high watermark is reliable, or until `deadline`.
 async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog> {
+    // A leader's high watermark is reliable once it has reached the start of the leader's epoch.
     let read_offsets = || {
         let state = partition.try_enter()?;
         let Role::Leader(leadership) = &state.role else { return None };
@@ -115,6 +119,8 @@ async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog
             end >= leadership.epoch_start_offset,
         ))
     };
+
+    // Most leaders are not new, so subscribe to changes only after the first check has failed. From then on, listen before each check, so that no change is missed.
     let mut listener: Option<ChangeListener> = None;
     loop {
         let coming = listener.as_ref().map(ChangeListener::coming);

@@ -1,4 +1,4 @@
-//! Finds the topics, partitions, groups and transactional ids that a request is about.
+//! Finds the subjects of a request: the topics, partitions, groups and transactional ids that it names.
 //!
 //! This runs for every request in the request log, so Produce and Fetch are read in place, without an allocation.
 
@@ -21,10 +21,10 @@ use crate::context::Context;
 use crate::share::Member;
 use crate::wire::TopicKey;
 
-/// Something that a request is about.
+/// A resource that a request names, or a detail of the preceding one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject<'a> {
-    /// A topic, where the request names no partitions.
+    /// A topic for which the request names no partitions.
     Topic(&'a str),
     /// A partition of a topic.
     Partition(&'a str, i32),
@@ -32,7 +32,7 @@ pub enum Subject<'a> {
     Offset(i64),
     /// A group. The topics that follow belong to it.
     Group(&'a str),
-    /// The id of the sender in the preceding group.
+    /// The sender's member id in the preceding group.
     Member(&'a str),
     /// A transactional id. The topics that follow belong to it.
     Transaction(&'a str),
@@ -53,9 +53,9 @@ pub struct SubjectKinds {
     pub transactions: bool,
 }
 
-/// No topic has a longer name. Such a name is left out, because it would be repeated for each of its partitions.
+/// The maximum length of a topic name. Longer names are omitted, because a name is repeated for each of its partitions.
 const MAX_TOPIC_NAME_BYTES: usize = 249;
-/// A fetch that takes more partitions out of its session is not read further. This bounds the memory for them.
+/// Parsing stops if a fetch removes more partitions than this from its session. This bounds the memory that they need.
 const MAX_FORGOTTEN_PARTITIONS: usize = 100_000;
 /// The key types of FindCoordinator.
 const GROUP_KEY: i8 = 0;
@@ -81,7 +81,7 @@ impl<'a> TopicRef<'a> {
 
 struct Finder<'a> {
     ctx: &'a Context,
-    /// Only topic ids need it.
+    /// The metadata, which is loaded lazily because only topic ids need it.
     image: LazyCell<Arc<MetadataImage>, &'a dyn Fn() -> Arc<MetadataImage>>,
     found: &'a mut dyn FnMut(Subject<'_>),
 }
@@ -98,6 +98,8 @@ pub(super) fn find(
     let mut finder = Finder { ctx, image: LazyCell::new(&load), found };
     let form = Form { version, flexible: is_flexible(key, version) };
     let mut fields = Reader::new(frame.get(header.body_start..)?);
+
+    // Produce and Fetch are read in place, and all other requests are decoded in full. An old version is first translated to one that the codec supports, except for ListOffsets version 0, which has its own type.
     match key {
         ApiKey::PRODUCE => finder.produce(&mut fields, form),
         ApiKey::FETCH => finder.fetch(&mut fields, form),
@@ -156,7 +158,7 @@ impl Finder<'_> {
             TopicRef::Name(name) => Some(name).filter(|name| name.len() <= MAX_TOPIC_NAME_BYTES),
             TopicRef::Id(id) => self.image.topics.by_id(id).map(|topic| &*topic.name),
         };
-        // The indexes may be read from the request, so all of them are taken even without a name.
+        // Consume the iterator even if the topic is unknown, because it may be advancing the reader of the request.
         for (index, offset) in partitions {
             if let Some(name) = name {
                 (self.found)(Subject::Partition(name, index));
@@ -175,7 +177,7 @@ impl Finder<'_> {
         self.of(TopicRef::Id(id), indexes);
     }
 
-    /// Reads a list of topics with their partitions. `rest` reads the fields after the index, and returns the offset if any.
+    /// Reads an array of topics with their partitions, without allocating. `rest` reads the fields that follow a partition's index, and returns its offset if it has one.
     fn in_place(
         &mut self,
         fields: &mut Reader<'_>,
@@ -192,6 +194,8 @@ impl Finder<'_> {
                 Some((index, offset))
             });
             self.with_offsets(topic, indexes);
+
+            // The iterator stops at the first malformed partition. The rest of the request cannot be read in that case.
             (left == 0).then(|| fields.end_struct(form).ok())??;
         }
         Some(())
@@ -203,26 +207,32 @@ impl Finder<'_> {
         {
             self.transaction(id);
         }
-        // The acks and the timeout.
+        // Skip `acks` and the timeout.
         fields.bytes(6).ok()?;
         self.in_place(fields, form, |fields| fields.nullable_bytes(form).ok().map(|_| None))
     }
 
     fn fetch(&mut self, fields: &mut Reader<'_>, form: Form) -> Option<()> {
         let since = |first: i16, bytes: usize| if form.version >= first { bytes } else { 0 };
-        // The replica id up to version 14, the wait, two sizes and the isolation level.
+
+        // Skip the replica id (up to version 14), `max_wait_ms`, `min_bytes`, `max_bytes` and the isolation level.
         fields.bytes(12 - since(15, 4) + since(3, 4) + since(4, 1)).ok()?;
         let (session, epoch) =
             if form.version >= 7 { (fields.i32().ok()?, fields.i32().ok()?) } else { (0, -1) };
+
         self.in_place(fields, form, |fields| {
-            // The leader epoch comes before the offset. The last fetched epoch, the log start and the size follow it.
+            // Skip the current leader epoch before the offset. After it, skip the last fetched epoch, the log start offset and `partition_max_bytes`.
             fields.bytes(since(9, 4)).ok()?;
             let offset = fields.i64().ok()?;
             fields.bytes(since(12, 4) + since(5, 8) + 4).ok().map(|_| Some(offset))
         })?;
+
+        // An incremental fetch lists only the partitions that have changed, but it reads all partitions of its session.
         let Some(session) = (epoch > 0).then(|| self.ctx.sessions.find(session)).flatten() else {
             return Some(());
         };
+
+        // Report the session's partitions, except for those that this request removes.
         let mut forgotten = HashSet::new();
         for _ in 0..fields.count(form).ok()? {
             let topic = TopicRef::read(fields, form)?;
@@ -232,6 +242,7 @@ impl Finder<'_> {
             }
             fields.end_struct(form).ok()?;
         }
+
         for requested in session.lock().requested() {
             let (topic, index) = &requested.key;
             let topic = match topic {
@@ -253,6 +264,8 @@ impl Finder<'_> {
         for topic in &request.topics {
             self.with_id(topic.topic_id, topic.partitions.iter().map(|p| p.partition_index));
         }
+
+        // A request in an existing share session also reads the session's partitions, except for those that it removes.
         if request.share_session_epoch > 0 {
             let member = Member { group: group.into(), id: id.into() };
             let forgotten: HashSet<_> = (request.forgotten_topics_data.iter())
@@ -267,11 +280,11 @@ impl Finder<'_> {
     }
 }
 
-/// Defines `decoded` and `subject_kinds`. A row has types of requests, the kinds of their subjects, and what finds those in any
-/// of them. Other requests have none.
+/// Defines `decoded` and `subject_kinds` from a table. Each row lists some request types, the kinds of subjects that they can
+/// have, and the code that finds those subjects. A request type without a row has no subjects.
 macro_rules! subjects {
     (|$finder:ident, $request:ident, $version:ident| $($($kind:ident)|+ [$($has:ident),+] => $find:block)+) => {
-        /// What the requests of the API with this key can be about.
+        /// The kinds of subjects that a request with this API key can have.
         pub fn subject_kinds(key: i16) -> SubjectKinds {
             let mut kinds = SubjectKinds::default();
             match key {
@@ -346,7 +359,7 @@ subjects! {
     }
     DescribeLogDirsRequest [topics, partitions] => { r.topics.into_iter().flatten().for_each(|t| f.named(&t.topic, t.partitions)); }
     DescribeConfigsRequest | AlterConfigsRequest | IncrementalAlterConfigsRequest [groups, topics] => {
-        // The topics come first, because they belong to no group.
+        // Report the topics first, because a topic that follows a group would be taken to belong to that group.
         r.resources.iter().filter(|c| c.resource_type == TOPIC_CONFIG).for_each(|c| f.topic(&c.resource_name));
         r.resources.iter().filter(|c| c.resource_type == GROUP_CONFIG).for_each(|c| f.group(&c.resource_name));
     }
@@ -361,7 +374,7 @@ subjects! {
     }
     JoinGroupRequest | HeartbeatRequest | SyncGroupRequest [groups, members] => { f.member(&r.group_id, &r.member_id); }
     ConsumerGroupHeartbeatRequest | ShareGroupHeartbeatRequest | StreamsGroupHeartbeatRequest [groups, members] => {
-        // With any other epoch, the sender is joining or leaving.
+        // Report the member id only for a positive epoch. Otherwise the sender is joining or leaving.
         f.member(&r.group_id, if r.member_epoch > 0 { &r.member_id } else { "" });
     }
     LeaveGroupRequest | StreamsGroupTopologyDescriptionUpdateRequest [groups] => { f.group(&r.group_id); }
