@@ -563,7 +563,8 @@ impl Api {
         let request = Request { ctx, connection, header, frame };
         if let Some(injected_error) = &request.connection.refusal
             && injected_error.only.is_none()
-            && let (Handler::Raw(_) | Handler::Decoded(_), Some(inject_error)) = (&self.handler, self.inject_error)
+            && let (Handler::Raw(_) | Handler::Decoded(_), Some(inject_error)) =
+                (&self.handler, self.inject_error)
         {
             let code = injected_error.code;
             return inject_error(request.into_call(), code, out);

@@ -598,7 +598,8 @@ fn context(
     let group_config = group_config(&settings, memory_shares.member_bytes);
     let groups = GroupCoordinator::new(group_config, log, metadata.clone());
     groups.limit_settings_by(&config.properties);
-    let (transactions, pending_markers) = transaction_coordinator(transaction_config(&settings), &metadata, &replicas);
+    let (transactions, pending_markers) =
+        transaction_coordinator(transaction_config(&settings), &metadata, &replicas);
 
     let session_slots = usize::try_from(settings.max_incremental_fetch_session_cache_slots).unwrap_or(0);
     let sessions = FetchSessions::new(session_slots, memory_shares.session_partitions);
@@ -828,8 +829,10 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
     // Sync and close the logs, and then the copies that are being moved between directories. A directory in which
     // this fails goes offline, so it gets no clean shutdown marker.
     for (dir_index, dir) in replicas.dirs().iter().enumerate() {
-        let dir_partitions: Vec<_> = partitions.iter().filter(|p| p.log_dir() == dir_index && !p.is_offline()).collect();
-        let closed = close_dir(&dir.dir, &dir_partitions).and_then(|()| Ok(replicas.close_unclaimed(dir_index)?));
+        let dir_partitions: Vec<_> =
+            partitions.iter().filter(|p| p.log_dir() == dir_index && !p.is_offline()).collect();
+        let closed =
+            close_dir(&dir.dir, &dir_partitions).and_then(|()| Ok(replicas.close_unclaimed(dir_index)?));
         if let Err(error) = closed {
             replicas.dir_failed(dir_index, &error);
         }

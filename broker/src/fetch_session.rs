@@ -165,7 +165,8 @@ impl SessionState {
                 self.total.fetch_add(1, Ordering::Relaxed);
                 let key = request.key.clone();
                 self.has_unnamed = self.uses_ids;
-                let cached = CachedPartition { request, topic_name: None, order, sent_offsets: None, idle: None };
+                let cached =
+                    CachedPartition { request, topic_name: None, order, sent_offsets: None, idle: None };
                 self.partitions.insert(key, cached);
             }
         }

@@ -207,7 +207,8 @@ impl TransactionVerifier {
     /// The retry schedule for a request that arrives now. Only transactions v2 are retried.
     pub(crate) fn retries(&self, protocol: Protocol) -> Retries {
         let settings = self.settings.load();
-        let max_wait_ms = settings.add_partitions_to_txn_retry_backoff_max_ms.min(settings.request_timeout_ms);
+        let max_wait_ms =
+            settings.add_partitions_to_txn_retry_backoff_max_ms.min(settings.request_timeout_ms);
         let max_wait_ms = if protocol == Protocol::Implicit { max_wait_ms } else { 0 };
         Retries {
             pause: millis(settings.add_partitions_to_txn_retry_backoff_ms.into()),

@@ -100,9 +100,15 @@ pub(crate) fn refuse(version: i16, request: &Request, error: &ApiError) -> Respo
             let results = vec![failure; request.filters.len()];
             DeleteAclsResponse::default().with_filter_results(results).into()
         }
-        Request::CreateDelegationToken(attributed) => attributed.request.refused(version, &attributed.by, error.code).into(),
-        Request::RenewDelegationToken(attributed) => attributed.request.refused(version, &attributed.by, error.code).into(),
-        Request::ExpireDelegationToken(attributed) => attributed.request.refused(version, &attributed.by, error.code).into(),
+        Request::CreateDelegationToken(attributed) => {
+            attributed.request.refused(version, &attributed.by, error.code).into()
+        }
+        Request::RenewDelegationToken(attributed) => {
+            attributed.request.refused(version, &attributed.by, error.code).into()
+        }
+        Request::ExpireDelegationToken(attributed) => {
+            attributed.request.refused(version, &attributed.by, error.code).into()
+        }
         other => reject_at_top_level(version, other, error),
     }
 }

@@ -175,7 +175,9 @@ fn charge(
                 let is_allowed = exists || allowance.take(&topic.name, count);
                 if !is_allowed {
                     let rejected = CreatableTopicResult::default().with_name(topic.name.clone());
-                    response.topics.push(rejected.with_error_code(QUOTA_EXCEEDED).with_configs(Some(Vec::new())));
+                    response
+                        .topics
+                        .push(rejected.with_error_code(QUOTA_EXCEEDED).with_configs(Some(Vec::new())));
                 }
                 is_allowed
             });

@@ -271,7 +271,8 @@ impl Listener<'_> {
     fn has_signed_tokens(&self, mechanism: Mechanism) -> Result<bool, String> {
         let is_set = |class: &&str| !class.trim().is_empty();
         let own = self.own(mechanism, HANDLER_KEY).filter(is_set);
-        let is_configured = |key: &&str| self.of_mechanism(mechanism, key).is_some_and(|text| !text.is_empty());
+        let is_configured =
+            |key: &&str| self.of_mechanism(mechanism, key).is_some_and(|text| !text.is_empty());
         if own.and_then(token_class) == Some(SIGNED_TOKEN_VALIDATOR) {
             return Ok(true);
         }
@@ -314,7 +315,8 @@ impl Listener<'_> {
         let keys = self.token_keys(&url, entry).map_err(|error| format!("{KEYS}: {error}"))?;
 
         let audience_list = get("sasl.oauthbearer.expected.audience").unwrap_or_default();
-        let audience = audience_list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned);
+        let audience =
+            audience_list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned);
         let claim = |name: &str, default: &str| {
             get(&format!("sasl.oauthbearer.{name}.claim.name")).unwrap_or_else(|| default.to_owned())
         };

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::needs::Need;
 use crate::setup;
-use crate::shell::{Failed, Shell, has, files};
+use crate::shell::{Failed, Shell, files, has};
 
 /// The beginnings of the paths of shell scripts that are older than this check, and exempt.
 const EXEMPT_SCRIPTS: &[&str] = &[

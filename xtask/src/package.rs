@@ -4,7 +4,7 @@ use std::env::consts::{ARCH, OS};
 use std::fs;
 use std::path::Path;
 
-use crate::shell::{Failed, Shell, has, is_ci, files};
+use crate::shell::{Failed, Shell, files, has, is_ci};
 use crate::{kits, notices};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");

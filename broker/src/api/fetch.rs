@@ -431,7 +431,8 @@ impl Fetch {
                 self.ctx.sessions.close(session_id);
                 session_id = NO_SESSION;
             }
-            let response = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
+            let response =
+                FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
             return self.encode(&response, out);
         }
 

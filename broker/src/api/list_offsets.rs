@@ -113,7 +113,11 @@ struct Lookup {
 }
 
 impl Lookup {
-    fn partition_response(&self, index: i32, found: Result<Found, ErrorCode>) -> ListOffsetsPartitionResponse {
+    fn partition_response(
+        &self,
+        index: i32,
+        found: Result<Found, ErrorCode>,
+    ) -> ListOffsetsPartitionResponse {
         let (error, found) = match found {
             Ok(found) => (ErrorCode::NONE, found),
             Err(error) => (error, Found::NOTHING),

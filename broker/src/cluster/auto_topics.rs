@@ -178,7 +178,8 @@ impl AutoTopics {
             let creation =
                 Creation { began: Instant::now(), ended: CancellationToken::new(), rejected: Arc::default() };
             pending.extend(missing.iter().map(|topic| (topic.name.to_string(), creation.clone())));
-            let task = CreationTask { auto_topics: self.clone(), topics: missing, creation: creation.clone() };
+            let task =
+                CreationTask { auto_topics: self.clone(), topics: missing, creation: creation.clone() };
             let (origin, client_id) = match client {
                 Some((requester, client_id)) => (Origin::BrokerFor(requester.clone()), client_id.to_owned()),
                 None => (Origin::Broker, self.node_id.to_string()),
@@ -238,7 +239,9 @@ impl CreationTask {
         let gaps = self.auto_topics.metadata.image().gaps.clone();
         let lost = self.auto_topics.metadata.rules.lost_topics(names.collect(), gaps).await;
 
-        if let Some(name) = lost.first().filter(|_| self.auto_topics.lost_topic_warnings.is_over(Instant::now())) {
+        if let Some(name) =
+            lost.first().filter(|_| self.auto_topics.lost_topic_warnings.is_over(Instant::now()))
+        {
             tracing::error!(
                 "Topic {name} is not created automatically, because /config/topics/{name} exists without the znode \
                  /brokers/topics/{name}. Restore that znode, or delete the configuration's to start a new topic"
@@ -261,7 +264,8 @@ impl CreationTask {
 
         if self.auto_topics.factor_warnings[at].is_over(Instant::now()) {
             let (_, key, clients) = INTERNAL_TOPICS[at];
-            let factor = creatable(&self.auto_topics.settings.load(), &self.auto_topics.fixed, name).replication_factor;
+            let factor = creatable(&self.auto_topics.settings.load(), &self.auto_topics.fixed, name)
+                .replication_factor;
             let why = result.error_message.as_deref().unwrap_or_default();
             tracing::warn!(
                 "{clients} are blocked because the topic {name} cannot be created with {key}={factor}. \

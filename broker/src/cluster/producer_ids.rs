@@ -110,7 +110,9 @@ impl ProducerIds {
     /// Requests a block from the controller, unless a request is already in progress.
     fn request_block(self: &Arc<Self>) -> CancellationToken {
         let mut block = self.block.lock();
-        if let Some(request_done) = block.request_done.as_ref().filter(|request_done| !request_done.is_cancelled()) {
+        if let Some(request_done) =
+            block.request_done.as_ref().filter(|request_done| !request_done.is_cancelled())
+        {
             return request_done.clone();
         }
 

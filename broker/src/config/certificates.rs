@@ -151,7 +151,8 @@ impl ListenerStores {
     /// # Errors
     /// The reason why the stores are unusable.
     pub fn check_renewal(&self, fixed: &StaticConfig, joins_nodes: bool) -> Result<(), KeystoreError> {
-        let settings = self.validated_settings(&with_own(fixed, &self.sources.lock().dynamic)).map_err(KeystoreError)?;
+        let settings =
+            self.validated_settings(&with_own(fixed, &self.sources.lock().dynamic)).map_err(KeystoreError)?;
         if joins_nodes { rehearse(&settings, &settings).map_err(KeystoreError) } else { Ok(()) }
     }
 

@@ -48,7 +48,8 @@ impl Loader {
 
         self.running.send_modify(|running| *running += 1);
         let running = Running(self.running.clone());
-        let (partition, apply_lock, cancelled) = (partition.clone(), self.apply_lock.clone(), self.tasks.cancelled());
+        let (partition, apply_lock, cancelled) =
+            (partition.clone(), self.apply_lock.clone(), self.tasks.cancelled());
         self.tasks.spawn_blocking(move || {
             read(&partition, &coordinator, load, &apply_lock, &cancelled);
             drop(running);

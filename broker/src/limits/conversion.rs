@@ -23,7 +23,9 @@ pub(crate) fn are_light<'a>(sets: impl Iterator<Item = &'a [u8]>, request_bytes:
 pub(crate) fn light_part(log: &[u8]) -> &[u8] {
     let (mut len, mut left) = (0, LIGHT_BYTES);
     for batch in batches(log).map_while(Result::ok) {
-        let Some(rest) = decompressed_size(batch, left).and_then(|bytes| left.checked_sub(bytes)) else { break };
+        let Some(rest) = decompressed_size(batch, left).and_then(|bytes| left.checked_sub(bytes)) else {
+            break;
+        };
         (len, left) = (len + batch.bytes.len(), rest);
     }
     &log[..len]

@@ -105,7 +105,9 @@ impl Work<'_> {
     /// Records progress, which restarts the operation's timeout.
     pub(crate) fn record_progress(&self) {
         let awake_us = self.stall_detector.awake_us.load(Ordering::Relaxed);
-        if let Some(Operation { since, .. }) = self.stall_detector.operations.lock().in_progress.get_mut(&self.id) {
+        if let Some(Operation { since, .. }) =
+            self.stall_detector.operations.lock().in_progress.get_mut(&self.id)
+        {
             *since = awake_us;
         }
     }
@@ -227,7 +229,9 @@ impl StallDetector {
         let mut operations = self.operations.lock();
         let id = operations.next;
         operations.next += 1;
-        operations.in_progress.insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), is_sync });
+        operations
+            .in_progress
+            .insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), is_sync });
         drop(operations);
 
         self.record_activity();

@@ -69,7 +69,11 @@ pub(crate) fn call(
     match outcome {
         RequestOutcome::Answered => {
             let bytes = out.len().saturating_sub(bytes_before);
-            charge.complete(out.buffer().get_mut(before..).unwrap_or_default(), bytes, charge.count_request(nanos));
+            charge.complete(
+                out.buffer().get_mut(before..).unwrap_or_default(),
+                bytes,
+                charge.count_request(nanos),
+            );
             RequestOutcome::Answered
         }
         RequestOutcome::Unanswered | RequestOutcome::Close(_) => {
@@ -78,7 +82,9 @@ pub(crate) fn call(
             outcome
         }
         RequestOutcome::Pending(pending) => RequestOutcome::Pending(charge.complete_later(pending, nanos)),
-        RequestOutcome::Exclusive(pending) => RequestOutcome::Exclusive(charge.complete_later(pending, nanos)),
+        RequestOutcome::Exclusive(pending) => {
+            RequestOutcome::Exclusive(charge.complete_later(pending, nanos))
+        }
         other => other,
     }
 }

@@ -280,7 +280,8 @@ impl SharePartitions {
     pub(crate) async fn load(self: &Arc<Self>, key: &ShareKey) -> Result<Arc<SharePartition>, ErrorCode> {
         // Concurrent fetches share one cell, so that the state is loaded only once.
         let topic_partition = (key.topic, key.partition);
-        let cell = self.open.entry(key.group.clone()).or_default().entry(topic_partition).or_default().clone();
+        let cell =
+            self.open.entry(key.group.clone()).or_default().entry(topic_partition).or_default().clone();
         let loaded = cell.get_or_try_init(|| self.initialize(key)).await.cloned();
 
         // Remove the empty cell after a failure, so that failed loads do not accumulate in the map.

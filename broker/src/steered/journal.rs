@@ -422,7 +422,9 @@ impl Recorder {
 
         // A finished request is queued for `turn_ended`, which completes all entries of the turn under one lock. The entry of any other request stays open.
         let response_bytes = match outcome {
-            RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out.len().saturating_sub(len_before)),
+            RequestOutcome::Answered | RequestOutcome::Unanswered => {
+                Some(out.len().saturating_sub(len_before))
+            }
             RequestOutcome::Close(_) => None,
             RequestOutcome::Early(_) => {
                 self.early = frame.first_chunk().map(|start| (*start, open));
@@ -502,7 +504,8 @@ impl Recorder {
             entry.wait = wait.cloned();
         }
 
-        let parked = |response| Box::pin(Parked { journal: Some(self.journal.clone()), open, error, response });
+        let parked =
+            |response| Box::pin(Parked { journal: Some(self.journal.clone()), open, error, response });
         match outcome {
             RequestOutcome::Pending(response) => RequestOutcome::Pending(parked(response)),
             RequestOutcome::Exclusive(response) => RequestOutcome::Exclusive(parked(response)),

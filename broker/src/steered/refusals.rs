@@ -70,12 +70,14 @@ impl BrokerService {
         code: ErrorCode,
         only: Option<Partitions<'_>>,
     ) -> RequestOutcome {
-        let can_be_split = frame.first_chunk().is_some_and(|key| PARTIAL_FAILURE_APIS.contains(&i16::from_be_bytes(*key)));
+        let can_be_split =
+            frame.first_chunk().is_some_and(|key| PARTIAL_FAILURE_APIS.contains(&i16::from_be_bytes(*key)));
         // REBOOTSTRAP_REQUIRED concerns the whole connection, and clients do not look for it in the result of a topic.
         let can_be_split = can_be_split && code != ErrorCode::REBOOTSTRAP_REQUIRED;
 
         // The handlers find the error in the connection's state. If `only` selects nothing, the request is handled normally.
-        let only = only.filter(|_| can_be_split).map(|is_selected| self.selected_partitions(frame, is_selected));
+        let only =
+            only.filter(|_| can_be_split).map(|is_selected| self.selected_partitions(frame, is_selected));
         if only.as_ref().is_none_or(|only| !only.is_empty()) {
             connection.refusal = Some(Arc::new(Refusal { code, only }));
         }
@@ -114,7 +116,11 @@ impl BrokerService {
     }
 
     /// The selected partitions of a request. Each topic is listed under both its name and its id, because the key that a handler uses depends on the API version.
-    fn selected_partitions(&self, frame: &[u8], is_selected: Partitions<'_>) -> HashMap<TopicKey, HashSet<i32>> {
+    fn selected_partitions(
+        &self,
+        frame: &[u8],
+        is_selected: Partitions<'_>,
+    ) -> HashMap<TopicKey, HashSet<i32>> {
         let (image, mut selected_partitions) = (self.image(), HashMap::<_, HashSet<_>>::new());
         self.subjects(frame, &mut |subject| {
             let (name, index) = match subject {

@@ -48,8 +48,17 @@ impl BrokerService {
         if !groups.is_loaded(groups.partition_for(group)) {
             return None;
         }
-        let is_in_same_partition = |id: &String| id != group && groups.partition_for(id) == groups.partition_for(group);
-        Some(groups.list().ok()?.iter().map(|listed| listed.group_id.to_string()).filter(is_in_same_partition).collect())
+        let is_in_same_partition =
+            |id: &String| id != group && groups.partition_for(id) == groups.partition_for(group);
+        Some(
+            groups
+                .list()
+                .ok()?
+                .iter()
+                .map(|listed| listed.group_id.to_string())
+                .filter(is_in_same_partition)
+                .collect(),
+        )
     }
 
     /// Whether any log directory is offline.

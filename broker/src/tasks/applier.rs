@@ -172,7 +172,10 @@ fn log_ineffective_properties(ctx: &Context, delta: &MetadataDelta) {
 
 /// Called when a leader has completed its recovery and starts serving. If the partition belongs to a coordinator's internal topic, loads the coordinator's state.
 pub(crate) fn recovered_leader(ctx: &Context, partition: &Arc<Partition>) {
-    update_coordinator(ctx, &LeadershipChange { partition: partition.clone(), leads: true, is_deleted: false });
+    update_coordinator(
+        ctx,
+        &LeadershipChange { partition: partition.clone(), leads: true, is_deleted: false },
+    );
 }
 
 /// Updates the coordinator if the partition belongs to its internal topic. The leader of such a partition is the coordinator for the groups or transactions stored in it.

@@ -40,7 +40,8 @@ pub(crate) async fn settled(replicas: &ReplicaManager) {
         let state = partition.try_enter()?;
         partition.await_sync(&state, state.log.log_end_offset(), &mut ack)
     };
-    let _registrations: Vec<_> = replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();
+    let _registrations: Vec<_> =
+        replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();
     if let Some(ack) = ack {
         ack.settled().await;
     }
@@ -66,7 +67,9 @@ async fn sync_while_needed(
         match next {
             Ok(NextSync::None) => return,
             Ok(NextSync::Now) => {}
-            Ok(NextSync::Linger(enough_appends, limit)) => _ = tokio::time::timeout(limit, enough_appends).await,
+            Ok(NextSync::Linger(enough_appends, limit)) => {
+                _ = tokio::time::timeout(limit, enough_appends).await
+            }
             Err(error) => {
                 partition.fail_acks(error);
                 tokio::time::sleep(RETRY_BACKOFF).await;

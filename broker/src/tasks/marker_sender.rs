@@ -174,7 +174,11 @@ impl Sender {
         for transaction in self.markers.complete() {
             if let Err(error) = self.ctx.transactions.finish(&transaction) {
                 // Only the first failure is logged, because the retries may continue for a long time.
-                tracing::warn!(id = &*transaction.id, error = error.name(), "cannot complete a transaction now");
+                tracing::warn!(
+                    id = &*transaction.id,
+                    error = error.name(),
+                    "cannot complete a transaction now"
+                );
                 self.unwritten.push(transaction);
             }
         }

@@ -177,8 +177,9 @@ impl Admin {
                     .with_resource_name(text(&name))
                     .with_configuration_keys(None)
             });
-            let request =
-                DescribeConfigsRequest::default().with_resources(requested.collect()).with_include_synonyms(true);
+            let request = DescribeConfigsRequest::default()
+                .with_resources(requested.collect())
+                .with_include_synonyms(true);
             let answer = self.client.send(target, &request).await?;
 
             // Results are not in the order of the request: unauthorized resources come last.

@@ -63,7 +63,11 @@ impl Fetcher {
         }
     }
 
-    pub(super) async fn run(mut self, mut requests: mpsc::UnboundedReceiver<Order>, ended: CancellationToken) {
+    pub(super) async fn run(
+        mut self,
+        mut requests: mpsc::UnboundedReceiver<Order>,
+        ended: CancellationToken,
+    ) {
         let work = async {
             while let Some((node, targets)) = requests.recv().await {
                 let fetched = self.fetch(&node, &targets).await;

@@ -130,7 +130,8 @@ mod tests {
         let acquired = [AcquiredRecords { first_offset: 0, last_offset, delivery_count: 1 }];
         let (records, failures) =
             read(&partition, &bytes.collect(), &acquired, Reading { check_crcs: true }, &mut done);
-        let acknowledged = done.batches().into_iter().map(|b| (b.first_offset, b.last_offset, b.acknowledge_types));
+        let acknowledged =
+            done.batches().into_iter().map(|b| (b.first_offset, b.last_offset, b.acknowledge_types));
         (records.iter().map(|(record, _)| record.offset).collect(), failures.len(), acknowledged.collect())
     }
 

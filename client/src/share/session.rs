@@ -76,8 +76,9 @@ impl Session {
 
         // Piggyback the acknowledgements on a fetch only if the fetch includes all their partitions, because
         // every partition listed in a ShareFetch is added to the session.
-        let covers =
-            |partitions: &mut BTreeSet<_>| request.acknowledgements.keys().all(|key| partitions.contains(key));
+        let covers = |partitions: &mut BTreeSet<_>| {
+            request.acknowledgements.keys().all(|key| partitions.contains(key))
+        };
         if let Some(partitions) = self.wanted.take_if(covers) {
             let max_wait = if self.locks.holds_any(now) { WAIT_WHILE_HOLDING } else { Duration::MAX };
             request.fetch = Some(self.fetch(partitions, Some(max_wait)));

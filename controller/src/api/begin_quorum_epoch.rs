@@ -33,11 +33,15 @@ pub(super) fn read_request(
 }
 
 /// Converts a request from the local Raft node to its wire format.
-pub(crate) fn request(version: i16, raft_request: &message::BeginQuorumEpochRequest) -> BeginQuorumEpochRequest {
+pub(crate) fn request(
+    version: i16,
+    raft_request: &message::BeginQuorumEpochRequest,
+) -> BeginQuorumEpochRequest {
     let mut partition = AskedPartition::default()
         .with_leader_id(BrokerId(raft_request.leader_id))
         .with_leader_epoch(raft_request.leader_epoch);
-    let mut request = BeginQuorumEpochRequest::default().with_cluster_id(cluster_id(&raft_request.cluster_id));
+    let mut request =
+        BeginQuorumEpochRequest::default().with_cluster_id(cluster_id(&raft_request.cluster_id));
     if version >= 1 {
         request.voter_id = BrokerId(raft_request.voter.map_or(-1, |voter| voter.id));
         partition.voter_directory_id = message::wire_directory(raft_request.voter);

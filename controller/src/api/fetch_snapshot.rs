@@ -82,7 +82,9 @@ pub(super) fn response(version: i16, chunk: &message::FetchSnapshotResponse) -> 
 
 /// Converts a request from the local Raft node to its wire format.
 pub(crate) fn request(version: i16, raft_request: &message::FetchSnapshotRequest) -> FetchSnapshotRequest {
-    let id = AskedId::default().with_end_offset(raft_request.snapshot_id.offset).with_epoch(raft_request.snapshot_id.epoch);
+    let id = AskedId::default()
+        .with_end_offset(raft_request.snapshot_id.offset)
+        .with_epoch(raft_request.snapshot_id.epoch);
     let mut partition = AskedPartition::default()
         .with_current_leader_epoch(raft_request.current_leader_epoch)
         .with_snapshot_id(id)

@@ -49,7 +49,9 @@ fn change(
     let keeps_out = request.isr.as_ref().is_some_and(|isr| isr.len() < state.replicas.len());
     let record = change.build().or_else(|| keeps_out.then(|| bump_partition_epoch(view, request, state)));
     let after = match &record {
-        Some(Record::PartitionChange(change)) => state.merge(change).map_err(|e| not_eligible(e.to_string()))?,
+        Some(Record::PartitionChange(change)) => {
+            state.merge(change).map_err(|e| not_eligible(e.to_string()))?
+        }
         _ => state.clone(),
     };
 

@@ -262,7 +262,10 @@ mod tests {
             let bytes = [level(0, "metadata.version", 27), batch].concat();
             for file in [LOG, SNAPSHOT] {
                 let error_message = error_message(false, &[(file, &bytes)]);
-                assert!(error_message.contains(named) && error_message.contains(UNKNOWN_REMEDY), "{named}: {error_message}");
+                assert!(
+                    error_message.contains(named) && error_message.contains(UNKNOWN_REMEDY),
+                    "{named}: {error_message}"
+                );
             }
         }
         let state = error_message(false, &[("__cluster_metadata-0/quorum-state", br#"{"data_version":2}"#)]);
@@ -289,9 +292,14 @@ mod tests {
     fn unsupported_feature_level_is_accepted_if_a_later_record_downgrades_it() {
         let raised = [level(0, "metadata.version", 34), level(1, "streams.version", 2)].concat();
         let lowered = [level(9, "metadata.version", 27), level(10, "streams.version", 0)].concat();
-        assert_eq!(error_message(true, &[(LOG, &[&raised[..], &lowered].concat()), (BOOTSTRAP_FILE, &raised)]), "");
+        assert_eq!(
+            error_message(true, &[(LOG, &[&raised[..], &lowered].concat()), (BOOTSTRAP_FILE, &raised)]),
+            ""
+        );
         assert_eq!(error_message(true, &[(SNAPSHOT, &raised), (LOG, &lowered)]), "");
-        assert!(error_message(true, &[(BOOTSTRAP_FILE, &raised)]).contains("formatted for metadata.version 34"));
+        assert!(
+            error_message(true, &[(BOOTSTRAP_FILE, &raised)]).contains("formatted for metadata.version 34")
+        );
         assert_eq!(
             error_message(false, &[(BOOTSTRAP_FILE, &raised)]),
             "",

@@ -299,7 +299,11 @@ impl ZkBroker {
     ///
     /// # Errors
     /// An ACL hides one of the znodes. Starting without it could let a client in, or lock one out.
-    pub async fn follow(&self, observe: Observer, update_lock: Arc<tokio::sync::Mutex<()>>) -> Result<(), Unusable> {
+    pub async fn follow(
+        &self,
+        observe: Observer,
+        update_lock: Arc<tokio::sync::Mutex<()>>,
+    ) -> Result<(), Unusable> {
         let settings = self.shared.settings.get_or_init(|| Settings::new(observe, update_lock)).clone();
         let mut following = self.retry_unless_rejected(|client| settings.begin(client, true)).await?;
 
@@ -344,7 +348,9 @@ impl ZkBroker {
                 health.has_expired();
             }
             client = next;
-            self.shared.client.send_modify(|current| current.iter_mut().for_each(|current| *current = client.clone()));
+            self.shared
+                .client
+                .send_modify(|current| current.iter_mut().for_each(|current| *current = client.clone()));
         }
     }
 

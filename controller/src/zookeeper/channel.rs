@@ -311,11 +311,11 @@ impl ZkChannel {
             Err(response) => return encode(header, &response),
         };
 
-        let (response, committed_offset) = match self.decide_and_write(version, attributed.into(), timeout).await?
-        {
-            Ok(written) => written,
-            Err(error) => return rejected(header, body, error),
-        };
+        let (response, committed_offset) =
+            match self.decide_and_write(version, attributed.into(), timeout).await? {
+                Ok(written) => written,
+                Err(error) => return rejected(header, body, error),
+            };
         let response = Q::Response::try_from(response).map_err(|_| Unavailable::Refused)?;
         Ok(EncodedResponse { committed_offset, ..encode(header, &response)? })
     }

@@ -262,7 +262,9 @@ fn client(variables: &mut Variables) -> Result<Pairs, String> {
     {
         pairs.insert("basic.auth.user.info".to_owned(), format!("{user}:{password}"));
     }
-    if variables.flag("KAFKACLUSTERS0SSLVERIFYSSL")?.or(variables.flag("KAFKACLUSTERS0SSLVERIFY")?) == Some(false) {
+    if variables.flag("KAFKACLUSTERS0SSLVERIFYSSL")?.or(variables.flag("KAFKACLUSTERS0SSLVERIFY")?)
+        == Some(false)
+    {
         pairs.insert("ssl.endpoint.identification.algorithm".to_owned(), String::new());
     }
     if let Some(url) = pairs.get_mut("schema.registry.url").filter(|url| !url.contains("://")) {
@@ -330,7 +332,8 @@ fn login(variables: &mut Variables) -> Result<Option<(String, String)>, String> 
 
 fn https(variables: &mut Variables) -> Result<Option<Pairs>, String> {
     let has_store = !variables.left(&["SERVERSSLKEYSTORE"]).is_empty();
-    let is_enabled = variables.flag("SERVERSSLENABLED")?.or(variables.flag("SSLENABLED")?).unwrap_or(has_store);
+    let is_enabled =
+        variables.flag("SERVERSSLENABLED")?.or(variables.flag("SSLENABLED")?).unwrap_or(has_store);
 
     // Kafdrop also has these names without their first word.
     let mut take = |name: &str| variables.take(name).or(variables.take(name.trim_start_matches("SERVER")));

@@ -51,7 +51,10 @@ mod tests {
         };
         assert_eq!(resolved("KAFKA_OPTS", "/own"), ("-Da=b file /own".to_owned(), None));
         assert_eq!(resolved("EXTRA_ARGS", "/own"), ("file /own".to_owned(), None));
-        assert_eq!(resolved("KAFKA_OPTS", BITNAMI_PATHS[2]), (format!("-Da=b file {}", BITNAMI_PATHS[2]), None));
+        assert_eq!(
+            resolved("KAFKA_OPTS", BITNAMI_PATHS[2]),
+            (format!("-Da=b file {}", BITNAMI_PATHS[2]), None)
+        );
         assert_eq!(resolved("KAFKA_OPTS", ""), ("-Da=b".to_owned(), Some("/own".to_owned())));
     }
 

@@ -144,7 +144,9 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
     let useless = without_effect(&properties)?;
     ignored.extend(useless.iter().filter_map(|key| sources.remove(key)));
     let is_zookeeper_mode = !is_set(&properties, "process.roles");
-    if variables.get("KAFKA_ENABLE_KRAFT").is_some_and(|enabled| bitnami::is_yes(enabled) == is_zookeeper_mode)
+    if variables
+        .get("KAFKA_ENABLE_KRAFT")
+        .is_some_and(|enabled| bitnami::is_yes(enabled) == is_zookeeper_mode)
     {
         ignored.push("KAFKA_ENABLE_KRAFT".to_owned());
     }

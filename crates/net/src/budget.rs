@@ -77,7 +77,13 @@ impl MemoryBudget {
     /// Creates a budget of `limit` bytes.
     pub fn new(limit: usize) -> Arc<Self> {
         let (frames, retained) = (Half::new(limit / 2), Half::new(limit / 2));
-        Arc::new(Self { frames, retained, limit, connections: AtomicU64::new(0), clients: RandomState::new() })
+        Arc::new(Self {
+            frames,
+            retained,
+            limit,
+            connections: AtomicU64::new(0),
+            clients: RandomState::new(),
+        })
     }
 
     /// Returns the limit in bytes.

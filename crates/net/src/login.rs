@@ -256,7 +256,11 @@ fn step<S: Reception>(login: &mut Login, service: &S, frame: &[u8]) -> io::Resul
 }
 
 /// Passes a request to the service, and returns the response, including its size field.
-async fn call_service<S: Service>(service: &S, state: &mut S::ConnectionState, frame: &mut [u8]) -> Option<Vec<u8>> {
+async fn call_service<S: Service>(
+    service: &S,
+    state: &mut S::ConnectionState,
+    frame: &mut [u8],
+) -> Option<Vec<u8>> {
     loop {
         let mut out = Outbox::new();
         match service.call(state, frame, &mut out) {

@@ -240,7 +240,8 @@ mod tests {
             for _ in 0..100 {
                 spares.rest();
                 sleep(Duration::from_millis(1)).await;
-                let before: Vec<usize> = iterations.iter().map(|count| count.load(Ordering::Relaxed)).collect();
+                let before: Vec<usize> =
+                    iterations.iter().map(|count| count.load(Ordering::Relaxed)).collect();
                 let began = Instant::now();
                 while iterations
                     .iter()

@@ -90,8 +90,9 @@ impl Access {
         let Some(roles) = users.authenticate(&request.headers) else {
             return Some(Response::error(401, "Unauthorized"));
         };
-        let is_held =
-            |required: &String| required == "**" || roles.iter().any(|role| role == required || required == "*");
+        let is_held = |required: &String| {
+            required == "**" || roles.iter().any(|role| role == required || required == "*")
+        };
         (!self.roles.iter().any(is_held))
             .then(|| Response::error(403, &format!("The user has none of the roles in {ROLES}")))
     }

@@ -42,7 +42,10 @@ impl Remote {
         instances.collect::<Result<_, _>>().map(Self)
     }
 
-    async fn send_to_any(&self, Request { method, path, query, body, .. }: Request) -> Result<Response, String> {
+    async fn send_to_any(
+        &self,
+        Request { method, path, query, body, .. }: Request,
+    ) -> Result<Response, String> {
         let target = if query.is_empty() { path } else { format!("{path}?{query}") };
         let mut failure = String::new();
         for (endpoint, authorization) in &self.0 {

@@ -190,7 +190,12 @@ impl Schemas {
         self.request_json("GET", target, Bytes::new()).await
     }
 
-    async fn request_json<T: DeserializeOwned>(&self, method: &str, target: &str, body: Bytes) -> Result<T, String> {
+    async fn request_json<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        target: &str,
+        body: Bytes,
+    ) -> Result<T, String> {
         let Response { status, body } =
             self.transport.send(Request::new(method, target, MEDIA_TYPE, body)).await?;
         if status == 200 {

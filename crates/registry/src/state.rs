@@ -187,18 +187,22 @@ impl State {
 
     pub(crate) fn uses(&self, id: i32) -> impl Iterator<Item = &Version> {
         let from = self.uses.range((id, version_keys_of("").start().clone())..);
-        from.take_while(move |(used, _)| *used == id).filter_map(|(_, version_key)| self.versions.get(version_key))
+        from.take_while(move |(used, _)| *used == id)
+            .filter_map(|(_, version_key)| self.versions.get(version_key))
     }
 
     pub(crate) fn uses_in(&self, id: i32, subject: &str) -> impl Iterator<Item = &Version> + use<'_> {
         let (first, last) = version_keys_of(subject).into_inner();
-        self.uses.range((id, first)..=(id, last)).filter_map(|(_, version_key)| self.versions.get(version_key))
+        self.uses
+            .range((id, first)..=(id, last))
+            .filter_map(|(_, version_key)| self.versions.get(version_key))
     }
 
     pub(crate) fn referrers(&self, version: &Version) -> impl Iterator<Item = &Version> + use<'_> {
         let version_key = version.place();
         let from = self.referrers.range((version_key.clone(), version_keys_of("").start().clone())..);
-        from.take_while(move |(target, _)| *target == version_key).filter_map(|(_, version_key)| self.versions.get(version_key))
+        from.take_while(move |(target, _)| *target == version_key)
+            .filter_map(|(_, version_key)| self.versions.get(version_key))
     }
 
     /// A setting of the subject, or else the global one.
@@ -383,7 +387,9 @@ impl State {
                 let cleared = all.filter(|one| {
                     one.is_deleted && subject.as_ref().is_none_or(|name| **name == *one.subject)
                 });
-                Vec::from_iter(cleared.map(Version::place)).iter().for_each(|version_key| self.remove(version_key));
+                Vec::from_iter(cleared.map(Version::place))
+                    .iter()
+                    .for_each(|version_key| self.remove(version_key));
             }
             (Key::DeleteSubject { .. } | Key::ClearSubject { .. }, None) | (Key::Noop {}, _) => {}
         }

@@ -253,7 +253,8 @@ impl FileReader<'_> {
             found => return self.reject("module class name", &found),
         };
         let flag_token = self.tokenizer.next();
-        let flag = flag(flag_token.text()).or_else(|_| self.reject("control flag, such as required", &flag_token))?;
+        let flag = flag(flag_token.text())
+            .or_else(|_| self.reject("control flag, such as required", &flag_token))?;
 
         // Read `key=value` pairs up to the semicolon. Unlike in a property value, placeholders are expanded.
         let mut options = BTreeMap::new();

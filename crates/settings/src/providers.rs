@@ -120,8 +120,9 @@ fn resolved(mut rest: &str, providers: &BTreeMap<&str, Option<Provider>>) -> Res
                  EnvVarConfigProvider, prefixed with {PACKAGE}. minikafka loads no other classes"
             )
         })?;
-        value +=
-            &provider.get(reference).map_err(|why| format!("${{{name}:{reference}}} cannot be resolved: {why}"))?;
+        value += &provider
+            .get(reference)
+            .map_err(|why| format!("${{{name}:{reference}}} cannot be resolved: {why}"))?;
         rest = behind;
     }
     Ok(value + rest)

@@ -78,7 +78,8 @@ pub(crate) async fn serve(cluster: Arc<Cluster>, mut visits: mpsc::Receiver<Visi
         .map(|share| Pool::new((most / share as usize).max(8), Memory::new(MEMORY_BYTES / share)));
     while let Some(visit) = visits.recv().await {
         let is_local = visit.visitor().is_local();
-        let pool = if is_local || cluster.setup.steer == Some(Steer::All) { &local_pool } else { &remote_pool };
+        let pool =
+            if is_local || cluster.setup.steer == Some(Steer::All) { &local_pool } else { &remote_pool };
         // If the pool is full and no connection in it is idle, the new connection is dropped, which closes it.
         let Some(entry) = visit.on_this_runtime().ok().and_then(|visit| pool.take(visit)) else { continue };
         let connection = Connection { cluster: cluster.clone(), is_local, entry };

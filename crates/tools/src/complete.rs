@@ -88,7 +88,10 @@ fn values(option: &Opt, before: &[String]) -> Vec<Candidate> {
 }
 
 /// Asks the cluster that the command line names. Returns no names if it does not respond in time.
-fn query_cluster(before: &[String], question: impl AsyncFnOnce(Client) -> Thrown<Vec<String>>) -> Vec<String> {
+fn query_cluster(
+    before: &[String],
+    question: impl AsyncFnOnce(Client) -> Thrown<Vec<String>>,
+) -> Vec<String> {
     let after = |option: &str| {
         let at = before.iter().position(|word| word.strip_prefix("--") == Some(option))?;
         before.get(at + 1)

@@ -174,7 +174,8 @@ fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
     }
     let address = address.trim_start_matches('[').trim_end_matches(']');
     for (key, value) in [("clientPort", port), ("clientPortAddress", address)] {
-        let existing = keys.0.get(key).map(|existing| existing.trim()).filter(|existing| !existing.is_empty());
+        let existing =
+            keys.0.get(key).map(|existing| existing.trim()).filter(|existing| !existing.is_empty());
         if existing.is_some_and(|existing| !value.is_empty() && existing != value) {
             return reject(server, &line, &format!("it conflicts with {key}. Remove one of them"));
         }

@@ -76,7 +76,8 @@ pub(crate) enum Called {
 
 /// The scripts in Kafka's `bin/`, each with whether it starts a server.
 pub(crate) fn scripts() -> impl Iterator<Item = (&'static str, bool)> {
-    let others = KAFKA_PROGRAMS.iter().map(|(name, _)| *name).chain(MISSING_SCRIPTS.iter().map(|(name, _)| *name));
+    let others =
+        KAFKA_PROGRAMS.iter().map(|(name, _)| *name).chain(MISSING_SCRIPTS.iter().map(|(name, _)| *name));
     let others = others.chain(tools::NAMES.iter().copied()).map(|name| (name, name == "kafka-run-class"));
     SCRIPTS.iter().map(|script| (script.name, script.log_files.is_some())).chain(others)
 }
@@ -140,7 +141,8 @@ fn call(script: &Script, mut args: Vec<OsString>) -> Called {
 /// Reports that minikafka lacks a script, and suggests an alternative.
 fn report_missing_script(args: Vec<OsString>) -> ExitCode {
     let name = args.first().map(|arg| name_of(arg)).unwrap_or_default();
-    let advice = MISSING_SCRIPTS.iter().find(|(known, _)| *known == name).map_or(FROM_KAFKA, |(_, advice)| advice);
+    let advice =
+        MISSING_SCRIPTS.iter().find(|(known, _)| *known == name).map_or(FROM_KAFKA, |(_, advice)| advice);
     eprintln!("minikafka does not include {name}. {advice}.");
     ExitCode::FAILURE
 }
@@ -159,7 +161,12 @@ fn target_of(name: &str) -> Option<Target> {
     script
         .or(program.map(|(_, program)| Target::Program(*program)))
         .or_else(|| tools::is_tool(name).then_some(Target::Program(kafka_tool)))
-        .or_else(|| MISSING_SCRIPTS.iter().any(|(known, _)| *known == name).then_some(Target::Program(report_missing_script)))
+        .or_else(|| {
+            MISSING_SCRIPTS
+                .iter()
+                .any(|(known, _)| *known == name)
+                .then_some(Target::Program(report_missing_script))
+        })
 }
 
 /// Runs one of Kafka's tools.

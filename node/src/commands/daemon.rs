@@ -39,9 +39,8 @@ pub(crate) fn start(command_line: &[OsString], files: LogFiles) -> ExitCode {
     let path = directory.join(files.output);
 
     let started = match open_log(&path) {
-        Ok(output) => {
-            spawn(command_line, &directory, output).map_err(|error| format!("Cannot start the server: {error}"))
-        }
+        Ok(output) => spawn(command_line, &directory, output)
+            .map_err(|error| format!("Cannot start the server: {error}")),
         Err(error) => {
             Err(format!("Cannot write {}: {error}. Set {LOG_DIR} to another directory", path.display()))
         }

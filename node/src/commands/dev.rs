@@ -626,7 +626,11 @@ fn keep_data_dir_unsplit(config: &mut NodeConfig, data: &str) {
 }
 
 /// Returns a node's properties: the user's values, and defaults for the rest.
-fn properties_of(member: &Member, data: &str, user_properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
+fn properties_of(
+    member: &Member,
+    data: &str,
+    user_properties: BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
     let mut properties = defaults(member, data, &user_properties);
     properties.extend(user_properties);
     if let Metadata::Raft { ports, .. } = &member.metadata
@@ -656,7 +660,11 @@ fn add_controller(properties: &mut BTreeMap<String, String>, port: u16) {
 }
 
 /// Returns defaults that make a node start and fail over quickly. Some depend on the user's properties.
-fn defaults(member: &Member, data: &str, user_properties: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+fn defaults(
+    member: &Member,
+    data: &str,
+    user_properties: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
     let owned = str::to_owned;
     let Member { number, brokers, host, port, racks, metadata, .. } = member;
     let listeners = format!("PLAINTEXT://{host}:{port}");
@@ -681,7 +689,8 @@ fn defaults(member: &Member, data: &str, user_properties: &BTreeMap<String, Stri
     // Set the node's id, and how it finds the cluster. The user can set the id only for a single node, because
     // `conflict` rejects these properties otherwise.
     let configured_id = user_properties.get("node.id").or_else(|| user_properties.get("broker.id"));
-    let id_of = |number| configured_id.map_or_else(|| member.id_of(number).to_string(), |id| owned(id.trim()));
+    let id_of =
+        |number| configured_id.map_or_else(|| member.id_of(number).to_string(), |id| owned(id.trim()));
     match metadata {
         Metadata::Raft { ports, .. } => properties.extend([
             (

@@ -74,7 +74,8 @@ fn create(options: &LayoutOptions) -> Result<String, String> {
         match write_new(&target, &text, mode) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && target.is_file() => {
-                differing.extend(fs::read(&target).is_ok_and(|found| found != text.as_bytes()).then_some(path));
+                differing
+                    .extend(fs::read(&target).is_ok_and(|found| found != text.as_bytes()).then_some(path));
             }
             Err(error) => return Err(format!("Cannot create {}: {error}", target.display())),
         }

@@ -42,9 +42,8 @@ pub(crate) fn name_of(arg: &OsStr) -> String {
 
 /// Rewrites a process's command line as `minikafka COMMAND …`. `None` if the process runs another program.
 pub(crate) fn as_minikafka(args: &[OsString]) -> Option<Vec<OsString>> {
-    let script_at = |at: usize| {
-        SCRIPTS.iter().find(|script| args.get(at).is_some_and(|arg| name_of(arg) == script.name))
-    };
+    let script_at =
+        |at: usize| SCRIPTS.iter().find(|script| args.get(at).is_some_and(|arg| name_of(arg) == script.name));
     // The binary may have been renamed.
     let program = name_of(args.first()?);
     let is_ours = program.starts_with("minikafka")

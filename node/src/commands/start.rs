@@ -146,7 +146,8 @@ pub(crate) fn check(properties: BTreeMap<String, String>) -> Result<NodeConfig, 
     let config = NodeConfig::new(StaticConfig::new(properties)?)?;
     reject_unsupported(&config)?;
     let ignored_warnings = ignored_keys::check(&config).map_err(ConfigError::Invalid)?;
-    for warning in config.warnings.iter().chain(&ignored_warnings).chain(&typos::warnings(&config.properties)) {
+    for warning in config.warnings.iter().chain(&ignored_warnings).chain(&typos::warnings(&config.properties))
+    {
         tracing::warn!("{warning}");
     }
     if std::env::var_os("MINIKAFKA_KERNEL_TLS").is_some() {

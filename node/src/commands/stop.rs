@@ -143,7 +143,11 @@ pub(crate) fn zookeeper(command_line: Vec<OsString>) -> ExitCode {
     })
 }
 
-fn run(command_line: &[OsString], usage: &str, stop: fn(Vec<String>) -> Result<ExitCode, String>) -> ExitCode {
+fn run(
+    command_line: &[OsString],
+    usage: &str,
+    stop: fn(Vec<String>) -> Result<ExitCode, String>,
+) -> ExitCode {
     let arguments: Vec<String> =
         command_line.iter().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
     if arguments.iter().any(|arg| arg == "--help" || arg == "-h") {

@@ -35,7 +35,8 @@ const DEFAULT_CLASSES: [(&str, &str); 11] = [
 
 /// Whether minikafka has the behaviour of `class` built in, as a value of the property `key`.
 pub(crate) fn is_built_in(key: &str, class: &str) -> bool {
-    token_class(class).is_some() || relative_name(class).is_some_and(|relative| DEFAULT_CLASSES.contains(&(key, relative)))
+    token_class(class).is_some()
+        || relative_name(class).is_some_and(|relative| DEFAULT_CLASSES.contains(&(key, relative)))
 }
 
 pub(super) fn is_unsecured_validator(class: &str) -> bool {

@@ -43,7 +43,12 @@ pub(crate) struct ControllerConnectionState {
 impl Reception for ControllerService {
     fn open(&self, info: &ConnectionInfo) -> ControllerConnectionState {
         let requester = Requester { principal: info.principal.clone(), host: info.peer.ip() };
-        ControllerConnectionState { listener: info.listener.clone(), broker: None, requester, retained_bytes: 0 }
+        ControllerConnectionState {
+            listener: info.listener.clone(),
+            broker: None,
+            requester,
+            retained_bytes: 0,
+        }
     }
 
     fn logged_in(&self, state: &mut ControllerConnectionState, principal: &Arc<Principal>) {
@@ -123,7 +128,9 @@ impl Service for ControllerService {
                 Ok(response) => {
                     let mut out = Outbox::new();
                     match translation {
-                        Some(translation) => push_frame(&mut out, &translation.response(&response.bytes).ok()?),
+                        Some(translation) => {
+                            push_frame(&mut out, &translation.response(&response.bytes).ok()?)
+                        }
                         None => push_frame(&mut out, &response.bytes),
                     }
                     Some(out)

@@ -248,7 +248,9 @@ impl ControllerChannel for MemberLink {
     }
 }
 
-fn to_controller_response(result: Result<EncodedResponse, Unavailable>) -> Result<ControllerResponse, ControllerUnavailable> {
+fn to_controller_response(
+    result: Result<EncodedResponse, Unavailable>,
+) -> Result<ControllerResponse, ControllerUnavailable> {
     let EncodedResponse { bytes, committed_offset, .. } = result.map_err(|_| ControllerUnavailable)?;
     Ok(ControllerResponse { response: bytes, committed_offset })
 }

@@ -97,7 +97,8 @@ pub(crate) fn screen_legacy(
         let set = |config: &'_ protocol::messages::alter_configs_request::AlterableConfig| {
             (config.name.to_string(), config.value.as_ref().map(|value| value.to_string()))
         };
-        let properties: Vec<(String, Option<String>)> = request.resources[i].configs.iter().map(set).collect();
+        let properties: Vec<(String, Option<String>)> =
+            request.resources[i].configs.iter().map(set).collect();
         let alterations: Vec<Alteration<'_>> = properties
             .iter()
             .map(|(name, value)| Alteration { name, operation: Operation::Set, value: value.as_deref() })

@@ -62,7 +62,8 @@ fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32
 
     // The destination must be online. A cordoned directory accepts no new replicas, but keeps those it has.
     let dirs = replicas.dirs();
-    let dir_index = dirs.iter().position(|dir| dir.absolute_path() == path).ok_or(ErrorCode::LOG_DIR_NOT_FOUND)?;
+    let dir_index =
+        dirs.iter().position(|dir| dir.absolute_path() == path).ok_or(ErrorCode::LOG_DIR_NOT_FOUND)?;
     if dirs[dir_index].is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }

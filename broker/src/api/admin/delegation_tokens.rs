@@ -33,7 +33,8 @@ where
 {
     // The client must have authenticated, and not with a token.
     let version = client.version;
-    let principal = client.access.requester().map(|requester| (*requester.principal).clone()).unwrap_or_default();
+    let principal =
+        client.access.requester().map(|requester| (*requester.principal).clone()).unwrap_or_default();
     let Some(requester) = client.access.requester().cloned().filter(|_| may_ask(&principal)) else {
         return request.refused(version, &principal, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     };

@@ -75,9 +75,12 @@ async fn describe_all(
         let described = loop {
             stall_wait::wait_briefly_for_dir(&replicas, dir_index).await;
             let incoming = moves.iter().filter(|m| m.to == dir_index && is_requested(&m.partition.name));
-            let here =
-                partitions.iter().filter(|(home, p)| *home == dir_index && is_requested(&p.name)).map(|(_, p)| p);
-            let unclaimed = unclaimed.iter().filter(|log| log.log_dir == dir_index && is_requested(&log.name));
+            let here = partitions
+                .iter()
+                .filter(|(home, p)| *home == dir_index && is_requested(&p.name))
+                .map(|(_, p)| p);
+            let unclaimed =
+                unclaimed.iter().filter(|log| log.log_dir == dir_index && is_requested(&log.name));
             let described = describe(dir, here, incoming, unclaimed, version);
 
             // The disk may have stalled after the wait above. In that case retry, until it is considered hung.

@@ -92,9 +92,12 @@ pub(crate) fn handle(
 }
 
 /// Returns an error response if the cursor's topic is not in the request, or its partition is negative.
-fn reject_invalid_cursor(request: &DescribeTopicPartitionsRequest) -> Option<DescribeTopicPartitionsResponse> {
+fn reject_invalid_cursor(
+    request: &DescribeTopicPartitionsRequest,
+) -> Option<DescribeTopicPartitionsResponse> {
     let cursor = request.cursor.as_ref()?;
-    let is_requested = request.topics.is_empty() || request.topics.iter().any(|t| t.name == cursor.topic_name);
+    let is_requested =
+        request.topics.is_empty() || request.topics.iter().any(|t| t.name == cursor.topic_name);
     if is_requested && cursor.partition_index >= 0 {
         return None;
     }

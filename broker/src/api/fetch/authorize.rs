@@ -89,7 +89,8 @@ pub(super) fn forbidden(
             TopicKey::Id(id) => image.topics.by_id(*id).map(|topic| &*topic.name),
         };
         // An unknown topic id is reported later, by the read.
-        let is_allowed = name.is_none_or(|name| access.may_each(Operation::Read, Resource::topic(name), count));
+        let is_allowed =
+            name.is_none_or(|name| access.may_each(Operation::Read, Resource::topic(name), count));
         decisions.extend((0..count).map(|_| is_allowed));
     }
 

@@ -32,7 +32,8 @@ impl Refused {
     ) -> Result<Box<Self>, ErrorCode> {
         let code = injected_error.code;
         let is_affected = |key: &&PartitionKey| injected_error.hits(&key.0, key.1);
-        let mut keys: HashSet<_> = fetch.partitions.iter().map(|p| &p.key).filter(is_affected).cloned().collect();
+        let mut keys: HashSet<_> =
+            fetch.partitions.iter().map(|p| &p.key).filter(is_affected).cloned().collect();
         if let Some(session) = &fetch.session {
             // Idle partitions fail too.
             keys.extend(session.lock().keys().filter(is_affected).cloned());

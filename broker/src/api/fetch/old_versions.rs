@@ -106,7 +106,8 @@ impl Conversion {
             // Convert until the size limits are reached. The limits are ignored until one partition has
             // yielded messages, so that the consumer always makes progress.
             let room = usize::try_from(request.max_bytes).unwrap_or(0).min(share);
-            while result.len() > 0 && (self.sets.is_empty() || (left > 0 && decompressed_bytes < MAX_DECOMPRESSED_BYTES))
+            while result.len() > 0
+                && (self.sets.is_empty() || (left > 0 && decompressed_bytes < MAX_DECOMPRESSED_BYTES))
             {
                 match self.convert_partition(ctx, result, request.fetch_offset, limits.version, room).await {
                     Err(error) => *result = ReadResult::failed(request.key.clone(), error),
@@ -146,8 +147,9 @@ impl Conversion {
         }
 
         for _ in 0..MEMORY_TRIES {
-            let granted =
-                [MAX_BYTES, LOW_MEMORY_MAX_BYTES].into_iter().find(|limit| self.memory.try_hold(stored.min(*limit)));
+            let granted = [MAX_BYTES, LOW_MEMORY_MAX_BYTES]
+                .into_iter()
+                .find(|limit| self.memory.try_hold(stored.min(*limit)));
             if granted.is_some() {
                 return granted;
             }
@@ -213,7 +215,8 @@ impl Conversion {
     /// Writes the whole response frame.
     pub(super) fn encode(&self, version: i16, correlation_id: i32, response: &FetchAnswer, out: &mut Outbox) {
         let mark = begin_response(out, correlation_id, false);
-        out.buffer().reserve(response.results.iter().map(|result| result.len() + super::PARTITION_BYTES).sum());
+        out.buffer()
+            .reserve(response.results.iter().map(|result| result.len() + super::PARTITION_BYTES).sum());
         let mut w = FieldWriter::new(out.buffer(), false);
         if version >= 1 {
             w.i32(response.throttle_ms);

@@ -41,7 +41,8 @@ pub(crate) fn handle(
 
 /// Returns all error codes in a response: the top-level code (before version 8) or one per group, and one per partition.
 pub(crate) fn error_codes(response: &OffsetFetchResponse) -> impl Iterator<Item = i16> {
-    let old = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+    let old =
+        response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
     let groups = response.groups.iter().flat_map(|group| {
         let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
         once(group.error_code).chain(partitions.map(|partition| partition.error_code))

@@ -173,7 +173,8 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refused> {
     let has_some = |tasks: &Option<Vec<_>>| tasks.as_ref().is_some_and(|tasks| !tasks.is_empty());
     let tasks = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
     let parts = request.topology.iter().flat_map(|topology| &topology.subtopologies);
-    let (joins, reported_lists) = (request.member_epoch == 0, tasks.iter().filter(|tasks| tasks.is_some()).count());
+    let (joins, reported_lists) =
+        (request.member_epoch == 0, tasks.iter().filter(|tasks| tasks.is_some()).count());
 
     // Report only the first problem. A member sends epoch 0 to join, -1 to leave, and -2 to leave temporarily.
     let problem = if parts.into_iter().any(|part| !part.source_topic_regex.is_empty()) {

@@ -115,7 +115,10 @@ impl Store {
         Ok((znodes, format!("/consumers/{group}/offsets/{topic}/{index}")))
     }
 
-    async fn before_deadline<F: Future>(&self, operation: impl FnOnce() -> F) -> Result<F::Output, ErrorCode> {
+    async fn before_deadline<F: Future>(
+        &self,
+        operation: impl FnOnce() -> F,
+    ) -> Result<F::Output, ErrorCode> {
         if Instant::now() >= self.deadline {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }

@@ -65,7 +65,8 @@ pub(crate) fn handle(
         done.extend(deleted.into_iter().filter(|(_, deleted)| deleted.is_err()));
 
         // Record the initialized partitions in the group, so that it can assign them to members.
-        let initialized: Partitions = done.iter().filter(|(_, done)| done.is_ok()).map(|(key, _)| *key).collect();
+        let initialized: Partitions =
+            done.iter().filter(|(_, done)| done.is_ok()).map(|(key, _)| *key).collect();
         if let Err(error) = groups.share_states_begun(&group, &initialized, true).await {
             return error_response(error);
         }

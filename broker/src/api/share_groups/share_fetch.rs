@@ -241,7 +241,8 @@ impl ShareFetch {
         // The isolation level and the lock duration are properties of the group, and not part of the request.
         let config = ctx.shares.group_config(&ctx.metadata.image(), &member.group);
         let bytes = |n: i32| usize::try_from(n).unwrap_or(0);
-        let max_bytes = bytes(request.max_bytes).min(bytes(ctx.settings().fetch_max_bytes)).min(max_response_bytes);
+        let max_bytes =
+            bytes(request.max_bytes).min(bytes(ctx.settings().fetch_max_bytes)).min(max_response_bytes);
         let bound = match config.is_read_committed {
             true => ReadBound::LastStableOffset,
             false => ReadBound::HighWatermark,

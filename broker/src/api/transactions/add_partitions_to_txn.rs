@@ -28,8 +28,10 @@ pub(crate) fn handle(
 ) -> Reply<AddPartitionsToTxnResponse> {
     // A broker's request batches independent transactions. Start them all, and respond when the last has a result.
     if version >= 4 {
-        let replies =
-            request.transactions.into_iter().map(|requested| add_or_verify(transactions, image, version, requested));
+        let replies = request
+            .transactions
+            .into_iter()
+            .map(|requested| add_or_verify(transactions, image, version, requested));
         return Reply::all(replies.collect())
             .map(|results| AddPartitionsToTxnResponse::default().with_results_by_transaction(results));
     }
@@ -52,7 +54,8 @@ fn add_or_verify(
     version: i16,
     requested: AddPartitionsToTxnTransaction,
 ) -> Reply<AddPartitionsToTxnResult> {
-    let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, topics, .. } = requested;
+    let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, topics, .. } =
+        requested;
 
     // Partitions are added atomically, so one unknown partition fails them all. OPERATION_NOT_ATTEMPTED marks those
     // that were not at fault.

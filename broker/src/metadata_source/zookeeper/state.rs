@@ -180,7 +180,8 @@ impl ZkState {
         local: &mut LocalChanges,
     ) {
         let replica = TopicPartition::new(&dropped.topic, dropped.partition);
-        let Some(known) = self.current_role(&replica).filter(|known| known.topic_id == dropped.topic_id) else {
+        let Some(known) = self.current_role(&replica).filter(|known| known.topic_id == dropped.topic_id)
+        else {
             return;
         };
 
@@ -239,7 +240,13 @@ impl ZkState {
                 let partition = state.partition_index;
                 let replica = TopicPartition::new(&topic.topic_name, partition);
                 let checked = check_name(&topic.topic_name, partition).and_then(|()| {
-                    check_role(self.me, self.current_role(&replica), logs(topic_id, &replica), topic_id, state)
+                    check_role(
+                        self.me,
+                        self.current_role(&replica),
+                        logs(topic_id, &replica),
+                        topic_id,
+                        state,
+                    )
                 });
                 partition_errors.push(LeaderAndIsrPartitionError {
                     partition_index: partition,

@@ -296,7 +296,8 @@ impl ReplicaManager {
     /// its log may be left over from a deleted topic.
     fn keeps_log_with_other_id(&self, local: &LocalPartition) -> bool {
         is_derived_topic_id(&local.topic, local.topic_id)
-            && (local.state.isr.contains(&self.node_id) || !local.state.adding_replicas.contains(&self.node_id))
+            && (local.state.isr.contains(&self.node_id)
+                || !local.state.adding_replicas.contains(&self.node_id))
     }
 
     /// Whether the metadata should be applied again although it has not changed. The reasons are:

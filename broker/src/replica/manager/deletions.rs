@@ -109,7 +109,8 @@ impl ReplicaManager {
     /// Finds the partitions whose replica list does not include this broker, removes them from `local_changes`, and turns
     /// their local replicas into strays.
     pub(super) fn set_aside_moved(&self, local_changes: &mut LocalChanges) {
-        for moved in local_changes.follows.extract_if(.., |role| !role.state.replicas.contains(&self.node_id)) {
+        for moved in local_changes.follows.extract_if(.., |role| !role.state.replicas.contains(&self.node_id))
+        {
             self.unavailable.lock().remove(moved.topic_id, moved.partition);
             self.stall_probe.lock().remove_replica(moved.topic_id, moved.partition);
             self.retire(
@@ -164,7 +165,8 @@ impl ReplicaManager {
             }
 
             // One sync covers all the renames.
-            if !attempt.is_over() && self.deletions.lock().unsynced.remove(&at) && !self.dirs[at].is_offline() {
+            if !attempt.is_over() && self.deletions.lock().unsynced.remove(&at) && !self.dirs[at].is_offline()
+            {
                 let _visit = self.begin_visit(at, [], attempt);
                 let _work = self.stall_detector().work(at);
                 if let Err(error) = self.dirs[at].dir.sync() {

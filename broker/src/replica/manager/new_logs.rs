@@ -84,7 +84,8 @@ impl ReplicaManager {
 
         // Sync the whole file system only on a node with a single directory. Such a sync can take long, and
         // would delay metadata changes for the other directories.
-        let syncs_file_system = new_logs.len() >= SYNC_TOGETHER && self.dirs.len() == 1 && LogDir::SYNCS_IN_ONE_CALL;
+        let syncs_file_system =
+            new_logs.len() >= SYNC_TOGETHER && self.dirs.len() == 1 && LogDir::SYNCS_IN_ONE_CALL;
         let next = AtomicUsize::new(0);
         let make = || {
             while let Some(new_log) =
@@ -129,8 +130,10 @@ impl ReplicaManager {
     /// written again when its replica is added.
     fn write_topic_ids(&self, new_logs: &[NewLog<'_>]) {
         let dir = &self.dirs[0].dir;
-        let made: Vec<_> =
-            new_logs.iter().filter(|new_log| self.unclaimed_logs.lock().contains_key(&new_log.name)).collect();
+        let made: Vec<_> = new_logs
+            .iter()
+            .filter(|new_log| self.unclaimed_logs.lock().contains_key(&new_log.name))
+            .collect();
         let topic_ids: Vec<_> =
             made.iter().map(|new_log| (dir.partition_path(&new_log.name), new_log.local.topic_id)).collect();
 

@@ -206,7 +206,8 @@ impl ReplicaManager {
 
             let mut stall_probe = self.stall_probe.lock();
             let current = self.turn.load(Ordering::Acquire);
-            let hangs = |visit: &mut Visit| visit.attempt == current && visit.since.elapsed() >= PROBE_TIMEOUT;
+            let hangs =
+                |visit: &mut Visit| visit.attempt == current && visit.since.elapsed() >= PROBE_TIMEOUT;
             if let Some(Visit { log_dir, names, end, .. }) = stall_probe.visit.take_if(hangs) {
                 // Revoke the hung thread's permission to apply metadata while `stall_probe` is locked. That
                 // thread takes the same lock when its operation returns, so it is sure to see that it has

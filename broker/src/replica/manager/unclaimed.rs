@@ -63,7 +63,8 @@ impl ReplicaManager {
             |log_dir, path| self.deletions.lock().add(log_dir, Folder::Unclaimed(name.clone(), path));
 
         let found = self.unclaimed_logs.lock().remove(name).unwrap_or_default();
-        let (to_delete, others): (Vec<_>, Vec<_>) = found.into_iter().partition(|log| matches_topic(log.topic_id));
+        let (to_delete, others): (Vec<_>, Vec<_>) =
+            found.into_iter().partition(|log| matches_topic(log.topic_id));
         to_delete.into_iter().for_each(|log| delete(log.log_dir, log.log.dir().to_owned()));
         if !others.is_empty() {
             self.unclaimed_logs.lock().insert(name.clone(), others);

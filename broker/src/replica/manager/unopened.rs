@@ -129,7 +129,9 @@ impl ReplicaManager {
             let changed = local_changes.leads.iter().chain(&local_changes.follows);
             let shared = changed.filter(|local| local.state.replicas.len() > 1).map(name_of);
             shared
-                .chain(local_changes.deletes.iter().map(|gone| TopicPartition::new(&gone.topic, gone.partition)))
+                .chain(
+                    local_changes.deletes.iter().map(|gone| TopicPartition::new(&gone.topic, gone.partition)),
+                )
                 .collect()
         } else {
             // This is the first metadata delta since startup. An earlier image was used to decide which logs

@@ -98,7 +98,8 @@ impl Partition {
                 let deleted_files = self.truncate(state, truncation)?;
                 tracing::warn!("{}: refetching the records from offset {}", self.name, self.log_end_offset());
 
-                let remove = || deleted_files.remove().map_err(StorageError::of("remove files of", state.log.dir()));
+                let remove =
+                    || deleted_files.remove().map_err(StorageError::of("remove files of", state.log.dir()));
                 self.shared.stall_detector.write_inside(self.log_dir(), remove)
             }
         }

@@ -130,11 +130,14 @@ pub(super) async fn ends(
 ) -> Result<Ends, ClientError> {
     let mut topics: Vec<ListOffsetsTopic> = Vec::new();
     for (name, partition) in partitions {
-        let requested = ListOffsetsPartition::default().with_partition_index(*partition).with_timestamp(LATEST);
+        let requested =
+            ListOffsetsPartition::default().with_partition_index(*partition).with_timestamp(LATEST);
         match topics.last_mut().filter(|topic| topic.name == *name) {
             Some(topic) => topic.partitions.push(requested),
             None => {
-                topics.push(ListOffsetsTopic::default().with_name(name.clone()).with_partitions(vec![requested]));
+                topics.push(
+                    ListOffsetsTopic::default().with_name(name.clone()).with_partitions(vec![requested]),
+                );
             }
         }
     }

@@ -31,7 +31,8 @@ impl BrokerService {
         // Try again with a higher limit each time. As in record validation, only a request that decompresses to a large size has to queue for a slot.
         let is_done = (frame.len() <= INLINE_BYTES && read(INLINE_BYTES)) || aside(|| read(LIGHT_BYTES));
         if !is_done {
-            let _permit = self.ctx.unpackers.take().map_err(|freed| RequestOutcome::Early(Box::pin(freed)))?;
+            let _permit =
+                self.ctx.unpackers.take().map_err(|freed| RequestOutcome::Early(Box::pin(freed)))?;
             aside(|| read(usize::MAX));
         }
         Ok(())

@@ -153,7 +153,11 @@ impl Finder<'_> {
         self.with_offsets(topic, indexes.into_iter().map(|index| (index, None)));
     }
 
-    fn with_offsets(&mut self, topic: TopicRef<'_>, partitions: impl IntoIterator<Item = (i32, Option<i64>)>) {
+    fn with_offsets(
+        &mut self,
+        topic: TopicRef<'_>,
+        partitions: impl IntoIterator<Item = (i32, Option<i64>)>,
+    ) {
         let name = match topic {
             TopicRef::Name(name) => Some(name).filter(|name| name.len() <= MAX_TOPIC_NAME_BYTES),
             TopicRef::Id(id) => self.image.topics.by_id(id).map(|topic| &*topic.name),

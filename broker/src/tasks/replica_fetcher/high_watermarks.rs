@@ -108,14 +108,20 @@ fn positions(partitions: Partitions, leader: i32) -> RequestedPartitions {
         let is_served = state.role.is_follower() && state.leader == leader && state.hole().is_none();
         drop(state);
 
-        let needs_update = is_served && partition.high_watermark() < position.offset && !partition.is_deleted();
+        let needs_update =
+            is_served && partition.high_watermark() < position.offset && !partition.is_deleted();
         needs_update.then_some((key, (partition, position)))
     };
     partitions.into_iter().filter_map(with_position).collect()
 }
 
 /// Sends one request, and applies its response.
-async fn fetch_high_watermarks(ctx: Arc<Context>, peers: Arc<Peers>, leader: i32, requested: RequestedPartitions) -> (RequestedPartitions, Outcome) {
+async fn fetch_high_watermarks(
+    ctx: Arc<Context>,
+    peers: Arc<Peers>,
+    leader: i32,
+    requested: RequestedPartitions,
+) -> (RequestedPartitions, Outcome) {
     let settings = FetchSettings::new(ctx.config.node_id, ctx.lifecycle.epoch(), &ctx.settings());
     let max_wait = millis(settings.max_wait_ms.max(RETRY_MIN_MS).into());
     let retry_at = Instant::now() + max_wait;

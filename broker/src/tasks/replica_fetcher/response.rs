@@ -83,7 +83,11 @@ pub(super) fn take(
         },
         ResponseKind::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE) => FetcherStep::OutOfRange,
         ResponseKind::Rejected(ErrorCode::FENCED_LEADER_EPOCH) => {
-            tracing::info!("{}: the leader has a newer epoch than {}", partition.name, requested.leader_epoch);
+            tracing::info!(
+                "{}: the leader has a newer epoch than {}",
+                partition.name,
+                requested.leader_epoch
+            );
             FetcherStep::Stop
         }
         ResponseKind::Rejected(code) => {

@@ -224,7 +224,9 @@ impl Volumes<'_> {
         let used = all.iter().find(|(data, log)| (self.has_files)(data, "") || (self.has_files)(log, ""));
         let mounted = || all.iter().find(|(data, log)| self.is_persistent(data) || self.is_persistent(log));
         match (used.or_else(mounted), DECLARED.iter().find(|volume| self.is_persistent(volume))) {
-            (Some((data, log)), _) if self.is_persistent(data) => ((*data).to_owned(), self.log_folder(data, log)),
+            (Some((data, log)), _) if self.is_persistent(data) => {
+                ((*data).to_owned(), self.log_folder(data, log))
+            }
             // Snapshots that end with the container would leave a log without its beginning.
             (Some((data, log)), _) if self.is_persistent(log) && !(self.has_files)(data, "") => {
                 ((*log).to_owned(), (*log).to_owned())

@@ -286,7 +286,9 @@ impl Transaction {
 
         // A request that adds nothing new needs no write.
         let is_open = self.state == State::Ongoing;
-        if is_open && partitions.iter().all(|(topic, indexes)| indexes.iter().all(|one| self.has(topic, *one))) {
+        if is_open
+            && partitions.iter().all(|(topic, indexes)| indexes.iter().all(|one| self.has(topic, *one)))
+        {
             return Ok(Next::Done);
         }
 

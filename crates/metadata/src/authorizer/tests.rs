@@ -43,7 +43,8 @@ fn authorization_decisions_match_those_recorded_from_apache_kafka() {
             super_users: vec![Principal::user("root")],
             allow_everyone_if_no_acl_found: case.allow_everyone_if_no_acl_found,
         };
-        let acls: Vec<_> = case.acls.iter().map(|fields| acl(fields.each_ref().map(String::as_str))).collect();
+        let acls: Vec<_> =
+            case.acls.iter().map(|fields| acl(fields.each_ref().map(String::as_str))).collect();
         let authorizer = Authorizer::new(Arc::new(settings), &acls);
         for (principal, host, kind, name, operation, one, any) in &case.asked {
             let principal = Principal::parse(principal).unwrap();

@@ -187,7 +187,8 @@ mod tests {
         assert_eq!((entry.value.as_deref(), entry.config_source, entry.config_type), (Some("1"), 5, 3));
         assert!(entry.read_only && entry.synonyms.is_empty() && entry.documentation.is_none());
         let with_docs = request.with_include_documentation(true);
-        let answer = super::answer(&MetadataImage::default(), 1, &StaticConfig::default(), Vec::new, &with_docs);
+        let answer =
+            super::answer(&MetadataImage::default(), 1, &StaticConfig::default(), Vec::new, &with_docs);
         let documentation = answer.results[4].configs[0].documentation.as_ref().unwrap();
         assert_eq!(documentation.as_str(), "Default number of partitions for new topics.");
     }

@@ -106,8 +106,8 @@ impl TlsSettings {
         Ok(Self {
             key_store: KeyStore::read(&value, trimmed("ssl.keystore.password"))?,
             trust_store: TrustStore::read(&value)?,
-            protocols: words("ssl.enabled.protocols"),
-            ciphers: words("ssl.cipher.suites"),
+            protocols: list("ssl.enabled.protocols"),
+            ciphers: list("ssl.cipher.suites"),
             // Host name verification is on by default, and only an empty value disables it.
             checks_name: get("ssl.endpoint.identification.algorithm")
                 .is_none_or(|name| !name.trim().is_empty()),

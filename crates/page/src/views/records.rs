@@ -312,10 +312,11 @@ impl RecordQuery {
         if self.search.as_ref().is_some_and(|text| text.len() > SEARCH_BYTES) {
             return Err(Problem::invalid("search", format!("search must not exceed {SEARCH_BYTES} bytes")));
         }
-        let bounded = |field, requested: Option<usize>, [usual, most]: [usize; 2]| match requested.unwrap_or(usual) {
-            value if (1..=most).contains(&value) => Ok(value),
-            _ => Err(Problem::invalid(field, format!("{field} must be between 1 and {most}"))),
-        };
+        let bounded =
+            |field, requested: Option<usize>, [usual, most]: [usize; 2]| match requested.unwrap_or(usual) {
+                value if (1..=most).contains(&value) => Ok(value),
+                _ => Err(Problem::invalid(field, format!("{field} must be between 1 and {most}"))),
+            };
         Ok(Search {
             is_forward: forward_count > 0,
             limit: bounded("limit", self.limit, LIMITS)?,

@@ -181,8 +181,7 @@ mod tests {
                 }
                 other => panic!("{other:?}"),
             };
-            let effect =
-                leader.step(Input::Request { id, listener: "CONTROLLER".into(), request }, 0).pop();
+            let effect = leader.step(Input::Request { id, listener: "CONTROLLER".into(), request }, 0).pop();
             let Some(Effect::Reply { response, .. }) = effect else { panic!("{effect:?}") };
             effects = node.step(Input::Response { id, result: Ok(response) }, 0);
         }

@@ -97,8 +97,10 @@ impl<L: Log> Node<L> {
         // The next poll sends ApiVersions to the new voter, and `handle_versions` continues from there.
         let deadline = self.now_ms + i64::from(request.timeout_ms.max(0));
         if let Role::Leader(leader) = &mut self.role {
-            let stage =
-                Stage::CheckingVersion { request, response_deadline: self.now_ms + self.config.request_timeout_ms };
+            let stage = Stage::CheckingVersion {
+                request,
+                response_deadline: self.now_ms + self.config.request_timeout_ms,
+            };
             leader.change = Some(PendingChange { request_id: id, stage, deadline, change: Change::Addition });
         }
         Ok(())
@@ -174,7 +176,9 @@ impl<L: Log> Node<L> {
     /// Asks the node that is being added which levels of `kraft.version` it supports.
     pub(super) fn send_change_request(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        let Some(PendingChange { stage: Stage::CheckingVersion { request, .. }, .. }) = &leader.change else { return };
+        let Some(PendingChange { stage: Stage::CheckingVersion { request, .. }, .. }) = &leader.change else {
+            return;
+        };
 
         let peer = Peer::Node(request.voter.id);
         let voter = request.voter;
@@ -202,7 +206,9 @@ impl<L: Log> Node<L> {
         let Some(pending) = leader.change.take_if(|change| change.is_waiting_for(sent)) else {
             return Ok(true);
         };
-        let PendingChange { request_id, stage: Stage::CheckingVersion { request, .. }, deadline, .. } = pending else {
+        let PendingChange { request_id, stage: Stage::CheckingVersion { request, .. }, deadline, .. } =
+            pending
+        else {
             return Ok(true);
         };
 

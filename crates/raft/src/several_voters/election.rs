@@ -64,7 +64,11 @@ fn malformed_vote_request_is_rejected() {
         VoteRequest { epoch: i32::MAX, ..vote(2) },
         VoteRequest { candidate: ReplicaKey { id: -1, directory_id: None }, ..vote(2) },
     ] {
-        assert_eq!(request_vote(&mut Driver::new(3), request.clone()), Err(ErrorCode::INVALID_REQUEST), "{request:?}");
+        assert_eq!(
+            request_vote(&mut Driver::new(3), request.clone()),
+            Err(ErrorCode::INVALID_REQUEST),
+            "{request:?}"
+        );
     }
     assert_eq!(request_vote(&mut Driver::new(3), vote(0)), Ok(true), "0 is a valid node id");
 }
@@ -84,9 +88,13 @@ fn leader_steps_down_for_a_higher_epoch_even_if_it_rejects_the_candidate() {
 
 #[test]
 fn vote_request_for_another_voter_key_is_rejected() {
-    let request_from_voter = |voter| request_vote(&mut Driver::new(3), VoteRequest { voter: Some(voter), ..vote(2) });
+    let request_from_voter =
+        |voter| request_vote(&mut Driver::new(3), VoteRequest { voter: Some(voter), ..vote(2) });
     assert_eq!(request_from_voter(with_another_directory(1)), Err(ErrorCode::INVALID_VOTER_KEY));
-    assert_eq!(request_from_voter(ReplicaKey { id: 3, directory_id: None }), Err(ErrorCode::INVALID_VOTER_KEY));
+    assert_eq!(
+        request_from_voter(ReplicaKey { id: 3, directory_id: None }),
+        Err(ErrorCode::INVALID_VOTER_KEY)
+    );
     assert_eq!(request_from_voter(ReplicaKey { id: 1, directory_id: None }), Ok(true));
 }
 
@@ -113,7 +121,10 @@ fn voter_votes_for_only_one_candidate_per_epoch() {
     assert_eq!(request_vote(driver, vote(2)), Ok(true));
     assert_eq!(request_vote(driver, vote(2)), Ok(true), "a retry gets the same response");
     assert_eq!(request_vote(driver, vote(3)), Ok(false));
-    assert_eq!(request_vote(driver, VoteRequest { candidate: with_another_directory(2), ..vote(2) }), Ok(false));
+    assert_eq!(
+        request_vote(driver, VoteRequest { candidate: with_another_directory(2), ..vote(2) }),
+        Ok(false)
+    );
     assert_eq!(request_vote(driver, VoteRequest { epoch: EPOCH + 1, ..vote(3) }), Ok(true));
 }
 

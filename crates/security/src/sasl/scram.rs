@@ -124,7 +124,8 @@ impl ServerExchange {
 
         // Send the salt and the iteration count, which the client needs to derive its keys. Keep the state for `finish`.
         let nonce = format!("{}{server_nonce}", first.nonce);
-        let response = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
+        let response =
+            format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
         let exchange = Self {
             mechanism,
             signed: format!("{},{response}", first.bare),

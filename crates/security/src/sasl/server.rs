@@ -275,9 +275,8 @@ impl Login {
 
         let response = SaslAuthenticateResponse::default().with_error_message(Some(StrBytes::default()));
         match self.message(&request.auth_bytes, context) {
-            Ok(Outcome::More(bytes)) => {
-                encoded(header, &response.with_auth_bytes(bytes.into())).map_or_else(close_unencodable, Step::Answer)
-            }
+            Ok(Outcome::More(bytes)) => encoded(header, &response.with_auth_bytes(bytes.into()))
+                .map_or_else(close_unencodable, Step::Answer),
             Ok(Outcome::LoggedIn(bytes, session)) => {
                 // From version 1, the response says when to re-authenticate. A lifetime of 0 means that the session never expires.
                 let lifetime = session.ends_ms.map_or(0, |ends| (ends - context.now_ms).max(0));
@@ -286,7 +285,8 @@ impl Login {
                     0 => response,
                     _ => response.with_session_lifetime_ms(lifetime),
                 };
-                encoded(header, &response).map_or_else(close_unencodable, |response| Step::LoggedIn(response, session))
+                encoded(header, &response)
+                    .map_or_else(close_unencodable, |response| Step::LoggedIn(response, session))
             }
             Err(rejection) => {
                 let client_message = StrBytes::from_string(rejection.client_message);
@@ -321,7 +321,10 @@ impl Login {
             }
             Err(Refusal::Told(client_message)) => {
                 // For a rejected token, the log gets the detailed reason instead of the status that the client sees.
-                Err(Rejection { log_message: self.refusal().unwrap_or_else(|| client_message.clone()), client_message })
+                Err(Rejection {
+                    log_message: self.refusal().unwrap_or_else(|| client_message.clone()),
+                    client_message,
+                })
             }
             Err(Refusal::Hidden(reason)) => {
                 // Send a generic message, which does not reveal whether the user name or the password was wrong.
@@ -406,18 +409,21 @@ impl Exchange {
                         Some((credential, Proof { is_token: true, expires_ms, ..owner }))
                     }
                 };
-                let (exchange, response) = scram::ServerExchange::begin(*mechanism, message, context.nonce, find)?;
+                let (exchange, response) =
+                    scram::ServerExchange::begin(*mechanism, message, context.nonce, find)?;
                 self.progress = Progress::Scram(exchange);
                 Ok(Reply::More(response))
             }
-            (ServerMechanism::OauthBearer(rules), _) => match bearer::check(rules, message, context.now_ms)? {
-                Ok(reply) => Ok(reply),
-                Err(token) => {
-                    let response = token.status.clone().into_bytes();
-                    self.progress = Progress::BadToken(token);
-                    Ok(Reply::More(response))
+            (ServerMechanism::OauthBearer(rules), _) => {
+                match bearer::check(rules, message, context.now_ms)? {
+                    Ok(reply) => Ok(reply),
+                    Err(token) => {
+                        let response = token.status.clone().into_bytes();
+                        self.progress = Progress::BadToken(token);
+                        Ok(Reply::More(response))
+                    }
                 }
-            },
+            }
         }
     }
 }

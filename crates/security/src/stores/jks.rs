@@ -55,7 +55,8 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
                 content.certificates.extend(chain.first().cloned());
                 let password = passwords.key.or(passwords.store).ok_or(StoreError::NoPassword);
                 let key = password.and_then(|password| {
-                    des_keys::decrypted(encrypted, password).unwrap_or_else(|| decrypt_key(encrypted, password))
+                    des_keys::decrypted(encrypted, password)
+                        .unwrap_or_else(|| decrypt_key(encrypted, password))
                 });
                 content.keys.push(key.map(|key| KeyEntry { key: pkcs8(key), chain }));
             }

@@ -243,7 +243,8 @@ impl Cluster {
                 let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
                 partitions.all(|partition| partition.leader >= 0 || !partition.isr.iter().any(is_up))
             };
-            let leaders_elected = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(has_leaders)));
+            let leaders_elected =
+                join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(has_leaders)));
             let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, leaders_elected).await;
 
             let deadline = Instant::now() + 2 * CATCH_UP_TIMEOUT;

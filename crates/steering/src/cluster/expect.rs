@@ -209,8 +209,10 @@ impl Cluster {
         expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
 
         let mut all = self.logs_of(std::slice::from_ref(&topic)).await;
-        let selected =
-            topic.partitions.iter().filter(|(index, _)| expectation.partition.is_none_or(|one| one == **index));
+        let selected = topic
+            .partitions
+            .iter()
+            .filter(|(index, _)| expectation.partition.is_none_or(|one| one == **index));
         let (logs, roles): (Vec<_>, Vec<_>) = selected
             .map(|(index, partition)| {
                 (all.remove(&(topic.id, *index)), (partition.leader, partition.isr.clone()))
@@ -233,7 +235,8 @@ impl Cluster {
 
     async fn inspect_group(&self, id: &str, expectation: &Expectation) -> Result<Found, Problem> {
         let mut group = self.group(id).await?;
-        let reads_topic = group.offsets.iter().any(|offset| expectation.topic.as_ref() == Some(&offset.topic));
+        let reads_topic =
+            group.offsets.iter().any(|offset| expectation.topic.as_ref() == Some(&offset.topic));
         group.offsets.retain(|offset| {
             expectation.topic.as_ref().is_none_or(|topic| *topic == offset.topic)
                 && expectation.partition.is_none_or(|partition| partition == offset.partition)

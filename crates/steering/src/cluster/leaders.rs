@@ -299,7 +299,9 @@ impl Cluster {
             kept_out.retain(|id| *id != leader);
             self.wait_until_shown(key, &elected).await?;
             let served = self.wait_until(MOVE_TIMEOUT, serves).await.then_some(());
-            served.ok_or_else(|| timed_out(&format!("node {leader} does not accept writes"), "Clear its faults"))
+            served.ok_or_else(|| {
+                timed_out(&format!("node {leader} does not accept writes"), "Clear its faults")
+            })
         };
         let result = election.await;
         self.keep_out(key, &kept_out);
@@ -342,9 +344,9 @@ impl Cluster {
                 self.ask_node(node, MOVE_TIMEOUT, |broker| async move { broker.groups_beside(&group) });
             async { other_groups.await.ok()? }
         });
-        let other_groups = loaded
-            .await
-            .ok_or_else(|| timed_out(&format!("node {node} has not loaded the group"), "Check the server log"))?;
+        let other_groups = loaded.await.ok_or_else(|| {
+            timed_out(&format!("node {node} has not loaded the group"), "Check the server log")
+        })?;
         let moved_along = if before.leader == node { Vec::new() } else { other_groups };
         Ok(CoordinatorMove { coordinator: node, partition, moved_along })
     }

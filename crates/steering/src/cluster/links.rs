@@ -166,7 +166,8 @@ fn between(link_states: &BTreeMap<i32, LinkView>, from: i32, to: Option<i32>) ->
 }
 
 fn cuts(link_states: &BTreeMap<i32, LinkView>, nodes: &[i32], ports: &[(u16, Option<i32>)]) -> Cuts {
-    let mut ways: Vec<_> = link_states.iter().map(|(node, link)| ((*node, Way::Clients), link.clients)).collect();
+    let mut ways: Vec<_> =
+        link_states.iter().map(|(node, link)| ((*node, Way::Clients), link.clients)).collect();
     for &node in nodes {
         for &(port, owner) in ports {
             let out = between(link_states, node, owner);

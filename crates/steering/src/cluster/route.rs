@@ -157,7 +157,8 @@ pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem
         return Err(Problem::new(400, "the query is not valid UTF-8"));
     }
     let pairs = serde_urlencoded::Deserializer::new(form_urlencoded::parse(query.as_bytes()));
-    serde_path_to_error::deserialize(pairs).map_err(|error| parse_problem(error.path(), &error.inner().to_string()))
+    serde_path_to_error::deserialize(pairs)
+        .map_err(|error| parse_problem(error.path(), &error.inner().to_string()))
 }
 
 /// Warns unless the body is empty. Some clients send an empty JSON value with every request.

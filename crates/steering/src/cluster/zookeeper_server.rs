@@ -140,8 +140,9 @@ impl Cluster {
         self.end_zookeeper_sessions(node).await;
         if let Some((controller, before)) = before.filter(|_| !self.zookeeper.is_down()) {
             // A disconnected controller never notices, so a timeout is not an error.
-            let _ = tokio::time::timeout(PROPAGATION_TIMEOUT, self.wait_until_noticed(node, controller, &before))
-                .await;
+            let _ =
+                tokio::time::timeout(PROPAGATION_TIMEOUT, self.wait_until_noticed(node, controller, &before))
+                    .await;
         }
         self.zookeeper()
     }

@@ -187,7 +187,8 @@ impl<'a> BatchRecords<'a> {
         let mut copier = BatchCopier::new(builder, limit);
         self.stream(|records| {
             selection.iter().try_for_each(|is_selected| {
-                if is_selected { copier.copy(records, offset_and_timestamp) } else { records.next_record() }.map(drop)
+                if is_selected { copier.copy(records, offset_and_timestamp) } else { records.next_record() }
+                    .map(drop)
             })
         })?;
         copier.build().map_err(|_| Unreadable::TooLarge)

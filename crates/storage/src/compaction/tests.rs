@@ -168,9 +168,13 @@ impl Bench {
         }
         let before = Seen::of(&self.log.borrow());
         let mut pending_deletion = DoomedFiles::default();
-        let cleaned =
-            clean(|| self.log.borrow_mut(), &cleanable, args(self.now), |old| pending_deletion.paths.extend(old.paths))
-                .unwrap();
+        let cleaned = clean(
+            || self.log.borrow_mut(),
+            &cleanable,
+            args(self.now),
+            |old| pending_deletion.paths.extend(old.paths),
+        )
+        .unwrap();
         assert_eq!(cleaned.end_offset, cleanable.first_uncleanable_offset);
         assert_eq!(self.log.borrow().clean_offset(), cleaned.end_offset);
         let after = Seen::of(&self.log.borrow());
@@ -485,8 +489,10 @@ fn clean_again(bench: &mut Bench, replicated_offset: i64) -> Vec<i64> {
     bench.now += 1000;
     bench.log.borrow_mut().set_clean_offset(0);
     let cleanable = bench.log.borrow_mut().cleanable(bench.now).unwrap().unwrap();
-    let (args, mut pending_deletion) = (CleanArgs { replicated_offset, ..args(bench.now) }, DoomedFiles::default());
-    clean(|| bench.log.borrow_mut(), &cleanable, args, |old| pending_deletion.paths.extend(old.paths)).unwrap();
+    let (args, mut pending_deletion) =
+        (CleanArgs { replicated_offset, ..args(bench.now) }, DoomedFiles::default());
+    clean(|| bench.log.borrow_mut(), &cleanable, args, |old| pending_deletion.paths.extend(old.paths))
+        .unwrap();
     pending_deletion.remove().unwrap();
     bench.check_recoveries();
     let bytes = read_all(&bench.log.borrow());
@@ -567,9 +573,14 @@ fn small_offset_map_cleans_the_log_in_several_passes() {
         let args = CleanArgs { memory_bytes: 0, ..args(NOW) };
         let mut pending_deletion = DoomedFiles::default();
         ends.push(
-            clean(|| bench.log.borrow_mut(), &cleanable, args, |old| pending_deletion.paths.extend(old.paths))
-                .unwrap()
-                .end_offset,
+            clean(
+                || bench.log.borrow_mut(),
+                &cleanable,
+                args,
+                |old| pending_deletion.paths.extend(old.paths),
+            )
+            .unwrap()
+            .end_offset,
         );
         pending_deletion.remove().unwrap();
     }
@@ -598,8 +609,13 @@ fn small_offset_map_makes_progress_within_one_large_batch() {
         let cleanable = bench.log.borrow_mut().cleanable(NOW).unwrap().unwrap();
         let args = CleanArgs { memory_bytes: 0, ..args(NOW) };
         let mut pending_deletion = DoomedFiles::default();
-        let cleaned =
-            clean(|| bench.log.borrow_mut(), &cleanable, args, |old| pending_deletion.paths.extend(old.paths)).unwrap();
+        let cleaned = clean(
+            || bench.log.borrow_mut(),
+            &cleanable,
+            args,
+            |old| pending_deletion.paths.extend(old.paths),
+        )
+        .unwrap();
         pending_deletion.remove().unwrap();
         assert!((end + 1..end + KEYS).contains(&cleaned.end_offset), "{cleaned:?} after {end}");
         end = cleaned.end_offset;

@@ -295,7 +295,9 @@ impl Log {
     /// Clears the producer state and deletes its snapshots, after the log was emptied.
     pub(super) fn clear_producers(&mut self, pending_deletion: &mut DoomedFiles) -> Result<(), StorageError> {
         for offset in self.producers.snapshots_from(i64::MIN) {
-            pending_deletion.paths.extend(mark_file_deleted(&self.dir.join(FileKind::Snapshot.name(offset)))?);
+            pending_deletion
+                .paths
+                .extend(mark_file_deleted(&self.dir.join(FileKind::Snapshot.name(offset)))?);
         }
         self.producers.snapshots = OffsetSet::new(Vec::new());
         self.producers.states.clear(self.log_start_offset);
@@ -306,7 +308,9 @@ impl Log {
     pub(super) fn trim_producers(&mut self, pending_deletion: &mut DoomedFiles) -> Result<(), StorageError> {
         let first = self.segments[0].base_offset();
         while let Some(&offset) = self.producers.snapshots.all().first().filter(|offset| **offset < first) {
-            pending_deletion.paths.extend(mark_file_deleted(&self.dir.join(FileKind::Snapshot.name(offset)))?);
+            pending_deletion
+                .paths
+                .extend(mark_file_deleted(&self.dir.join(FileKind::Snapshot.name(offset)))?);
             self.producers.snapshots.remove(offset);
         }
 

@@ -53,7 +53,11 @@ impl Log {
     ///
     /// `quarantined_bytes` is the total size of the copies made so far. No copy is made if it would raise that total above a
     /// tenth of the free disk space.
-    pub fn quarantine_if_small(&mut self, offset: i64, quarantined_bytes: &AtomicU64) -> Result<(), StorageError> {
+    pub fn quarantine_if_small(
+        &mut self,
+        offset: i64,
+        quarantined_bytes: &AtomicU64,
+    ) -> Result<(), StorageError> {
         let bytes: u64 = self.segments[self.segment_index(offset)..].iter().map(Segment::size).sum();
         let limit = VolumeSpace::of(&self.dir).map_or(0, |space| space.usable / 10);
         let add = |so_far: u64| Some(so_far + bytes).filter(|total| *total <= limit);

@@ -319,7 +319,11 @@ impl Log {
         Ok(())
     }
 
-    fn delete_segment(&mut self, segment: &Segment, pending_deletion: &mut DoomedFiles) -> Result<(), StorageError> {
+    fn delete_segment(
+        &mut self,
+        segment: &Segment,
+        pending_deletion: &mut DoomedFiles,
+    ) -> Result<(), StorageError> {
         let paths = segment.mark_deleted()?;
         tracing::info!(log = %segment.path(FileKind::Log).display(), bytes = segment.size(), "deleting a segment");
         pending_deletion.log_bytes += segment.size();

@@ -363,7 +363,8 @@ mod tests {
     #[test]
     fn upgrade_omits_features_that_the_release_does_not_enable() {
         let upgrade = |release: &str| {
-            let parsed = COMMANDS.read(&["upgrade", "--release-version", release].map(str::to_owned)).unwrap();
+            let parsed =
+                COMMANDS.read(&["upgrade", "--release-version", release].map(str::to_owned)).unwrap();
             let levels = levels(&parsed, FeatureChange::Upgrade).unwrap();
             [METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION].map(|name| levels.get(name).copied())
         };

@@ -432,8 +432,7 @@ mod tests {
 
     #[test]
     fn values_of_a_renamed_option_are_returned_for_its_old_name() {
-        let args =
-            ["--reader-property", "a=1", "--property=b=2", "--command-config", "f"].map(str::to_owned);
+        let args = ["--reader-property", "a=1", "--property=b=2", "--command-config", "f"].map(str::to_owned);
         let options = Options::read(crate::clients::console_producer::USAGE, &args).unwrap();
         assert_eq!(options.values("property"), ["a=1", "b=2"]);
         assert_eq!(options.value("producer.config").unwrap(), Some("f"));

@@ -230,7 +230,8 @@ enum Keys {
 impl Keys {
     fn new(parsed: &Given, seed: i64) -> Result<Self, Exit> {
         let reject = |message: &str| Err(parsed.refuse(message));
-        match (parsed.value("--key-distribution").unwrap_or("none"), positive(parsed, "--record-key-range")?) {
+        match (parsed.value("--key-distribution").unwrap_or("none"), positive(parsed, "--record-key-range")?)
+        {
             ("none", None) => Ok(Keys::None),
             ("range", Some(range)) => Ok(Keys::RoundRobin { range }),
             // With the numbers of the values, a key would always get the same line of a file.

@@ -33,7 +33,8 @@ fn without_brackets(requested: &str) -> Option<&str> {
     if inner.parse::<IpAddr>().is_ok() {
         return Some(inner);
     }
-    let is_name = !requested.is_empty() && requested.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    let is_name =
+        !requested.is_empty() && requested.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
     is_name.then_some(requested)
 }
 

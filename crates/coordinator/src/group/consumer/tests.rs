@@ -74,7 +74,10 @@ fn partition_is_reassigned_only_after_its_revocation_is_confirmed() {
     assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), None);
     let done = heartbeat("m1", 1).with_topic_partitions(owned("a", &retained));
     assert_eq!(world.heartbeat(&done).unwrap().member_epoch, 2);
-    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), Some(vec![1 - retained[0]]));
+    assert_eq!(
+        assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()),
+        Some(vec![1 - retained[0]])
+    );
     assert_eq!(world.group().state(), view::State::Stable);
 }
 
@@ -189,7 +192,8 @@ fn static_member_keeps_its_partitions_under_a_new_member_id() {
         &world.heartbeat(&heartbeat("m1", 1).with_instance_id(Some("i".into()))).unwrap(),
     )
     .unwrap();
-    let done = heartbeat("m1", 1).with_instance_id(Some("i".into())).with_topic_partitions(owned("a", &retained));
+    let done =
+        heartbeat("m1", 1).with_instance_id(Some("i".into())).with_topic_partitions(owned("a", &retained));
     world.heartbeat(&done).unwrap();
     assert_eq!(world.heartbeat(&join_as("m3")).unwrap_err().error, ErrorCode::UNRELEASED_INSTANCE_ID);
     let away = world.heartbeat(&heartbeat("m1", -2).with_instance_id(Some("i".into()))).unwrap();

@@ -102,7 +102,8 @@ impl ConsumerGroup {
     pub(crate) fn describe(&self, default: Assignor, topics: &TopicsImage) -> DescribedGroup {
         let members =
             self.members.iter().map(|(id, member)| member.describe(id, self.targets.get(id), topics));
-        let preferred = super::target::preferred_assignor(self.members.values().map(|member| &member.metadata));
+        let preferred =
+            super::target::preferred_assignor(self.members.values().map(|member| &member.metadata));
         DescribedGroup::default()
             .with_group_state(self.state().name().into())
             .with_group_epoch(self.epoch)

@@ -329,7 +329,11 @@ impl Shard {
 
     /// Selects the requested offsets. Offsets of deleted topics are left out, even if their tombstones are
     /// not committed yet.
-    fn visible_offsets(&self, fetch_request: FetchRequest<'_>, offsets: Option<&GroupOffsets>) -> FetchedTopics {
+    fn visible_offsets(
+        &self,
+        fetch_request: FetchRequest<'_>,
+        offsets: Option<&GroupOffsets>,
+    ) -> FetchedTopics {
         let FetchRequest { group_id, topics, is_stable } = fetch_request;
         let topics_now = self.cluster.known.read();
         let fetch_one = |topic: &str, partition: i32, committed: Option<&CommittedOffset>| {
@@ -357,8 +361,10 @@ impl Shard {
         let requested = topics.iter().map(|(topic, partitions)| {
             let known = offsets.and_then(|offsets| offsets.get(*topic));
             let status = topics_now.status(topic);
-            let live_offset = |partition| known?.get(partition).filter(|committed| !status.is_stale(committed));
-            let fetched = partitions.iter().map(|partition| fetch_one(topic, *partition, live_offset(partition)));
+            let live_offset =
+                |partition| known?.get(partition).filter(|committed| !status.is_stale(committed));
+            let fetched =
+                partitions.iter().map(|partition| fetch_one(topic, *partition, live_offset(partition)));
             (Arc::from(*topic), fetched.collect())
         });
         requested.collect()

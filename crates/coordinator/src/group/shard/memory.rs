@@ -103,7 +103,8 @@ impl Shard {
 
         // Reserve memory only for the leader's request, because the group stores no assignments from other
         // members.
-        let is_stored = self.groups.get(group_id).is_some_and(|group| group.expects_assignments_from(&request));
+        let is_stored =
+            self.groups.get(group_id).is_some_and(|group| group.expects_assignments_from(&request));
         let bytes = request.assignments.values().map(|assignment| assignment.len()).sum();
         if is_stored && let Err(error) = self.charge((group_id, WHOLE_GROUP), bytes, client, cx.now) {
             return cx.responses.push((token, ShardResponse::Sync(SyncReply::error(error))));

@@ -65,7 +65,8 @@ impl StreamsGroup {
                 // If a standby or warm-up task is to become active on this member, do not revoke it. It keeps
                 // its current role until it is promoted.
                 let is_promoted = target.tasks.of(Role::Active).contains(task);
-                let into = if target_tasks.contains(task) || is_promoted { &mut retained } else { &mut revoking };
+                let into =
+                    if target_tasks.contains(task) || is_promoted { &mut retained } else { &mut revoking };
                 into.of_mut(role).insert(task.clone());
             }
             for task in target_tasks.difference(has) {

@@ -276,7 +276,8 @@ impl<'a> Planner<'a> {
         let largest = internal.iter().filter_map(|topic| self.partitions(&topic.name)).max();
         let Some(partitions) = known_counts.values().next().copied().or(largest) else { return Ok(()) };
         if known_counts.values().any(|other| *other != partitions) {
-            let all: Vec<String> = known_counts.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
+            let all: Vec<String> =
+                known_counts.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
             let all = all.join(", ");
             return Err(incorrectly_partitioned(format!(
                 "Following topics do not have the same number of partitions: [{{{all}}}]"

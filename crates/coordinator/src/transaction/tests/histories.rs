@@ -260,7 +260,8 @@ impl History {
         if *coordinator > markers.coordinator_epoch {
             return;
         }
-        let (epoch, open) = log.producers.entry(markers.producer.id).or_insert((markers.producer.epoch, None));
+        let (epoch, open) =
+            log.producers.entry(markers.producer.id).or_insert((markers.producer.epoch, None));
         let is_of_next = markers.version >= TransactionVersion::V2 && *epoch == markers.producer.epoch;
         if *epoch > markers.producer.epoch || (is_of_next && open.is_some()) {
             return;
@@ -300,7 +301,10 @@ impl History {
                 "transaction {number} is torn: {ended:?}"
             );
             if let (Some(reported), Some(first)) = (reported, first) {
-                assert_eq!(reported, first, "transaction {number} ended in another way than the client was told");
+                assert_eq!(
+                    reported, first,
+                    "transaction {number} ended in another way than the client was told"
+                );
             }
         }
     }

@@ -74,7 +74,8 @@ fn prepare(message: &MessageDescriptor, json: &mut Json) -> Result<(), Mismatch>
 
     let is_present = |name: &str| object.get(name).is_some_and(|value| *value != Json::Null);
     let mut required = message.fields().filter(|field| field.cardinality() == Cardinality::Required);
-    if let Some(missing) = required.find(|field| !is_present(field.name()) && !is_present(field.json_name())) {
+    if let Some(missing) = required.find(|field| !is_present(field.name()) && !is_present(field.json_name()))
+    {
         return Err(Mismatch::from("the required field is missing".to_owned()).within(missing.name()));
     }
 

@@ -245,7 +245,12 @@ impl Expectation {
             ("hits", self.hits, found.hits),
         ] {
             if let Some(expected) = expected {
-                record_field(name, json!(expected), json!(number), number.is_some_and(|number| expected.has(number)));
+                record_field(
+                    name,
+                    json!(expected),
+                    json!(number),
+                    number.is_some_and(|number| expected.has(number)),
+                );
             }
         }
 

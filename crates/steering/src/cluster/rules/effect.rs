@@ -398,7 +398,9 @@ impl Intercepted {
 }
 
 /// Runs `serve`, and returns its response as a future, whether or not it is ready. Any other outcome is returned as `Err`.
-fn into_pending(serve: impl FnOnce(&mut Outbox) -> RequestOutcome) -> Result<PendingResponse, RequestOutcome> {
+fn into_pending(
+    serve: impl FnOnce(&mut Outbox) -> RequestOutcome,
+) -> Result<PendingResponse, RequestOutcome> {
     let mut out = Outbox::new();
     match serve(&mut out) {
         RequestOutcome::Answered | RequestOutcome::Unanswered => Ok(Box::pin(ready(Some(out)))),

@@ -64,8 +64,11 @@ pub(super) fn validate(rule: &Rule) -> Result<(Selector, Effect), Problem> {
     if let Some(unknown_api) =
         patterns(rule).find(|pattern| !RegistryApi::ALL.iter().any(|api| api.matches(pattern)))
     {
-        let detail =
-            unknown(unknown_api, "not an API of the Schema Registry", RegistryApi::ALL.map(RegistryApi::name));
+        let detail = unknown(
+            unknown_api,
+            "not an API of the Schema Registry",
+            RegistryApi::ALL.map(RegistryApi::name),
+        );
         return Err(Problem::invalid("when.api", detail));
     }
     if rule.when != (When { api: rule.when.api.clone(), ..When::default() }) || rule.between {

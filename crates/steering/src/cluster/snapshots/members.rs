@@ -143,7 +143,9 @@ impl State {
         if let Some(deadline) = awaited.filter(|_| was_former) {
             *deadline = seen.at + JOIN_TIMEOUT;
         }
-        if matches!(activity, Activity::Stays | Activity::Commits) && (was_former || self.rejected.contains(&ids)) {
+        if matches!(activity, Activity::Stays | Activity::Commits)
+            && (was_former || self.rejected.contains(&ids))
+        {
             let until = seen.at + JOIN_TIMEOUT;
             self.mark_stale(&ids.0, seen, until);
             self.rejected.insert(ids);
@@ -236,7 +238,8 @@ fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Activity)> {
     }
     if is_classic {
         let _generation = body.array::<4>().ok()?;
-        let activity = if header.api_key == ApiKey::OFFSET_COMMIT { Activity::Commits } else { Activity::Stays };
+        let activity =
+            if header.api_key == ApiKey::OFFSET_COMMIT { Activity::Commits } else { Activity::Stays };
         return Some((header, (group, text(&mut body, form)?), activity));
     }
 

@@ -19,7 +19,12 @@ pub(super) fn remove(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Resu
     Ok(())
 }
 
-fn track_record(leaves: &mut Leaves, key: &[u8], value: Option<&[u8]>, now_ms: i64) -> Result<(), Box<dyn Error>> {
+fn track_record(
+    leaves: &mut Leaves,
+    key: &[u8],
+    value: Option<&[u8]>,
+    now_ms: i64,
+) -> Result<(), Box<dyn Error>> {
     use OffsetsRecord as R;
     // Skip a record that cannot be decoded, as the coordinator does.
     let Ok(record) = R::decode(key, value) else { return Ok(()) };

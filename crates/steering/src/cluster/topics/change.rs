@@ -68,7 +68,8 @@ impl TopicWish {
         let partitions = topic.partitions.len();
         // After a reassignment, the partitions can have different numbers of replicas.
         let mut counts = topic.partitions.iter().map(|(index, partition)| (index, partition.replicas.len()));
-        let other = self.replicas.and_then(|requested| counts.find(|(_, count)| *count != requested as usize));
+        let other =
+            self.replicas.and_then(|requested| counts.find(|(_, count)| *count != requested as usize));
         let (field, why) = if self.partitions.is_some_and(|requested| (requested as usize) < partitions) {
             ("partitions", format!("the topic has {partitions} partitions, which cannot be reduced"))
         } else if let Some((index, replicas)) = other {

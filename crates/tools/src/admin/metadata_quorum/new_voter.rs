@@ -64,8 +64,9 @@ fn listeners(config: &Properties) -> Result<Vec<Listener>, String> {
     let find = |listener_name: String| {
         let all = entries(config, "advertised.listeners").chain(entries(config, "listeners"));
         let found = all.filter_map(split_listener).find(|(name, ..)| *name == listener_name);
-        let (name, host, port) = found
-            .ok_or_else(|| format!("Cannot find information about controller listener name: {listener_name}"))?;
+        let (name, host, port) = found.ok_or_else(|| {
+            format!("Cannot find information about controller listener name: {listener_name}")
+        })?;
         let host = if host.is_empty() { "localhost".to_owned() } else { host };
         Ok(Listener::default()
             .with_name(StrBytes::from_string(name))

@@ -118,7 +118,8 @@ async fn alter(
     targets: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
     failed: &str,
 ) -> Thrown<()> {
-    let results: BTreeMap<TopicPartition, _> = admin.alter_reassignments(targets).await?.into_iter().collect();
+    let results: BTreeMap<TopicPartition, _> =
+        admin.alter_reassignments(targets).await?.into_iter().collect();
     let errors = results.into_iter().filter_map(|(partition, result)| Some((partition, result.err()?)));
     let errors =
         errors.map(|(partition, error)| format!("\n{partition}: {}", Exception::from(error).message()));

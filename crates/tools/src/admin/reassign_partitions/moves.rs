@@ -69,7 +69,8 @@ pub(super) async fn places<'a>(
         let dirs = admin.describe_log_dirs(broker).await?;
         for dir in dirs.into_iter().filter_map(|(_, dir)| dir.ok()) {
             for found in dir.replicas {
-                let Some(replica_dirs) = by_replica.get_mut(&Replica { broker, partition: found.partition }) else {
+                let Some(replica_dirs) = by_replica.get_mut(&Replica { broker, partition: found.partition })
+                else {
                     continue;
                 };
                 let part = if found.is_future { &mut replica_dirs.future } else { &mut replica_dirs.current };
@@ -163,8 +164,7 @@ mod tests {
     fn log_dir_move_status_depends_on_the_current_and_future_directory() {
         let replica = Replica { broker: 1, partition: ("orders", 0).into() };
         let state = |current: Option<&str>, future: Option<&str>| {
-            let dirs =
-                ReplicaDirs { current: current.map(str::to_owned), future: future.map(str::to_owned) };
+            let dirs = ReplicaDirs { current: current.map(str::to_owned), future: future.map(str::to_owned) };
             dirs.describe(&replica, "/new")
         };
         assert_eq!(state(Some("/new"), None), "Reassignment of replica orders-0-1 completed successfully.");

@@ -23,7 +23,8 @@ pub(super) async fn verify(admin: &Admin, assignment: &Assignment, keeps_throttl
         screen::out(state(partition, target, Some(current).filter(|_| !moving.contains_key(partition))));
     }
     let replica_dirs = moves::places(admin, assignment.dirs.keys()).await?;
-    let states = replica_dirs.iter().map(|(replica, dirs)| dirs.describe(replica, &assignment.dirs[*replica]));
+    let states =
+        replica_dirs.iter().map(|(replica, dirs)| dirs.describe(replica, &assignment.dirs[*replica]));
     screen::out(states.collect::<Vec<_>>().join("\n"));
     let is_moving = !moving.is_empty() || replica_dirs.values().any(|dirs| !dirs.is_settled());
     if is_moving || keeps_throttles { Ok(()) } else { throttles::clear(admin, assignment).await }

@@ -309,7 +309,8 @@ impl Shown {
 
     /// Whether the options ask for the topic itself, and not only for some partitions.
     fn has_topic_line(&self, config: &[ConfigEntry]) -> bool {
-        self.selection == Selection::All || self.selection == Selection::Overrides && config.iter().any(is_set)
+        self.selection == Selection::All
+            || self.selection == Selection::Overrides && config.iter().any(is_set)
     }
 
     /// The partitions that the options ask for, with their moves.

@@ -137,7 +137,12 @@ fn with_racks(brokers: &BTreeMap<i32, BrokerZnode>, options: &Options) -> Thrown
     Ok(all)
 }
 
-fn place_replicas(brokers: &[BrokerRack], existing: &[&[i32]], count: usize, factor: i32) -> Thrown<Vec<Vec<i32>>> {
+fn place_replicas(
+    brokers: &[BrokerRack],
+    existing: &[&[i32]],
+    count: usize,
+    factor: i32,
+) -> Thrown<Vec<Vec<i32>>> {
     let factor = usize::try_from(factor).unwrap_or_default();
     let start = getrandom::u32().unwrap_or_default() as usize;
     let message = match placement::place(brokers, existing, count, factor, start) {
@@ -234,6 +239,11 @@ mod tests {
     #[test]
     fn replication_factor_needs_as_many_brokers() {
         assert_eq!(place_replicas(&[(1, None)], &[], 2, 1).unwrap(), [[1], [1]]);
-        assert!(place_replicas(&[], &[], 1, 1).unwrap_err().message().ends_with("larger than available brokers: 0."));
+        assert!(
+            place_replicas(&[], &[], 1, 1)
+                .unwrap_err()
+                .message()
+                .ends_with("larger than available brokers: 0.")
+        );
     }
 }

@@ -152,7 +152,8 @@ impl Settings<'_> {
         };
         let subject = self.subject(supplied.as_ref().and_then(|codec| codec.record_name(&options)));
 
-        let uses_latest = self.flag("use.latest.version") == Some(true) && (!may_register || supplied.is_none());
+        let uses_latest =
+            self.flag("use.latest.version") == Some(true) && (!may_register || supplied.is_none());
         let id = match self.get("schema.id") {
             Some(id) => Some(id.trim().parse().map_err(|_| format!("the id {id} is not a number"))?),
             None if uses_latest => Some(schemas.latest(&subject.clone()?).await?),

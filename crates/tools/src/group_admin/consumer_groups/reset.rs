@@ -372,8 +372,11 @@ impl Reset<'_> {
                 "\nWarn: Partition {partition} from topic {topic} is empty. Falling back to latest known offset."
             ));
         }
-        let ends =
-            if missing.is_empty() { BTreeMap::new() } else { self.list_offsets_at(&missing, OffsetAt::Latest).await? };
+        let ends = if missing.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.list_offsets_at(&missing, OffsetAt::Latest).await?
+        };
         let offsets = partitions.into_iter().map(|partition| {
             let offset = offset(&found, &partition).or_else(|| offset(&ends, &partition)).unwrap_or_default();
             (partition, offset)

@@ -13,7 +13,8 @@ use crate::output::screen;
 
 /// Deletes these groups, and says what happened to each.
 pub(super) async fn delete(options: &Options, admin: &Admin, groups: &[String]) -> Thrown<()> {
-    let (deletable, failed) = TOOL.deletable(admin, groups, "does not exist or is not a streams group").await?;
+    let (deletable, failed) =
+        TOOL.deletable(admin, groups, "does not exist or is not a streams group").await?;
     let mut internal: BTreeMap<String, Vec<String>> = BTreeMap::new();
     if options.has("delete-all-internal-topics") {
         let described = admin.describe_streams_groups(&deletable).await.all()?.into_iter();

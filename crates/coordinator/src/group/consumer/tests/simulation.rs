@@ -76,7 +76,8 @@ impl Client {
                 self.needs_full_request = false;
                 if let Some(assignment) = response.assignment {
                     let topics = assignment.topic_partitions.iter();
-                    let assigned = topics.flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, *p)));
+                    let assigned =
+                        topics.flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, *p)));
                     let assigned: Partitions = assigned.collect();
                     self.needs_full_request = assigned != self.reads;
                     self.reads = assigned;
