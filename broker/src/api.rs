@@ -36,7 +36,7 @@ use std::iter::once;
 use std::sync::Arc;
 
 use ::metadata::authorizer::Checked;
-use net::{Kept, Outbox, RequestOutcome};
+use net::{Outbox, RequestOutcome, RetainedMemory};
 use protocol::guard;
 use protocol::messages::{
     AddRaftVoterResponse, AllocateProducerIdsResponse, AlterClientQuotasResponse,
@@ -65,7 +65,7 @@ pub(crate) struct Api {
     pub(crate) key: i16,
     work: Work,
     handler: Handler,
-    inject_error: injected_errors::Refuse,
+    inject_error: injected_errors::ErrorResponder,
 }
 
 /// How much work a request may cause. Expensive requests run on a few extra threads
@@ -193,8 +193,8 @@ macro_rules! apis {
 apis! {
     /// The APIs that are served. The broker does not advertise any other API, and rejects requests for it.
     APIS:
-    PRODUCE, Records, [handler], in_place(produce::answer);
-    FETCH, BySize, [handler], raw(fetch::answer);
+    PRODUCE, Records, [handler], in_place(produce::handle_request);
+    FETCH, BySize, [handler], raw(fetch::handle_request);
     LIST_OFFSETS, BySize, [authorize::topics::list_offsets, injected_errors::list_offsets],
         deferred(|b, client, request| list_offsets::handle(b.replicas.clone(), client.version, request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
@@ -221,8 +221,8 @@ apis! {
     DESCRIBE_GROUPS, Heavy, [authorize::groups::describe_groups],
         group(groups::describe_groups::handle), |a| a.groups.iter().map(|g| g.error_code);
     LIST_GROUPS, Heavy, [authorize::groups::list_groups], group(groups::list_groups::handle), |a| once(a.error_code);
-    SASL_HANDSHAKE, BySize, [nothing], raw(sasl::out_of_place);
-    API_VERSIONS, BySize, [nothing], raw(api_versions::answer);
+    SASL_HANDSHAKE, BySize, [nothing], raw(sasl::illegal_state);
+    API_VERSIONS, BySize, [nothing], raw(api_versions::handle_request);
     CREATE_TOPICS, BySize, [controller],
         controller(CreateTopicsResponse), |a| a.topics.iter().map(|t| t.error_code);
     DELETE_TOPICS, BySize, [controller],
@@ -290,7 +290,7 @@ apis! {
     DESCRIBE_LOG_DIRS, Heavy, [authorize::cluster::describe_log_dirs],
         deferred(|b, client, request| admin::describe_log_dirs::handle(b, client.version, request)),
         |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
-    SASL_AUTHENTICATE, BySize, [nothing], raw(sasl::out_of_place);
+    SASL_AUTHENTICATE, BySize, [nothing], raw(sasl::illegal_state);
     CREATE_PARTITIONS, BySize, [controller], controller(CreatePartitionsResponse),
         |a| a.results.iter().map(|t| t.error_code);
     CREATE_DELEGATION_TOKEN, BySize, [controller],
@@ -314,7 +314,7 @@ apis! {
         deferred(|b, _, request| {
             let (groups, shares) = (b.groups.clone(), b.shares.clone());
             groups::delete_groups::handle(b.groups.clone(), request, move |group| {
-                share_groups::delete_share_group_offsets::forget_group(groups.clone(), shares.clone(), group)
+                share_groups::delete_share_group_offsets::delete_group_state(groups.clone(), shares.clone(), group)
             })
         }),
         |a| a.results.iter().map(|r| r.error_code);
@@ -378,7 +378,7 @@ apis! {
     SHARE_GROUP_DESCRIBE, Heavy, [authorize::shares::share_group_describe],
         immediate(|b, _, request| share_groups::share_group_describe::handle(b, request)),
         |a| a.groups.iter().map(|g| g.error_code);
-    SHARE_FETCH, BySize, [handler], raw(share_groups::share_fetch::answer);
+    SHARE_FETCH, BySize, [handler], raw(share_groups::share_fetch::handle_request);
     SHARE_ACKNOWLEDGE, BySize, [authorize::shares::share_acknowledge],
         deferred(|b, client, request| share_groups::share_acknowledge::handle(b, &client.access, &request)),
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
@@ -435,7 +435,7 @@ apis! {
 apis! {
     /// The APIs whose version 0 has different semantics from their later versions.
     VERSION_0_APIS:
-    LIST_OFFSETS, BySize, [handler], in_place(old_versions::list_offsets::answer);
+    LIST_OFFSETS, BySize, [handler], in_place(old_versions::list_offsets::handle_request);
     OFFSET_COMMIT, BySize, [authorize::groups::offset_commit, injected_errors::offset_commit],
         deferred(|b, _, request| Store::of(b).commit(request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
@@ -456,7 +456,7 @@ const SERVED_BEFORE_READY: [i16; 7] = [
 ];
 
 /// Whether a request is served before the broker is ready for clients.
-pub(crate) fn is_early(frame: &[u8]) -> bool {
+pub(crate) fn is_served_before_ready(frame: &[u8]) -> bool {
     frame.first_chunk().is_none_or(|key| SERVED_BEFORE_READY.contains(&i16::from_be_bytes(*key)))
 }
 
@@ -483,7 +483,7 @@ pub(crate) fn dispatch(
     let is_supported = versions::is_taken(ctx.listeners, key, version);
     if key == ApiKey::API_VERSIONS && !is_supported {
         api_versions::unsupported(ctx.listeners, header.correlation_id, out);
-        return RequestOutcome::Answered;
+        return RequestOutcome::Responded;
     }
 
     let Some(api) = served(key).filter(|_| is_supported) else {
@@ -495,8 +495,8 @@ pub(crate) fn dispatch(
     if api.work.is_heavy(frame.len()) {
         return ctx.heavy.run(|| api.handle(ctx, connection, &header, frame, out));
     }
-    if connection.produced.unpacking.is_heavy() {
-        return ctx.unpackers.run(|| api.handle(ctx, connection, &header, frame, out));
+    if connection.produced.decompression.is_heavy() {
+        return ctx.decompressors.run(|| api.handle(ctx, connection, &header, frame, out));
     }
 
     api.handle(ctx, connection, &header, frame, out)
@@ -524,7 +524,7 @@ fn dispatch_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     // newer version first.
     let handle = || match key {
         ApiKey::PRODUCE | ApiKey::LIST_OFFSETS => serve(request, out),
-        ApiKey::FETCH => fetch::answer_old(request, out),
+        ApiKey::FETCH => fetch::handle_old_request(request, out),
         _ => old_versions::translated(request, out, serve),
     };
     if is_heavy { ctx.heavy.run(handle) } else { handle() }
@@ -557,11 +557,11 @@ impl Api {
         // that budget runs short, waiting requests are completed early, and these two cannot be completed
         // before the rebalance allows it. They are charged to the memory budget for group members instead.
         let is_rebalance = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
-        connection.kept = Kept::bytes(if is_rebalance { 0 } else { retained_bytes });
+        connection.retained = RetainedMemory::bytes(if is_rebalance { 0 } else { retained_bytes });
 
         // An injected error for the whole request replaces the handler.
         let request = Request { ctx, connection, header, frame };
-        if let Some(injected_error) = &request.connection.refusal
+        if let Some(injected_error) = &request.connection.injected_error
             && injected_error.only.is_none()
             && let (Handler::Raw(_) | Handler::Decoded(_), Some(inject_error)) =
                 (&self.handler, self.inject_error)

@@ -2,7 +2,7 @@
 
 pub(crate) mod disk_wait;
 
-pub(crate) use net::tasks::{aside, blocking, lock};
+pub(crate) use net::tasks::{blocking, lock, run_blocking};
 
 /// The number of threads that serve clients. Half of them are spares, which take over while other threads are
 /// blocked on a hung disk.

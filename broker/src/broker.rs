@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use coordinator::group::{GroupCoordinator, OFFSETS_TOPIC};
 use coordinator::share::ShareCoordinator;
-use coordinator::transaction::{Order, TransactionConfig, TransactionCoordinator};
+use coordinator::transaction::{PendingMarkers, TransactionConfig, TransactionCoordinator};
 use metadata::MetadataDelta;
 use metadata::authorizer::NodeAuthorizer;
 use metadata::config::Layers;
@@ -457,7 +457,7 @@ impl Broker {
         let has_left = self.hand_over().await || self.lifecycle.is_leaving();
 
         // Let producers that are waiting for an fsync get their responses, so that they need not retry.
-        let _ = tokio::time::timeout(STOP_GRACE, group_commit::settled(&self.ctx.replicas)).await;
+        let _ = tokio::time::timeout(STOP_GRACE, group_commit::wait_for_syncs(&self.ctx.replicas)).await;
         let running = self.serving.stop(STOP_GRACE).await;
         if running > 0 {
             tracing::warn!("{running} connections did not close in time");
@@ -540,8 +540,9 @@ async fn open(
 
     let mut metadata = MetadataCache::new(config.node_id, &config.cluster_id, &config.inter_broker_listener);
     metadata.leniency = leniency;
-    let metadata =
-        Arc::new(metadata.naming(zk_metadata.map(ZkMetadata::controller)).with_rules(node.metadata.rules()));
+    let metadata = Arc::new(
+        metadata.with_controller(zk_metadata.map(ZkMetadata::controller)).with_rules(node.metadata.rules()),
+    );
 
     let (task_senders, task_receivers) = channels();
     let previous_epoch = loaded.previous_broker_epoch();
@@ -562,14 +563,14 @@ fn transaction_coordinator(
     config: TransactionConfig,
     metadata: &MetadataCache,
     replicas: &Arc<ReplicaManager>,
-) -> (Arc<TransactionCoordinator>, mpsc::UnboundedReceiver<Order>) {
+) -> (Arc<TransactionCoordinator>, mpsc::UnboundedReceiver<PendingMarkers>) {
     let log = Arc::new(InternalTopic::new(TRANSACTION_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let (transactions, pending_markers) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
         // Report the producer id of every transactional id that is loaded, so that it is not assigned again.
         // The partitions' logs may not contain that producer id, but the transactional id still owns it.
         let replicas = replicas.clone();
-        transactions.on_loaded_id(move |id| replicas.note_producer_id(id));
+        transactions.on_loaded_id(move |id| replicas.record_producer_id(id));
     }
     (transactions, pending_markers)
 }
@@ -582,7 +583,7 @@ fn context(
     replicas: Arc<ReplicaManager>,
     node: &NodeServices,
     lifecycle: &Arc<Lifecycle>,
-) -> (Context, mpsc::UnboundedReceiver<Order>) {
+) -> (Context, mpsc::UnboundedReceiver<PendingMarkers>) {
     let controller = node.channel.clone();
     let settings = settings_source.broker(&MetadataImage::empty());
     let bounds = settings_source.with_layers(&MetadataImage::empty(), |layers| {
@@ -609,7 +610,7 @@ fn context(
     let auto_topics = AutoTopics::new(&config, settings.clone(), controller.clone(), metadata.clone());
     let producer_ids =
         ProducerIds::new(config.node_id, lifecycle.clone(), controller.clone(), replicas.used_producer_ids());
-    let peers = Peers::new(config.asker(), "transactions", settings.clone(), metadata.clone());
+    let peers = Peers::new(config.peer_identity(), "transactions", settings.clone(), metadata.clone());
     let verifier = TransactionVerifier::new(peers, settings.clone(), transactions.clone());
     let auto_topics = Arc::new(auto_topics);
     let (share_states, shares) =
@@ -623,7 +624,7 @@ fn context(
         settings,
         heavy: Heavy::new(1),
         memory_shares,
-        unpackers: Heavy::new(memory_shares.decompressions),
+        decompressors: Heavy::new(memory_shares.decompressions),
         decompressions: DecompressionSlots::new(memory_shares.decompressions, config.capacity.process_memory),
         converters: Heavy::new(memory_shares.decompressions),
         bounds,
@@ -664,7 +665,7 @@ fn shares(
     let current = settings.load();
     let states = ShareCoordinator::new(share_state_config(&current), log, metadata.clone());
 
-    let peers = || Peers::new(config.asker(), "share-states", settings.clone(), metadata.clone());
+    let peers = || Peers::new(config.peer_identity(), "share-states", settings.clone(), metadata.clone());
     let dependencies = share::Dependencies {
         dead_letter_queues: share::DeadLetterQueues::new(
             peers(),
@@ -693,7 +694,7 @@ async fn catch_up(
     mut backlog: Backlog,
     offset: i64,
 ) -> Result<(), StartError> {
-    applier::follow_settings(ctx);
+    applier::propagate_settings(ctx);
 
     let mut reached = backlog.image().map_or(-1, |image| image.provenance.last_offset);
     while reached < offset {
@@ -734,10 +735,10 @@ fn start_background(
             let delta = tokio::select! {
                 () = cancelled.cancelled() => return,
                 delta = source.next() => delta,
-                _ = retry.tick(), if applier_ctx.replicas.needs_retry() => Some(applier::all(&applier_ctx)),
+                _ = retry.tick(), if applier_ctx.replicas.needs_retry() => Some(applier::full_delta(&applier_ctx)),
             };
             let Some(delta) = delta else { return };
-            applier::apply_aside(&applier_ctx, &delta).await;
+            applier::apply_on_blocking_thread(&applier_ctx, &delta).await;
         }
     });
 
@@ -766,7 +767,7 @@ fn start_background(
         task_receivers.isr_proposals,
         background.cancelled(),
     ));
-    background.spawn(replica_fetcher::run(ctx.clone(), task_receivers.follow_orders, background.clone()));
+    background.spawn(replica_fetcher::run(ctx.clone(), task_receivers.follow_requests, background.clone()));
     background.spawn(leader_recovery::run(ctx.clone(), task_receivers.recoveries, background.cancelled()));
     background.spawn(isr_proposals::watch_lag(ctx.clone(), background.cancelled()));
 

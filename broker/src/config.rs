@@ -13,7 +13,7 @@ use coordinator::share::ShareStateConfig;
 use coordinator::transaction::TransactionConfig;
 pub(crate) use metadata::config::BrokerConfig as BrokerSettings;
 use metadata::config::authorizer::AuthorizerSettings;
-use metadata::config::response::answer;
+use metadata::config::response::build;
 use metadata::config::{ConfigError, Layers, NoOverrides, StaticConfig, TopicConfig};
 use metadata::image::{ConfigResource, MetadataImage};
 use net::client::ClientSecurity;
@@ -101,7 +101,7 @@ pub(crate) struct PeerIdentity {
 
 impl BrokerConfig {
     /// The identity that this broker uses for requests to other brokers.
-    pub(crate) fn asker(&self) -> PeerIdentity {
+    pub(crate) fn peer_identity(&self) -> PeerIdentity {
         PeerIdentity { node_id: self.node_id, security: self.to_brokers.clone() }
     }
 
@@ -218,7 +218,7 @@ impl SettingsSource {
         image: &MetadataImage,
         request: &DescribeConfigsRequest,
     ) -> DescribeConfigsResponse {
-        answer(image, self.node_id, &self.properties, net::logging::levels::describe, request)
+        build(image, self.node_id, &self.properties, net::logging::levels::describe, request)
     }
 
     /// The settings of a topic without overrides. They come from the static properties only.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use coordinator::dev::Connected;
-use net::{ConnectionInfo, Kept};
+use net::{ConnectionInfo, RetainedMemory};
 use protocol::{ErrorCode, Principal};
 
 use self::address::Reached;
@@ -37,13 +37,13 @@ pub struct ConnectionState {
     pub(crate) produced: Produced,
     /// The memory that the latest request holds while it waits. Most Produce requests hold none, because their
     /// records are already in the log.
-    pub(crate) kept: Kept,
+    pub(crate) retained: RetainedMemory,
     /// Whether the connection is muted because the client has exceeded a quota.
     pub(crate) muting: Arc<Muting>,
     /// The share session that the client has opened. It ends with the connection.
     pub(crate) share_session: Option<SessionGuard>,
     /// The error that fault injection has chosen for the current request, if any.
-    pub(crate) refusal: Option<Arc<Refusal>>,
+    pub(crate) injected_error: Option<Arc<InjectedError>>,
     /// The older Kafka release whose API versions are advertised to this client, if any (`dev --apis`).
     pub(crate) release: Option<Release>,
     /// Under `dev`, signals to the group coordinator that the members on this connection are still running.
@@ -52,20 +52,20 @@ pub struct ConnectionState {
     _open: Option<OpenConnection>,
 }
 
-/// The partition index that a [`Refusal`] uses for requests that name topics but no partitions.
+/// The partition index that a [`InjectedError`] uses for requests that name topics but no partitions.
 pub(crate) const WHOLE_TOPIC: i32 = -1;
 
 /// An error that fault injection has chosen for a request.
-pub(crate) struct Refusal {
+pub(crate) struct InjectedError {
     pub(crate) code: ErrorCode,
     /// The partitions that fail. Each topic is listed under both its name and its id. `None` if the whole request
     /// fails.
     pub(crate) only: Option<HashMap<TopicKey, HashSet<i32>>>,
 }
 
-impl Refusal {
+impl InjectedError {
     /// Whether this partition fails.
-    pub(crate) fn hits(&self, topic: &TopicKey, index: i32) -> bool {
+    pub(crate) fn affects(&self, topic: &TopicKey, index: i32) -> bool {
         self.only.as_ref().is_none_or(|only| only.get(topic).is_some_and(|indexes| indexes.contains(&index)))
     }
 }
@@ -75,8 +75,8 @@ impl Refusal {
 #[derive(Default)]
 pub(crate) struct Produced {
     /// The partitions that have new records and whose waiting fetches must be woken.
-    pub(crate) grown: Vec<Arc<Partition>>,
-    pub(crate) unpacking: DecompressionBudget,
+    pub(crate) appended_partitions: Vec<Arc<Partition>>,
+    pub(crate) decompression: DecompressionBudget,
     /// For each partition of the Produce request that is being handled, whether its batch may be appended.
     pub(crate) permits: Option<Permits>,
 }
@@ -90,10 +90,10 @@ impl ConnectionState {
             principal: info.principal.clone(),
             reached: reached.map(Arc::new),
             produced: Produced::default(),
-            kept: Kept::default(),
+            retained: RetainedMemory::default(),
             muting: Arc::default(),
             share_session: None,
-            refusal: None,
+            injected_error: None,
             release: None,
             connected: None,
             _open: Some(open),
@@ -114,10 +114,10 @@ impl ConnectionState {
             principal: self.principal.clone(),
             reached: self.reached.clone(),
             produced: Produced::default(),
-            kept: Kept::default(),
+            retained: RetainedMemory::default(),
             muting: Arc::default(),
             share_session: None,
-            refusal: None,
+            injected_error: None,
             release: None,
             connected: None,
             _open: None,

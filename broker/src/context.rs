@@ -50,11 +50,11 @@ pub(crate) struct Context {
     /// Runs expensive requests, a few at a time.
     pub(crate) heavy: Heavy,
     /// Runs Produce requests that are expensive to decompress, a few at a time.
-    pub(crate) unpackers: Heavy,
+    pub(crate) decompressors: Heavy,
     pub(crate) decompressions: DecompressionSlots,
     /// How the node's memory is divided among its uses, including any overrides from the properties file.
     pub(crate) memory_shares: MemoryShares,
-    /// Runs cheap record conversions for old clients while `unpackers` has no free slot.
+    /// Runs cheap record conversions for old clients while `decompressors` has no free slot.
     pub(crate) converters: Heavy,
     pub(crate) metadata: Arc<MetadataCache>,
     /// The state from LeaderAndIsr, UpdateMetadata and ZooKeeper. `None` in KRaft mode.

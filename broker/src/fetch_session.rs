@@ -25,7 +25,7 @@ use protocol::{ErrorCode, StrBytes};
 use tokio::time::{Instant, Sleep};
 use uuid::Uuid;
 
-use self::eviction::{Candidate, EVICT_AFTER_MS, Worth};
+use self::eviction::{Candidate, EVICT_AFTER_MS, Priority};
 use crate::replica::waiters::{IdlePartitions, IdleRegistration, Wait};
 use crate::wire::{PartitionKey, TopicKey};
 
@@ -67,7 +67,7 @@ impl CachedPartition {
         self.idle.take().is_some() && due.insert(self.order, self.request.key.clone()).is_none()
     }
 
-    fn is_news(&self, found: FoundInPartition) -> bool {
+    fn has_changed(&self, found: FoundInPartition) -> bool {
         found.is_noteworthy || self.sent_offsets != Some((found.high_watermark, found.log_start))
     }
 }
@@ -82,11 +82,11 @@ pub(crate) struct FoundInPartition {
     pub(crate) is_noteworthy: bool,
     /// Whether there is an error or a diverging epoch. In that case the offsets do not count as sent: a follower
     /// ignores the high watermark, and must first truncate its log.
-    pub(crate) is_void: bool,
+    pub(crate) invalidates_offsets: bool,
 }
 
 /// A partition that was omitted from a response because nothing had changed. It is a candidate for becoming idle.
-pub(crate) struct Quiet {
+pub(crate) struct UnchangedPartition {
     pub(crate) request: PartitionRequest,
     /// The high watermark and the log start that the client knows.
     pub(crate) sent_offsets: (i64, i64),
@@ -212,14 +212,14 @@ impl SessionState {
     }
 
     /// The client's position in an unchanged partition. `None` if the client does not know the partition's offsets.
-    pub(crate) fn quiet(&self, key: &PartitionKey) -> Option<Quiet> {
+    pub(crate) fn quiet(&self, key: &PartitionKey) -> Option<UnchangedPartition> {
         let cached = self.partitions.get(key)?;
-        Some(Quiet { request: cached.request.clone(), sent_offsets: cached.sent_offsets? })
+        Some(UnchangedPartition { request: cached.request.clone(), sent_offsets: cached.sent_offsets? })
     }
 
     /// Whether an incremental response would include the partition.
-    pub(crate) fn is_news(&self, key: &PartitionKey, found: FoundInPartition) -> bool {
-        self.partitions.get(key).is_none_or(|cached| cached.is_news(found))
+    pub(crate) fn has_changed(&self, key: &PartitionKey, found: FoundInPartition) -> bool {
+        self.partitions.get(key).is_none_or(|cached| cached.has_changed(found))
     }
 
     /// Like [`SessionState::include`], but also adds the partition to `quiet` if the response omits it.
@@ -227,13 +227,13 @@ impl SessionState {
         &mut self,
         key: &PartitionKey,
         found: FoundInPartition,
-        quiet: &mut Vec<Quiet>,
+        quiet: &mut Vec<UnchangedPartition>,
     ) -> bool {
-        let is_news = self.include(key, found);
-        if !is_news {
+        let has_changed = self.include(key, found);
+        if !has_changed {
             quiet.extend(self.quiet(key));
         }
-        is_news
+        has_changed
     }
 
     /// Returns whether an incremental response must include the partition, and records its offsets as sent.
@@ -241,10 +241,10 @@ impl SessionState {
         let next_order = self.next_order;
         let Some(cached) = self.partitions.get_mut(key) else { return true };
         let offsets = (found.high_watermark, found.log_start);
-        let is_included = cached.is_news(found);
+        let is_included = cached.has_changed(found);
 
         // After an error, the next successful response must include the partition.
-        cached.sent_offsets = if found.is_void { None } else { Some(offsets) };
+        cached.sent_offsets = if found.invalidates_offsets { None } else { Some(offsets) };
         if is_included {
             // A later request in the session may have completed first and marked the partition as idle.
             cached.make_due(&mut self.due);
@@ -357,7 +357,7 @@ pub(crate) struct SessionRequest {
 
 impl SessionRequest {
     /// Turns a request that would open a session into a full fetch without a session.
-    pub(crate) fn open_none(&mut self) {
+    pub(crate) fn make_sessionless(&mut self) {
         if self.epoch == INITIAL_EPOCH {
             self.epoch = FINAL_EPOCH;
         }
@@ -385,7 +385,7 @@ impl FetchSessions {
     }
 
     /// The number of sessions that were not created because the cache was full, since the start.
-    pub(crate) fn refusals(&self) -> u64 {
+    pub(crate) fn rejections(&self) -> u64 {
         self.rejections.load(Ordering::Relaxed)
     }
 
@@ -485,7 +485,7 @@ impl FetchSessions {
     }
 
     /// Makes room for a new session, by evicting others if necessary. Returns false if that is not possible.
-    fn make_room(&self, cache: &mut HashMap<i32, Arc<FetchSession>>, new: Worth, now_ms: i64) -> bool {
+    fn make_room(&self, cache: &mut HashMap<i32, Arc<FetchSession>>, new: Priority, now_ms: i64) -> bool {
         if cache.len() < self.slots && self.has_room(new.partitions) {
             return true;
         }
@@ -493,7 +493,7 @@ impl FetchSessions {
         let candidates = cache.iter().map(|(id, session)| {
             let state = session.lock();
             let worth =
-                Worth { is_follower: state.reader.follower.is_some(), partitions: state.partitions.len() };
+                Priority { is_follower: state.reader.follower.is_some(), partitions: state.partitions.len() };
             Candidate { id: *id, worth, idle_ms: now_ms - session.last_fetch_ms.load(Ordering::Relaxed) }
         });
         let lacking =
@@ -521,7 +521,7 @@ impl FetchSessions {
     /// Opens a session. If the cache has no room for it, the request is served without a session.
     fn open(&self, request: SessionRequest, now_ms: i64) -> FetchContext {
         let worth =
-            Worth { is_follower: request.reader.follower.is_some(), partitions: request.partitions.len() };
+            Priority { is_follower: request.reader.follower.is_some(), partitions: request.partitions.len() };
         let mut cache = self.cache.lock();
         if !self.make_room(&mut cache, worth, now_ms) {
             drop(cache);
@@ -593,7 +593,7 @@ mod tests {
             log_start: 0,
             has_records: false,
             is_noteworthy: false,
-            is_void: false,
+            invalidates_offsets: false,
         }
     }
 
@@ -653,10 +653,15 @@ mod tests {
         let opened = sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap();
         let session = opened.session.unwrap();
         let key = &partition(0).key;
-        let include = |is_void| {
-            session
-                .lock()
-                .include(key, FoundInPartition { is_noteworthy: is_void, is_void, ..nothing_new(5) })
+        let include = |invalidates_offsets| {
+            session.lock().include(
+                key,
+                FoundInPartition {
+                    is_noteworthy: invalidates_offsets,
+                    invalidates_offsets,
+                    ..nothing_new(5)
+                },
+            )
         };
         assert!(include(true), "a diverging epoch");
         assert!(include(false), "the follower ignored the offsets in that response");
@@ -749,7 +754,7 @@ mod tests {
         let opens =
             |now_ms| sessions.resolve(request(0, 0, vec![partition(0)]), now_ms).unwrap().session_id != 0;
         assert_eq!([0, 100_000, 200_000].map(opens), [true, false, true]);
-        assert_eq!((sessions.refusals(), sessions.evictions()), (1, 1));
+        assert_eq!((sessions.rejections(), sessions.evictions()), (1, 1));
 
         sessions.expire(600_000, 800_000);
         assert_eq!(sessions.size(), (1, 1));

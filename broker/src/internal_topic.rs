@@ -46,7 +46,7 @@ impl TopicLog for InternalTopic {
         }
 
         // If the partition cannot be locked in time, report the same error as for a write that times out.
-        let mut state = partition.enter_soon().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+        let mut state = partition.lock_unless_hung().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
 
         // The coordinator's state is valid only for the leader epoch in which it was loaded.
         if !state.is_leader() || state.leader_epoch != leader_epoch {
@@ -81,7 +81,7 @@ impl TopicLog for InternalTopic {
 
     fn delete_before(&self, partition: i32, offset: i64) {
         let Ok(partition) = self.replicas.by_name(self.name, partition) else { return };
-        let Some(mut state) = partition.try_enter() else { return };
+        let Some(mut state) = partition.lock_unless_stalled() else { return };
         if state.is_leader() && offset <= partition.high_watermark() {
             state.log.advance_log_start(offset);
             drop(state);

@@ -67,7 +67,7 @@ impl MetadataCache {
     }
 
     /// Sets the controller that responses report to clients in ZooKeeper mode.
-    pub(crate) fn naming(self, controller: Option<watch::Receiver<Option<ControllerNode>>>) -> Self {
+    pub(crate) fn with_controller(self, controller: Option<watch::Receiver<Option<ControllerNode>>>) -> Self {
         Self { controller, ..self }
     }
 
@@ -136,12 +136,12 @@ impl MetadataCache {
     ///
     /// A dead broker may keep its connections open, for example if its process is frozen. A caller that waits for
     /// that broker's response should wait for this as well, and then retry with the broker that has taken over.
-    pub(crate) async fn broker_is_gone(&self, id: i32) {
+    pub(crate) async fn wait_until_fenced(&self, id: i32) {
         self.wait_until(|image| image.cluster.broker(id).is_none_or(|broker| broker.fenced)).await;
     }
 
     /// Waits until this broker has applied everything up to `offset`, however long that takes.
-    pub(crate) async fn has_applied(&self, offset: i64) {
+    pub(crate) async fn wait_until_applied(&self, offset: i64) {
         // The sender lives as long as `self`, so the wait cannot fail.
         let _ = self.applied.subscribe().wait_for(|applied| *applied >= offset).await;
     }

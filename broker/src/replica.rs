@@ -66,13 +66,13 @@
 //! # Hung disks
 //!
 //! The thread that holds a partition's lock may be blocked on a hung disk, so **a request must never wait for that lock
-//! unconditionally**. Use `Partition::enter`, which gives up when the directory goes offline, or `try_enter`, which gives
+//! unconditionally**. Use `Partition::enter`, which gives up when the directory goes offline, or `lock_unless_stalled`, which gives
 //! up when it stalls. If the last free worker thread is about to write, it first passes its connections to another thread
 //! (`StallDetector::write_inside`).
 //!
 //! A directory is stalled once a thread has been blocked in it for one second. Produce requests then wait for it, and Fetch
 //! responses omit its partitions. Other requests wait until the stall has lasted four seconds (`HUNG_AFTER`), in case the
-//! disk is merely slow, and then fail (`Partition::enter_soon`).
+//! disk is merely slow, and then fail (`Partition::lock_unless_hung`).
 
 pub(crate) mod acks;
 pub(crate) mod awaited_commits;

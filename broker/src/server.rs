@@ -6,7 +6,7 @@ pub(crate) mod throttling;
 use std::sync::Arc;
 use std::time::Duration;
 
-use net::{ConnectionInfo, Kept, Outbox, Reception, RequestOutcome, Service};
+use net::{ConnectionInfo, ConnectionSetup, Outbox, RequestOutcome, RetainedMemory, Service};
 use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
 use protocol::scram::{ScramMechanism, TokenLogin};
@@ -40,7 +40,7 @@ impl BrokerService {
     }
 }
 
-impl Reception for BrokerService {
+impl ConnectionSetup for BrokerService {
     fn open(&self, info: &ConnectionInfo) -> ConnectionState {
         let reached = Reached::of(&self.ctx.config, info);
         let mut connection = ConnectionState::new(info, reached, self.ctx.metrics.connected(&info.listener));
@@ -71,7 +71,7 @@ impl Service for BrokerService {
     type ConnectionState = ConnectionState;
 
     fn call(&self, connection: &mut ConnectionState, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
-        if !self.ctx.gate.is_open() && !api::is_early(frame) {
+        if !self.ctx.gate.is_open() && !api::is_served_before_ready(frame) {
             return self.ctx.gate.hold();
         }
         if self.ctx.client_quotas.is_on() {
@@ -90,12 +90,12 @@ impl Service for BrokerService {
         matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
     }
 
-    fn kept(&self, connection: &mut ConnectionState) -> Kept {
-        std::mem::take(&mut connection.kept)
+    fn retained(&self, connection: &mut ConnectionState) -> RetainedMemory {
+        std::mem::take(&mut connection.retained)
     }
 
     fn is_turn_over(&self, connection: &ConnectionState) -> bool {
-        connection.produced.unpacking.is_spent()
+        connection.produced.decompression.is_spent()
     }
 
     fn muted_until(&self, connection: &ConnectionState) -> Option<Instant> {
@@ -106,7 +106,7 @@ impl Service for BrokerService {
     /// Wakes the fetches that are waiting for the records appended in this turn. Doing this only at the end of the
     /// turn lets a fetch wake once and read all new batches.
     fn turn_ended(&self, connection: &mut ConnectionState) {
-        let Produced { grown, unpacking, .. } = &mut connection.produced;
+        let Produced { appended_partitions: grown, decompression: unpacking, .. } = &mut connection.produced;
         unpacking.turn_ended();
         if !grown.is_empty() {
             let mut waits = Vec::new();
@@ -114,7 +114,7 @@ impl Service for BrokerService {
                 partition.waiters.wake_consumers();
                 partition.waiters.list_follower_fetches(&mut waits);
             }
-            waiters::wake_in_turn(waits);
+            waiters::wake_in_chain(waits);
         }
     }
 

@@ -35,8 +35,8 @@ mod sessions;
 
 pub(crate) use dead_letters::DeadLetterQueues;
 pub(crate) use in_flight::{
-    AcknowledgeError, Acknowledgement, AcquiredRange, FetchedBatch, Outcome, Portion,
+    AcknowledgeError, Acknowledgement, AcquireLimit, AcquiredRange, FetchedBatch, Outcome,
 };
-pub(crate) use partitions::{Dependencies, SharePartition, SharePartitions, Wanted, log_start};
-pub(crate) use persister::{Ends, Persister};
+pub(crate) use partitions::{AcquireRequest, Dependencies, SharePartition, SharePartitions, log_start};
+pub(crate) use persister::{EndOffsets, Persister};
 pub(crate) use sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, SessionGuard, SessionRequest, TopicPartition};

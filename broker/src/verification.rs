@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
 use coordinator::transaction::{Adding, TransactionCoordinator};
 use net::client::ClientError;
@@ -87,7 +87,10 @@ impl Protocol {
     /// Transactions v2 need no guard, because the transaction's marker has a higher epoch, which makes the log reject
     /// a delayed batch. The guard could even be wrongly invalidated, if the previous transaction's marker has
     /// arrived in the meantime.
-    pub(crate) fn guard_after_answer(self, guard: Option<VerificationGuard>) -> Option<VerificationGuard> {
+    pub(crate) fn guard_after_verification(
+        self,
+        guard: Option<VerificationGuard>,
+    ) -> Option<VerificationGuard> {
         guard.filter(|_| self != Self::Implicit)
     }
 
@@ -113,7 +116,7 @@ pub(crate) struct Retries {
 
 impl Retries {
     /// Whether the verification should be retried after the coordinator has returned these codes.
-    pub(crate) fn is_asking_again(&self, codes: &[ErrorCode]) -> bool {
+    pub(crate) fn should_retry(&self, codes: &[ErrorCode]) -> bool {
         codes.contains(&ErrorCode::CONCURRENT_TRANSACTIONS) && Instant::now() < self.deadline
     }
 
@@ -177,7 +180,7 @@ impl TransactionVerifier {
         }
 
         let OpenTransaction { producer_id, producer_epoch, .. } = transaction;
-        let mut state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+        let mut state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         if !state.is_leader() {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
@@ -188,17 +191,17 @@ impl TransactionVerifier {
 
     /// Verifies partitions with the coordinator. The reply has an error code for each partition, which is NONE if the
     /// partition belongs to the transaction. The verification proceeds even if the reply is not polled.
-    pub(crate) fn ask(
+    pub(crate) fn verify(
         &self,
         transaction: OpenTransaction,
         partitions: Vec<TopicPartition>,
         protocol: Protocol,
-    ) -> Reply<Vec<ErrorCode>> {
+    ) -> ResponseFuture<Vec<ErrorCode>> {
         let verification = Verification { transaction, partitions, protocol };
         let (verifications, began) = (self.verifications.clone(), Instant::now());
         let translate = move |codes: Vec<ErrorCode>| {
             let is_rejected = codes.iter().any(|code| *code != ErrorCode::NONE);
-            verifications.answered(began.elapsed(), is_rejected);
+            verifications.completed(began.elapsed(), is_rejected);
             codes.into_iter().map(|code| protocol.translate(code)).collect::<Vec<_>>()
         };
         self.send(&verification).map(translate)
@@ -216,12 +219,12 @@ impl TransactionVerifier {
         }
     }
 
-    fn send(&self, verification: &Verification) -> Reply<Vec<ErrorCode>> {
+    fn send(&self, verification: &Verification) -> ResponseFuture<Vec<ErrorCode>> {
         let count = verification.partitions.len();
         let broker =
             match self.peers.coordinator(TRANSACTION_STATE_TOPIC, &verification.transaction.transactional_id)
             {
-                None => return Reply::ready(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; count]),
+                None => return ResponseFuture::ready(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; count]),
                 Some(broker) if broker == self.peers.node_id => return self.verify_locally(verification),
                 Some(broker) => broker,
             };
@@ -238,12 +241,12 @@ impl TransactionVerifier {
 
         // This cannot fail, because the task runs until the queue's sender is dropped.
         let _ = queue.send(Pending { verification: verification.clone(), reply });
-        Reply::Later(Box::pin(async move {
+        ResponseFuture::Later(Box::pin(async move {
             receiver.await.unwrap_or_else(|_| vec![ErrorCode::NETWORK_EXCEPTION; count])
         }))
     }
 
-    fn verify_locally(&self, verification: &Verification) -> Reply<Vec<ErrorCode>> {
+    fn verify_locally(&self, verification: &Verification) -> ResponseFuture<Vec<ErrorCode>> {
         let Verification { transaction, partitions, protocol } = verification;
         let OpenTransaction { transactional_id, producer_id, producer_epoch } = transaction;
         let producer = Producer { id: *producer_id, epoch: *producer_epoch };
@@ -267,7 +270,7 @@ impl TransactionVerifier {
             Ok(_) => ErrorCode::TRANSACTION_ABORTABLE,
             Err(error) => *error,
         };
-        Reply::ready(partitions.iter().map(code).collect())
+        ResponseFuture::ready(partitions.iter().map(code).collect())
     }
 }
 
@@ -343,9 +346,9 @@ impl Peer {
 
         // The connection is reused only after a successful exchange. Stop waiting if the broker is declared dead.
         let exchange = async {
-            let peer = self.peers.reach(broker).await?;
+            let peer = self.peers.acquire(broker).await?;
             let (_, response) = peer.connection.request(VERSIONS, request).await?;
-            peer.keep();
+            peer.release();
             Ok(response)
         };
         let outcome = self.peers.while_alive(broker, exchange).await;
@@ -397,8 +400,8 @@ mod tests {
         let transaction = OpenTransaction { transactional_id: "t".into(), producer_id: 1, producer_epoch: 2 };
         let verification =
             Verification { transaction, partitions: partitions.to_vec(), protocol: Protocol::Abortable };
-        let asked = verification.for_broker();
-        assert!(asked.verify_only && asked.topics.len() == 2 && asked.topics[0].partitions == [0, 2]);
+        let pending = verification.for_broker();
+        assert!(pending.verify_only && pending.topics.len() == 2 && pending.topics[0].partitions == [0, 2]);
         assert!(
             !Verification { protocol: Protocol::Implicit, ..verification.clone() }.for_broker().verify_only
         );

@@ -14,10 +14,10 @@ pub trait Ask: Request + Clone {
     const DEFAULT_MAX_VERSION: i16 = Self::VERSIONS.max;
 
     /// Calls `see` with each error code of a response, including 0.
-    fn each_error(answer: &Self::Response, see: &mut dyn FnMut(i16));
+    fn each_error(response: &Self::Response, see: &mut dyn FnMut(i16));
 }
 
-macro_rules! answers {
+macro_rules! responses {
     ($($request:ty, $(up to $max:expr,)? |$answer:ident| $codes:expr;)+) => {
         $(impl Ask for $request {
             $(const DEFAULT_MAX_VERSION: i16 = $max;)?
@@ -34,7 +34,7 @@ macro_rules! answers {
 /// supports.
 macro_rules! replaced {
     ($($request:ident, |$answer:ident| $codes:expr;)+) => {
-        answers! {$(
+        responses! {$(
             $request, up to upstream::$request::VERSIONS.max, |$answer| $codes;
             upstream::$request, |$answer| $codes;
         )+}
@@ -52,7 +52,7 @@ replaced! {
     AddRaftVoterRequest, |a| once(a.error_code);
 }
 
-answers! {
+responses! {
     ProduceRequest, up to 12,
         |a| a.responses.iter().flat_map(|t| &t.partition_responses).map(|p| p.error_code);
     FetchRequest,

@@ -224,7 +224,7 @@ impl Client {
     /// Returns a clone with unlimited retries for a new producer or consumer. Fails if [`Config::set_all`]
     /// deferred an error for a property in `scope`.
     pub(crate) fn for_scope(&self, scope: Scope) -> Result<Client> {
-        self.config().later().refusals.check(scope)?;
+        self.config().later().deferred_errors.check(scope)?;
         Ok(self.with_retries(u32::MAX))
     }
 
@@ -326,9 +326,9 @@ impl Client {
 
     /// Like [`Client::call`], but fails with the first error code in the response.
     pub(crate) async fn call_checked<Q: Ask>(&self, target: Target<'_>, request: &Q) -> Result<Q::Response> {
-        let answer = self.send(target, request).await?;
-        checked::<Q>(&answer)?;
-        Ok(answer.body)
+        let response = self.send(target, request).await?;
+        checked::<Q>(&response)?;
+        Ok(response.body)
     }
 
     /// Sends a request with the API version capped at `max`, and retries on every retriable error code until
@@ -342,9 +342,9 @@ impl Client {
     ) -> Result<Answer<Q::Response>> {
         let mut attempts = self.attempts();
         loop {
-            let answer = self.call_up_to(target, max, request).await?;
-            match checked::<Q>(&answer) {
-                Ok(()) => return Ok(answer),
+            let response = self.call_up_to(target, max, request).await?;
+            match checked::<Q>(&response) {
+                Ok(()) => return Ok(response),
                 Err(error) => self.pause(&mut attempts, error).await?,
             }
         }
@@ -476,8 +476,8 @@ impl Client {
             )
         };
         let before = last_known();
-        let learnt = self.look_up(&names, absent).await.map(|answer| {
-            self.health().refreshed(&answer.node, last_known() != before, Instant::now());
+        let learnt = self.look_up(&names, absent).await.map(|response| {
+            self.health().refreshed(&response.node, last_known() != before, Instant::now());
         });
 
         if !was_known && !are_known() {
@@ -522,23 +522,25 @@ impl Client {
 
     async fn read_topic(&self, name: &str, absent: Absent, mut attempts: Attempts) -> Result<Arc<Topic>> {
         loop {
-            let answer = match within(&attempts, self.look_up(&[name], absent)).await {
-                Ok(answer) => answer,
+            let response = match within(&attempts, self.look_up(&[name], absent)).await {
+                Ok(response) => response,
                 Err(error) => {
                     self.pause(&mut attempts, error).await?;
                     continue;
                 }
             };
 
-            let found = answer
+            let found = response
                 .body
                 .topics
                 .iter()
                 .find(|topic| topic.name.as_ref().is_some_and(|found| found.as_str() == name));
             let error = match found {
                 Some(found) if found.error_code == 0 => return Ok(Arc::new(metadata::topic(found))),
-                Some(found) => refused("Metadata", &answer.node, found.error_code, None),
-                None => refused("Metadata", &answer.node, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.code(), None),
+                Some(found) => rejection("Metadata", &response.node, found.error_code, None),
+                None => {
+                    rejection("Metadata", &response.node, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.code(), None)
+                }
             };
             match absent {
                 Absent::Stays => return Err(error),
@@ -568,16 +570,16 @@ impl Client {
                     request.with_coordinator_keys(vec![name.clone()])
                 }
             };
-            let answer = self.ask_any(&request).await?;
+            let response = self.send_to_any(&request).await?;
 
-            let (body, api) = (answer.body, "FindCoordinator");
+            let (body, api) = (response.body, "FindCoordinator");
             let node = match body.coordinators.first() {
                 Some(found) => {
-                    accepted(api, &answer.node, found.error_code, found.error_message.as_deref())?;
+                    accepted(api, &response.node, found.error_code, found.error_message.as_deref())?;
                     metadata::node(found.node_id, &found.host, found.port, None)
                 }
                 None => {
-                    accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
+                    accepted(api, &response.node, body.error_code, body.error_message.as_deref())?;
                     metadata::node(body.node_id, &body.host, body.port, None)
                 }
             };
@@ -615,10 +617,10 @@ pub(crate) fn about(version: i16, topics: Option<&[&str]>) -> MetadataRequest {
 }
 
 /// Fails with the first nonzero error code in the response, if there is one.
-fn checked<Q: Ask>(answer: &Answer<Q::Response>) -> Result<()> {
+fn checked<Q: Ask>(response: &Answer<Q::Response>) -> Result<()> {
     let mut first = 0;
-    Q::each_error(&answer.body, &mut |code| first = if first == 0 { code } else { first });
-    accepted(api_name::<Q>(), &answer.node, first, None)
+    Q::each_error(&response.body, &mut |code| first = if first == 0 { code } else { first });
+    accepted(api_name::<Q>(), &response.node, first, None)
 }
 
 /// The name of the request's API.
@@ -628,10 +630,10 @@ pub(crate) fn api_name<Q: Ask>() -> &'static str {
 
 /// Converts the error code of a response into a `Result`.
 pub(crate) fn accepted(api: &'static str, node: &Arc<Node>, code: i16, message: Option<&str>) -> Result<()> {
-    if code == 0 { Ok(()) } else { Err(refused(api, node, code, message)) }
+    if code == 0 { Ok(()) } else { Err(rejection(api, node, code, message)) }
 }
 
-fn refused(api: &'static str, node: &Arc<Node>, code: i16, message: Option<&str>) -> Error {
+fn rejection(api: &'static str, node: &Arc<Node>, code: i16, message: Option<&str>) -> Error {
     let message = message.map(ToOwned::to_owned);
     Error::Refused { api, node: node.clone(), code: ErrorCode(code), message }
 }

@@ -461,7 +461,7 @@ impl Config {
     pub fn set_security(&mut self, mut security: SecurityConfig) {
         let mut later = std::mem::take(&mut self.security.later);
         // A deferred error about an `ssl.*` property must stay with the properties that caused it.
-        later.refusals.replace_scope(Scope::Tls, &security.later.refusals);
+        later.deferred_errors.replace_scope(Scope::Tls, &security.later.deferred_errors);
         security.later = later;
         self.security = security;
     }
@@ -487,8 +487,8 @@ impl Config {
         for (key, value) in &pairs {
             let Err(error) = self.set(key, value) else { continue };
             match Self::scope_of(key) {
-                Some(scope) => self.security.later.refusals.add(scope, error),
-                None => left_out.extend(self.security.later.refusals.sort_out(key, value, error)),
+                Some(scope) => self.security.later.deferred_errors.add(scope, error),
+                None => left_out.extend(self.security.later.deferred_errors.sort_out(key, value, error)),
             }
         }
 
@@ -522,8 +522,8 @@ impl Config {
     /// Returns the first deferred error that affects every connection.
     pub(crate) fn check_connections(&self) -> Result<(), ConfigError> {
         let protocol = self.security.protocol();
-        self.security.later.refusals.check(Scope::Client)?;
-        if protocol.ends_with("SSL") { self.security.later.refusals.check(Scope::Tls) } else { Ok(()) }
+        self.security.later.deferred_errors.check(Scope::Client)?;
+        if protocol.ends_with("SSL") { self.security.later.deferred_errors.check(Scope::Tls) } else { Ok(()) }
     }
 
     /// Rejects properties that have no effect with the chosen `group.protocol`.
@@ -628,7 +628,7 @@ mod tests {
         ] {
             let (config, left_out) = of_file(pairs);
             assert_eq!(
-                scopes.map(|scope| config.later().refusals.check(scope).is_err()),
+                scopes.map(|scope| config.later().deferred_errors.check(scope).is_err()),
                 rejected,
                 "{pairs:?}"
             );
@@ -664,8 +664,8 @@ mod tests {
         assert!(later.partitioner_ignore_keys);
         assert!(later.allow_auto_create_topics);
         assert!(!later.exclude_internal_topics);
-        assert!(later.refusals.check(Scope::Producer).is_err());
-        assert_eq!(later.refusals.check(Scope::Consumer), Ok(()));
+        assert!(later.deferred_errors.check(Scope::Producer).is_err());
+        assert_eq!(later.deferred_errors.check(Scope::Consumer), Ok(()));
     }
 
     #[test]
@@ -694,7 +694,7 @@ mod tests {
             let (config, warnings) = of_file(pairs);
             assert!(warnings.len() == 1 && warnings[0].starts_with(pairs[0].0), "{warnings:?}");
             assert_eq!(
-                config.check_connections().and(config.later().refusals.check(Scope::Producer)),
+                config.check_connections().and(config.later().deferred_errors.check(Scope::Producer)),
                 Ok(())
             );
         }

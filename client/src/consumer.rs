@@ -253,7 +253,7 @@ impl Consumer {
     /// assigned or its offset has not been looked up yet.
     pub fn position(&self, partition: impl Into<TopicPartition>) -> Option<i64> {
         let partition = partition.into();
-        match self.chunk.as_ref().filter(|buffered| *buffered.asked.partition == partition) {
+        match self.chunk.as_ref().filter(|buffered| *buffered.requested.partition == partition) {
             Some(buffered) => Some(buffered.chunk.position()),
             None => self.shared.update(|state| state.position(&partition)),
         }

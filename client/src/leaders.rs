@@ -23,7 +23,7 @@ pub(crate) type Part<T> = (TopicPartition, ErrorCode, T);
 impl Client {
     /// Queries the leader of each partition. `request` builds the request for one leader, and `parts` splits
     /// its response by partition.
-    pub(crate) async fn ask_leaders<Q: Ask, T>(
+    pub(crate) async fn send_to_leaders<Q: Ask, T>(
         &self,
         mut open: Questions,
         request: impl Fn(&Questions) -> Q,
@@ -35,20 +35,20 @@ impl Client {
             let mut failed: Vec<(TopicPartition, Error)> = Vec::new();
             let by_leader = self.by_leader(&open, &mut failed).await;
             let requests = by_leader.into_values().map(|(node, questions)| async {
-                let answer = self.ask(&node, &|_| request(&questions)).await;
-                (node, questions, answer)
+                let response = self.send_once(&node, &|_| request(&questions)).await;
+                (node, questions, response)
             });
 
-            for (node, questions, answer) in join_all(requests).await {
-                let answer = match answer {
-                    Ok(answer) => answer.body,
+            for (node, questions, response) in join_all(requests).await {
+                let response = match response {
+                    Ok(response) => response.body,
                     Err(error) => {
                         failed.extend(questions.into_keys().map(|partition| (partition, error.clone())));
                         continue;
                     }
                 };
 
-                for (partition, part) in match_parts(questions, parts(answer)) {
+                for (partition, part) in match_parts(questions, parts(response)) {
                     let Some((code, part)) = part else {
                         let what = format!("the response has no result for {partition}");
                         open.remove(&partition);

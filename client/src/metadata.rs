@@ -88,13 +88,13 @@ impl Metadata {
     }
 
     /// Applies a Metadata response.
-    pub(crate) fn learn(&mut self, answer: &MetadataResponse, now: Instant) {
-        let nodes = answer.brokers.iter();
+    pub(crate) fn learn(&mut self, response: &MetadataResponse, now: Instant) {
+        let nodes = response.brokers.iter();
         let nodes = nodes.map(|b| node(b.node_id, &b.host, b.port, b.rack.as_deref()));
-        self.learn_nodes(nodes.collect(), answer.controller_id, now);
+        self.learn_nodes(nodes.collect(), response.controller_id, now);
         self.readings += 1;
 
-        for found in &answer.topics {
+        for found in &response.topics {
             let Some(name) = &found.name else { continue };
             if found.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED.code() {
                 self.forbidden.insert(name.to_string());
@@ -115,10 +115,10 @@ impl Metadata {
     }
 
     /// Applies a DescribeCluster response, which controllers serve instead of Metadata.
-    pub(crate) fn learn_cluster(&mut self, answer: &DescribeClusterResponse, now: Instant) {
-        let nodes = answer.brokers.iter();
+    pub(crate) fn learn_cluster(&mut self, response: &DescribeClusterResponse, now: Instant) {
+        let nodes = response.brokers.iter();
         let nodes = nodes.map(|b| node(b.broker_id, &b.host, b.port, b.rack.as_deref()));
-        self.learn_nodes(nodes.collect(), answer.controller_id, now);
+        self.learn_nodes(nodes.collect(), response.controller_id, now);
     }
 
     fn learn_nodes(&mut self, nodes: Vec<Node>, controller: BrokerId, now: Instant) {

@@ -265,8 +265,8 @@ impl Producer {
     /// Appends a record behind those that wait for the same topic. `None` if its topic or partition is not known.
     fn append(&self, record: &Addressed<'_>) -> Result<Option<Delivery>> {
         let (mut accumulator, now) = (self.lock_if_open()?, Instant::now());
-        let mut wake =
-            !accumulator.turns.is_empty() && accumulator.append_waiting(record.topic, u64::MAX, now).0;
+        let mut wake = !accumulator.waiting_sends.is_empty()
+            && accumulator.append_waiting(record.topic, u64::MAX, now).0;
         let appended = accumulator.append(record, now).ok();
         drop(accumulator);
 
@@ -288,7 +288,7 @@ impl Producer {
 
     /// Queues a record, and waits until this call or a later one has appended it.
     async fn send_queued(&self, record: &Addressed<'_>, size: usize) -> Result<Delivery> {
-        let (number, mut appended) = self.shared.accumulator.lock().turns.join(record);
+        let (number, mut appended) = self.shared.accumulator.lock().waiting_sends.join(record);
         let mut queued = QueuedSend { producer: self, topic: record.topic, number, size, permit: None };
         let result = tokio::select! {
             biased;
@@ -397,7 +397,7 @@ impl QueuedSend<'_> {
 impl Drop for QueuedSend<'_> {
     fn drop(&mut self) {
         let Shared { accumulator, memory, .. } = &*self.producer.shared;
-        if !accumulator.lock().turns.leave(self.topic, self.number) {
+        if !accumulator.lock().waiting_sends.leave(self.topic, self.number) {
             // The sender returns the memory when the batch completes.
             self.permit.take().map_or_else(|| memory.take(self.size), SemaphorePermit::forget);
         }

@@ -27,7 +27,7 @@ pub(crate) fn closing_time(config: &Config) -> Duration {
 }
 
 /// The error for an operation that did not finish within [`closing_time`].
-pub(crate) fn closed_without_answer(config: &Config) -> Error {
+pub(crate) fn closed_without_response(config: &Config) -> Error {
     let last = Error::missing(
         ErrorCode::BROKER_NOT_AVAILABLE,
         "the consumer is closing, and no broker is responding",

@@ -36,7 +36,7 @@ use crate::error::{Error, Result};
 use crate::fairness::Fairness;
 use crate::node::Node;
 use crate::records::Received;
-use crate::retry::{closed_without_answer, closing_time, random};
+use crate::retry::{closed_without_response, closing_time, random};
 use crate::target::Target;
 
 /// A topic id and a partition index.
@@ -257,7 +257,7 @@ impl ShareConsumer {
 
         // If leaving the group fails, the coordinator removes the member after its session timeout.
         let (results, _) = tokio::join!(sessions, timeout(limit, leave));
-        let results = results.map_err(|_| closed_without_answer(self.client.config()))?;
+        let results = results.map_err(|_| closed_without_response(self.client.config()))?;
         results.into_iter().try_for_each(|result| result.unwrap_or(Err(Error::Closed)))
     }
 

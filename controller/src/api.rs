@@ -28,7 +28,7 @@ pub(crate) mod vote;
 use bytes::{Bytes, BytesMut};
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, Checked, Requester};
-use net::steady_ms;
+use net::monotonic_ms;
 use protocol::acl::Operation;
 use protocol::messages::{
     AddRaftVoterResponse, AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
@@ -47,11 +47,11 @@ use protocol::versions::{ApiKey, Listener, is_taken};
 use protocol::{Decodable, Encodable, ErrorCode, Message};
 
 use crate::api_error::ApiError;
-use crate::error_response::refuse;
-use crate::event::{Asked, DecidedResponse, Request, Response};
+use crate::error_response::reject;
+use crate::event::{Attributed, DecidedResponse, Request, Response};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 pub(crate) use authorize::Check;
-pub(crate) use delegation_tokens::{Change as TokenChange, asked};
+pub(crate) use delegation_tokens::{Change as TokenChange, attribute};
 
 /// A request whose bytes [`protocol::guard`] has checked.
 struct Incoming<'a> {
@@ -120,10 +120,10 @@ macro_rules! apis {
     (@answer $names:tt nothing() handler($answer:expr)) => { $answer };
     (@answer $names:tt itself() handler($answer:expr)) => { $answer };
     (@refuse ($header:ident, $body:ident, $error:ident) decided($request:ident)) => {
-        refused($header, $body, &$error, <$request>::into)
+        rejection($header, $body, &$error, <$request>::into)
     };
     (@refuse ($header:ident, $body:ident, $error:ident) tokens($request:ident)) => {
-        refused($header, $body, &$error, |request: $request| Asked::by_nobody(request).into())
+        rejection($header, $body, &$error, |request: $request| Attributed::by_nobody(request).into())
     };
     (@refuse ($header:ident, $body:ident, $error:ident) handler($($answer:tt)+)) => {
         Err(invalid($header, "no controller responded"))
@@ -181,13 +181,13 @@ macro_rules! apis {
 apis! {
     (controller, access, listener, header, body)
     FETCH, direct, cluster(ClusterAction),
-        handler(FetchResponse, fetch::answer(controller, listener, header, body).await);
+        handler(FetchResponse, fetch::handle(controller, listener, header, body).await);
     CONTROLLED_SHUTDOWN, direct, cluster(ClusterAction),
-        handler(ControlledShutdownResponse, controlled_shutdown::answer(controller, header, body).await);
-    API_VERSIONS, direct, nothing(), handler(api_versions::answer(controller, header, &body));
+        handler(ControlledShutdownResponse, controlled_shutdown::handle(controller, header, body).await);
+    API_VERSIONS, direct, nothing(), handler(api_versions::handle(controller, header, &body));
     CREATE_TOPICS, enveloped, each(authorize::create_topics), decided(CreateTopicsRequest);
     DELETE_TOPICS, enveloped, each(authorize::delete_topics), decided(DeleteTopicsRequest);
-    DESCRIBE_ACLS, direct, itself(), handler(acls::answer(controller, access, header, body));
+    DESCRIBE_ACLS, direct, itself(), handler(acls::handle(controller, access, header, body));
     CREATE_ACLS, enveloped, cluster(Alter), decided(CreateAclsRequest);
     DELETE_ACLS, enveloped, cluster(Alter), decided(DeleteAclsRequest);
     CREATE_DELEGATION_TOKEN, enveloped, itself(), tokens(CreateDelegationTokenRequest);
@@ -195,7 +195,7 @@ apis! {
     EXPIRE_DELEGATION_TOKEN, enveloped, itself(), tokens(ExpireDelegationTokenRequest);
     DESCRIBE_DELEGATION_TOKEN, direct, itself(),
         handler(delegation_tokens::describe(controller, access, header, body));
-    DESCRIBE_CONFIGS, direct, itself(), handler(describe_configs::answer(controller, access, header, body));
+    DESCRIBE_CONFIGS, direct, itself(), handler(describe_configs::handle(controller, access, header, body));
     ALTER_CONFIGS, enveloped, each(authorize::alter_configs), decided(AlterConfigsRequest);
     CREATE_PARTITIONS, enveloped, each(authorize::create_partitions), decided(CreatePartitionsRequest);
     ELECT_LEADERS, enveloped, cluster(Alter), decided(ElectLeadersRequest);
@@ -206,7 +206,7 @@ apis! {
     ALTER_CLIENT_QUOTAS, enveloped, cluster(AlterConfigs), decided(AlterClientQuotasRequest);
     ALTER_USER_SCRAM_CREDENTIALS, enveloped, cluster(Alter), decided(AlterUserScramCredentialsRequest);
     VOTE, direct, cluster(ClusterAction),
-        handler(VoteResponse, vote::answer(controller, listener, header, body).await);
+        handler(VoteResponse, vote::handle(controller, listener, header, body).await);
     BEGIN_QUORUM_EPOCH, direct, cluster(ClusterAction),
         handler(
             BeginQuorumEpochResponse,
@@ -215,16 +215,16 @@ apis! {
     END_QUORUM_EPOCH, direct, cluster(ClusterAction),
         handler(EndQuorumEpochResponse, end_quorum_epoch::answer(controller, listener, header, body).await);
     DESCRIBE_QUORUM, enveloped, cluster(Describe),
-        handler(DescribeQuorumResponse, describe_quorum::answer(controller, header, body).await);
+        handler(DescribeQuorumResponse, describe_quorum::handle(controller, header, body).await);
     ALTER_PARTITION, direct, cluster(ClusterAction), decided(AlterPartitionRequest);
     UPDATE_FEATURES, enveloped, cluster(Alter), decided(UpdateFeaturesRequest);
     UNREGISTER_CONTROLLER, enveloped, cluster(Alter), decided(UnregisterControllerRequest);
     ENVELOPE, direct, cluster(ClusterAction),
-        handler(EnvelopeResponse, envelope::answer(controller, listener, header, body).await);
+        handler(EnvelopeResponse, envelope::handle(controller, listener, header, body).await);
     FETCH_SNAPSHOT, direct, cluster(ClusterAction),
-        handler(FetchSnapshotResponse, fetch_snapshot::answer(controller, listener, header, body).await);
+        handler(FetchSnapshotResponse, fetch_snapshot::handle(controller, listener, header, body).await);
     DESCRIBE_CLUSTER, direct, cluster(Alter),
-        handler(DescribeClusterResponse, describe_cluster::answer(controller, access, header, body));
+        handler(DescribeClusterResponse, describe_cluster::handle(controller, access, header, body));
     BROKER_REGISTRATION, direct, cluster(ClusterAction), decided(BrokerRegistrationRequest);
     BROKER_HEARTBEAT, direct, cluster(ClusterAction), decided(BrokerHeartbeatRequest);
     UNREGISTER_BROKER, enveloped, cluster(Alter), decided(UnregisterBrokerRequest);
@@ -326,7 +326,7 @@ async fn checked(
     answer(controller, incoming).await
 }
 
-fn refused<Q>(
+fn rejection<Q>(
     header: &RequestHeader,
     body: Bytes,
     error: &ApiError,
@@ -336,7 +336,7 @@ where
     Q: protocol::Request,
     Q::Response: TryFrom<Response>,
 {
-    let response = refuse(header.api_version, &event(decode(header, body)?), error);
+    let response = reject(header.api_version, &event(decode(header, body)?), error);
     let response = Q::Response::try_from(response)
         .map_err(|_| invalid(header, "the response belongs to a different API"))?;
     encode(header, &response)
@@ -352,8 +352,8 @@ where
         Needs::Each(each) if check.access.is_limited() => each(check, request),
         Needs::Cluster(operation) if !authorize::may_with_cluster(check.access, operation) => {
             let error = ApiError::of(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
-            let response = refuse(check.version, &request.clone().into(), &error);
-            Q::Response::try_from(response).map_or(Checked::Allowed, Checked::Refused)
+            let response = reject(check.version, &request.clone().into(), &error);
+            Q::Response::try_from(response).map_or(Checked::Allowed, Checked::Rejected)
         }
         Needs::Each(_) | Needs::Cluster(_) => Checked::Allowed,
     }
@@ -381,20 +381,20 @@ where
     let complete = match checked {
         Checked::Allowed => None,
         Checked::Partly(complete) => Some(complete),
-        Checked::Refused(response) => return encode(header, &response),
+        Checked::Rejected(response) => return encode(header, &response),
     };
 
     let mut request = request.into();
     let charged = access.requester().and_then(|client| {
         let client = (&*client.principal.name, header.client_id.as_deref().unwrap_or_default());
-        let now_ms = u64::try_from(steady_ms()).unwrap_or(0);
+        let now_ms = u64::try_from(monotonic_ms()).unwrap_or(0);
         controller.shared().mutations.charge(&controller.image(), client, (version, now_ms), &mut request)
     });
 
     let decided = controller.decide(version, request).await;
-    let DecidedResponse { mut response, committed_offset, is_refused } = decided;
+    let DecidedResponse { mut response, committed_offset, is_rejected } = decided;
     if let Some(charged) = charged {
-        controller.shared().mutations.settle(charged, &mut response);
+        controller.shared().mutations.refund_and_throttle(charged, &mut response);
     }
 
     let mut response = Q::Response::try_from(response)
@@ -402,7 +402,7 @@ where
     if let Some(complete) = complete {
         complete(&mut response);
     }
-    Ok(EncodedResponse { committed_offset, is_refused, ..encode(header, &response)? })
+    Ok(EncodedResponse { committed_offset, is_rejected, ..encode(header, &response)? })
 }
 
 fn decode<Q: Decodable + Message>(header: &RequestHeader, body: Bytes) -> Result<Q, InvalidRequest> {
@@ -417,7 +417,7 @@ pub(crate) fn encode<R: Encodable + Message>(
     let mut out = BytesMut::new();
     put_response_header(header.api_key, header.api_version, header.correlation_id, &mut out);
     response.encode(&mut out, header.api_version).map_err(|error| invalid(header, error))?;
-    Ok(EncodedResponse { bytes: out.freeze(), committed_offset: -1, is_refused: false })
+    Ok(EncodedResponse { bytes: out.freeze(), committed_offset: -1, is_rejected: false })
 }
 
 fn invalid(header: &RequestHeader, reason: impl ToString) -> InvalidRequest {

@@ -53,7 +53,7 @@ pub enum Unavailable {
     UnsupportedVersion,
     /// The active controller rejected the whole request, or its response cannot be decoded.
     #[error("the active controller refused the request")]
-    Refused,
+    Rejected,
 }
 
 impl Unavailable {
@@ -63,7 +63,7 @@ impl Unavailable {
         match self {
             Self::TimedOut => Some(ErrorCode::REQUEST_TIMED_OUT),
             Self::UnsupportedVersion => None,
-            Self::Refused => Some(ErrorCode::UNKNOWN_SERVER_ERROR),
+            Self::Rejected => Some(ErrorCode::UNKNOWN_SERVER_ERROR),
         }
     }
 }
@@ -146,7 +146,7 @@ impl ActiveController {
     /// Completes when a heartbeat should be sent immediately, because the active controller may suspect that this node
     /// is dead. That is the case if, since the last heartbeat, the quorum's leader has changed or the connection to the
     /// leader has closed.
-    pub async fn lost_touch(&self) {
+    pub async fn connection_lost(&self) {
         let mut leader = self.handle.leader();
         let last_heartbeat_to = *self.last_heartbeat_to.lock();
         let is_local = last_heartbeat_to.is_some_and(|(id, _)| id == self.handle.node_id());
@@ -182,7 +182,7 @@ impl ActiveController {
     pub async fn call(&self, request: Bytes, timeout: Duration) -> Result<EncodedResponse, Unavailable> {
         AbortOnDropHandle::new(self.spawn(Message::Own(request), timeout))
             .await
-            .unwrap_or(Err(Unavailable::Refused))
+            .unwrap_or(Err(Unavailable::Rejected))
     }
 
     /// Like [`ActiveController::call`], but encodes the request and decodes the response.
@@ -198,8 +198,8 @@ impl ActiveController {
 
         let response = self.call(frame.freeze(), timeout).await?.bytes;
         let (_, start) =
-            parse_response_header(Q::KEY, version, &response).map_err(|_| Unavailable::Refused)?;
-        guard::decode_response::<Q>(version, response.slice(start..)).map_err(|_| Unavailable::Refused)
+            parse_response_header(Q::KEY, version, &response).map_err(|_| Unavailable::Rejected)?;
+        guard::decode_response::<Q>(version, response.slice(start..)).map_err(|_| Unavailable::Rejected)
     }
 
     /// Forwards a client's request to the active controller. Everything that the request changed is at or below the
@@ -215,7 +215,7 @@ impl ActiveController {
         timeout: Duration,
     ) -> Result<EncodedResponse, Unavailable> {
         let sent = self.spawn(Message::Forwarded(request.clone(), client), timeout);
-        sent.await.unwrap_or(Err(Unavailable::Refused)).or_else(|unavailable| {
+        sent.await.unwrap_or(Err(Unavailable::Rejected)).or_else(|unavailable| {
             let code = unavailable.code().ok_or(unavailable)?;
             let header = RequestHeader::parse(&request).map_err(|_| unavailable)?;
             let body = request.slice(header.body_start..);
@@ -300,7 +300,7 @@ impl ActiveController {
             match error {
                 // The controller is too old, or it does not speak Kafka's protocol.
                 ClientError::Malformed { .. } | ClientError::UnsupportedVersion { .. } => {
-                    Failed::Final(Unavailable::Refused)
+                    Failed::Final(Unavailable::Rejected)
                 }
                 _ => Failed::Retry,
             }
@@ -312,9 +312,9 @@ impl ActiveController {
             Message::Own(request) => (request, None),
             Message::Forwarded(request, client) => (request, Some(client.clone())),
         };
-        let header = RequestHeader::parse(request).map_err(|_| Failed::Final(Unavailable::Refused))?;
+        let header = RequestHeader::parse(request).map_err(|_| Failed::Final(Unavailable::Rejected))?;
         match self.handle.handle_local(client, &header, request.slice(header.body_start..)).await {
-            Ok(response) if response.is_refused => Err(Failed::Retry),
+            Ok(response) if response.is_rejected => Err(Failed::Retry),
             // In ZooKeeper mode, the controller's metadata offsets are unrelated to the broker's. Remove the offset
             // from the response, so that the broker does not wait to reach it.
             Ok(response) if self.forwarding == Forwarding::Plain => {
@@ -394,7 +394,7 @@ async fn send_own(
     request: &Bytes,
 ) -> Result<Result<EncodedResponse, Failed>, ClientError> {
     let Ok(header) = RequestHeader::parse(request) else {
-        return Ok(Err(Failed::Final(Unavailable::Refused)));
+        return Ok(Err(Failed::Final(Unavailable::Rejected)));
     };
     let key = header.api_key;
     let version = header.api_version;
@@ -421,7 +421,7 @@ async fn send_own(
     let mut bytes = BytesMut::new();
     put_response_header(key, version, header.correlation_id, &mut bytes);
     bytes.put_slice(&body);
-    Ok(Ok(EncodedResponse { bytes: bytes.freeze(), committed_offset, is_refused: false }))
+    Ok(Ok(EncodedResponse { bytes: bytes.freeze(), committed_offset, is_rejected: false }))
 }
 
 /// Sends DescribeQuorum to learn the last committed offset. The controller handles the requests of a connection in
@@ -469,11 +469,11 @@ async fn send_envelope(
         // permission. It is logged, and is not passed on to the client.
         code => {
             tracing::warn!("the controller refused a forwarded request: {}", code.name());
-            return Ok(Err(Failed::Final(Unavailable::Refused)));
+            return Ok(Err(Failed::Final(Unavailable::Rejected)));
         }
     }
-    let Some(bytes) = response.response_data else { return Ok(Err(Failed::Final(Unavailable::Refused))) };
-    Ok(Ok(EncodedResponse { bytes, committed_offset, is_refused: false }))
+    let Some(bytes) = response.response_data else { return Ok(Err(Failed::Final(Unavailable::Rejected))) };
+    Ok(Ok(EncodedResponse { bytes, committed_offset, is_rejected: false }))
 }
 
 /// Whether this request can change the metadata.

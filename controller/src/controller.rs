@@ -50,7 +50,7 @@ use std::time::Instant;
 
 use metadata::loader::Loader;
 use metadata::{MetadataDelta, MetadataImage};
-use net::steady_ms;
+use net::monotonic_ms;
 use protocol::ErrorCode;
 use protocol::messages::ControllerRegistrationRequest;
 use protocol::records::Record;
@@ -60,7 +60,7 @@ use self::delayed_responses::{DelayedResponses, Progress};
 use crate::api_error::ApiError;
 use crate::decide::{Rules, UNCLEAN_ELECTION};
 use crate::entropy::Entropy;
-use crate::error_response::refuse;
+use crate::error_response::reject;
 use crate::event::{DecidedResponse, Event, Request, Response};
 use crate::liveness::addresses::{AddressLearner, KnownAddresses};
 use crate::liveness::connections::BrokerConnections;
@@ -276,7 +276,7 @@ impl<S: MetadataStore> Controller<S> {
         loop {
             // Wait for the next input. The branches are polled in order, so store events come before new requests.
             let deadline = self.next_deadline();
-            let now_ms = steady_ms();
+            let now_ms = monotonic_ms();
             let wake = tokio::select! {
                 biased;
                 _ = &mut self.setup.stop, if !stopping => Wake::Stop,
@@ -333,7 +333,7 @@ impl<S: MetadataStore> Controller<S> {
     /// paused and could not receive heartbeats, which must not count against the brokers.
     /// The pause may have begun at any time since `waiting_since_ms`.
     fn detect_process_pause(&mut self, waiting_since_ms: i64, deadline: Option<i64>) {
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         let late_ms = deadline.map_or(0, |at| now_ms - at.max(waiting_since_ms));
         if late_ms > PROCESS_PAUSE_MIN_MS
             && let Some(active) = &mut self.active
@@ -381,7 +381,7 @@ impl<S: MetadataStore> Controller<S> {
                 self.committed = Loader::new(image.clone());
                 self.setup.publisher.publish(MetadataDelta::between(before, image));
             }
-            StoreEvent::Asked(event) => self.decide(&event, None)?,
+            StoreEvent::Requested(event) => self.decide(&event, None)?,
             StoreEvent::Leading { epoch } => self.activate(epoch)?,
             StoreEvent::Committed(high_watermark) => {
                 self.skip_control_records();
@@ -404,7 +404,7 @@ impl<S: MetadataStore> Controller<S> {
     /// Applies records that a tool or a broker wrote directly to the store, while this node is the active controller.
     /// The records are already durable, but they are published only after the records of all earlier decisions.
     fn on_external_records(&mut self, batches: Vec<CommittedBatch>) -> Result<(), String> {
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         let Some(active) = &mut self.active else { return Ok(()) };
 
         let mut needs_election = false;
@@ -449,7 +449,7 @@ impl<S: MetadataStore> Controller<S> {
     fn activate(&mut self, epoch: i32) -> Result<(), String> {
         // The tip, which is the image that decisions are based on, starts as a copy of the committed image. The store
         // has already reported all committed records.
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         let mut tip = self.committed.clone();
         let quorum = self.quorum();
         let rules = &mut self.setup.rules;
@@ -516,7 +516,7 @@ impl<S: MetadataStore> Controller<S> {
                 if matches!(request, Request::SteerPartition(_)) {
                     // A test is setting a leader through the control API. Postpone the next preferred leader election,
                     // which would move the leadership back.
-                    let now_ms = steady_ms();
+                    let now_ms = monotonic_ms();
                     active.rebalance_at = self.setup.periods.rebalance_ms.map(|period| now_ms + period);
                 }
 
@@ -529,7 +529,7 @@ impl<S: MetadataStore> Controller<S> {
             } else {
                 // This node is not the active controller, so respond with NOT_CONTROLLER. The caller may have stopped
                 // waiting.
-                let _ = reply.send(refusal(version, &request));
+                let _ = reply.send(rejection(version, &request));
             }
 
             if left > 0 {
@@ -543,7 +543,7 @@ impl<S: MetadataStore> Controller<S> {
     /// They contain no metadata, but they take up offsets, and the next decision must know the offset of its first
     /// record.
     fn skip_control_records(&mut self) {
-        let (now_ms, quorum) = (steady_ms(), self.quorum());
+        let (now_ms, quorum) = (monotonic_ms(), self.quorum());
         let Some(active) = &mut self.active else { return };
         let Some(end_offset) = self.store.end_offset() else { return };
         if active.tip.image().next_offset() >= end_offset {
@@ -567,7 +567,7 @@ impl<S: MetadataStore> Controller<S> {
 
     /// Publishes the records below `high_watermark` and sends their responses.
     fn on_committed(&mut self, high_watermark: i64) {
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         let Some(active) = &mut self.active else { return };
 
         while let Some(pending) = active.pending.pop_front_if(|pending| pending.last_offset < high_watermark)
@@ -609,7 +609,7 @@ impl<S: MetadataStore> Controller<S> {
     /// In KRaft mode, no response is delayed if this node's own broker is the only live one. That broker learns of
     /// commits without fetching, and applies the records before it passes a response on to its client.
     fn release_delayed_responses(&mut self) {
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         let Some(active) = self.active.as_mut().filter(|active| !active.delayed.is_empty()) else { return };
         let store = &mut self.store;
         let own_id = self.setup.rules.node_id;
@@ -660,7 +660,7 @@ impl<S: MetadataStore> Controller<S> {
         let active = self.active.as_ref()?;
         // If a change to many partitions is in progress, wake up immediately to process its next batch of partitions.
         if !active.unfinished.is_empty() {
-            return Some(steady_ms());
+            return Some(monotonic_ms());
         }
 
         let timeout_ms = self.setup.rules.session_timeout_ms;
@@ -676,7 +676,7 @@ impl<S: MetadataStore> Controller<S> {
             active.tokens_at.filter(|_| !active.tip.image().tokens.is_empty()),
             active.idle_at,
             self.snapshot_due_at,
-            active.delayed.next_deadline(steady_ms()),
+            active.delayed.next_deadline(monotonic_ms()),
         ]);
         all.flatten().min()
     }
@@ -684,7 +684,7 @@ impl<S: MetadataStore> Controller<S> {
     /// A pause of this process shows only in a late timer, so one must be due well before any session expires.
     fn pause_check_at(&self) -> Option<i64> {
         let can_expire = !self.setup.leniency.waits_for_slow_nodes();
-        can_expire.then(|| steady_ms() + (self.setup.rules.session_timeout_ms / 4).max(PAUSE_CHECK_MIN_MS))
+        can_expire.then(|| monotonic_ms() + (self.setup.rules.session_timeout_ms / 4).max(PAUSE_CHECK_MIN_MS))
     }
 
     /// When to check for expired delegation tokens next.
@@ -699,7 +699,7 @@ impl<S: MetadataStore> Controller<S> {
 
         // If a change to many partitions is in progress, process its next batch of partitions. Otherwise check for
         // expired broker sessions.
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());
         match unfinished {
             Some((event, reply)) => self.decide(&event, reply)?,
@@ -755,7 +755,7 @@ impl<S: MetadataStore> Controller<S> {
         }
 
         // The snapshot interval starts with the first record after the previous snapshot.
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         if self.snapshot_due_at.is_none() {
             self.snapshot_due_at = self.setup.periods.snapshot_ms.map(|period| now_ms + period);
         }
@@ -796,13 +796,13 @@ fn wait_until(deadline: Option<i64>, now_ms: i64) -> impl Future<Output = ()> {
 
 fn send(reply: oneshot::Sender<DecidedResponse>, response: Response, committed_offset: i64) {
     // Sending fails only if the caller has stopped waiting, which is harmless.
-    let _ = reply.send(DecidedResponse { response, committed_offset, is_refused: false });
+    let _ = reply.send(DecidedResponse { response, committed_offset, is_rejected: false });
 }
 
 /// The response of a controller that is not the active one.
-pub(crate) fn refusal(version: i16, request: &Request) -> DecidedResponse {
-    let response = refuse(version, request, &not_controller());
-    DecidedResponse { response, committed_offset: -1, is_refused: true }
+pub(crate) fn rejection(version: i16, request: &Request) -> DecidedResponse {
+    let response = reject(version, request, &not_controller());
+    DecidedResponse { response, committed_offset: -1, is_rejected: true }
 }
 
 /// The error for a request that only the active controller may handle.

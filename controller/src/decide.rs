@@ -94,7 +94,7 @@ pub fn decide(view: View<'_>, entropy: &mut Entropy, event: &Event) -> Decision 
         Event::ReplicasReported { broker, epoch, offline, online } => {
             directories::report(view, (*broker, *epoch), offline, online)
         }
-        Event::RolesRefused { broker, epoch, replicas } => {
+        Event::RolesRejected { broker, epoch, replicas } => {
             brokers::renew_roles(view, (*broker, *epoch), replicas)
         }
         Event::ReassignmentPlanned(request) => reassignment::follow_plan(view, request),

@@ -31,7 +31,7 @@ use crate::api_error::ApiError;
 use crate::event::{Request, Response, SteerPartitionResponse};
 
 /// Builds a response to `request` with `error` in every field that can hold one.
-pub(crate) fn refuse(version: i16, request: &Request, error: &ApiError) -> Response {
+pub(crate) fn reject(version: i16, request: &Request, error: &ApiError) -> Response {
     let code = error.code();
     let message = error.wire_message();
     match request {
@@ -87,7 +87,7 @@ pub(crate) fn refuse(version: i16, request: &Request, error: &ApiError) -> Respo
             });
             IncrementalAlterConfigsResponse::default().with_responses(results.collect()).into()
         }
-        Request::ElectLeaders(request) => refuse_elections(version, request, error).into(),
+        Request::ElectLeaders(request) => reject_elections(version, request, error).into(),
         Request::AlterClientQuotas(request) => reject_quotas(request, error).into(),
         Request::AlterUserScramCredentials(request) => reject_credentials(request, error).into(),
         Request::CreateAcls(request) => {
@@ -101,20 +101,20 @@ pub(crate) fn refuse(version: i16, request: &Request, error: &ApiError) -> Respo
             DeleteAclsResponse::default().with_filter_results(results).into()
         }
         Request::CreateDelegationToken(attributed) => {
-            attributed.request.refused(version, &attributed.by, error.code).into()
+            attributed.request.rejection(version, &attributed.by, error.code).into()
         }
         Request::RenewDelegationToken(attributed) => {
-            attributed.request.refused(version, &attributed.by, error.code).into()
+            attributed.request.rejection(version, &attributed.by, error.code).into()
         }
         Request::ExpireDelegationToken(attributed) => {
-            attributed.request.refused(version, &attributed.by, error.code).into()
+            attributed.request.rejection(version, &attributed.by, error.code).into()
         }
         other => reject_at_top_level(version, other, error),
     }
 }
 
 /// The response to ElectLeaders: the error at top level (not in version 0), and for each named partition.
-pub(crate) fn refuse_elections(
+pub(crate) fn reject_elections(
     version: i16,
     request: &ElectLeadersRequest,
     error: &ApiError,
@@ -233,6 +233,6 @@ fn reject_at_top_level(version: i16, request: &Request, error: &ApiError) -> Res
         | Request::DeleteAcls(_)
         | Request::CreateDelegationToken(_)
         | Request::RenewDelegationToken(_)
-        | Request::ExpireDelegationToken(_) => refuse(version, request, error),
+        | Request::ExpireDelegationToken(_) => reject(version, request, error),
     }
 }

@@ -70,7 +70,7 @@ pub enum Event {
         online: Vec<(Uuid, i32)>,
     },
     /// In ZooKeeper mode, a broker has rejected a LeaderAndIsr request, but may have applied part of it.
-    RolesRefused {
+    RolesRejected {
         /// Broker id.
         broker: i32,
         /// Broker epoch.
@@ -101,7 +101,7 @@ pub enum Event {
 
 /// A request together with its principal and its wall-clock time.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Asked<Q> {
+pub struct Attributed<Q> {
     /// The request.
     pub request: Q,
     /// The principal that sent the request.
@@ -110,7 +110,7 @@ pub struct Asked<Q> {
     pub at_ms: i64,
 }
 
-impl<Q> Asked<Q> {
+impl<Q> Attributed<Q> {
     /// Wraps a request whose response depends on neither the principal nor the time.
     pub(crate) fn by_nobody(request: Q) -> Self {
         Self { request, by: Principal::anonymous(), at_ms: 0 }
@@ -151,7 +151,7 @@ pub struct Decision {
     pub kraft_version: Option<(i16, bool)>,
     /// The response, which the loop sends once the records are committed. `None` if no caller is waiting for a
     /// response, or if the change is not complete yet and the follow-up event in `rest` will produce the response.
-    pub reply: Option<Response>,
+    pub response: Option<Response>,
     /// The follow-up event, if the change affects too many partitions to be written at once. `records` then covers only
     /// some of the partitions. The loop handles other waiting events first, and then the follow-up event, which
     /// produces the records for the next partitions.
@@ -160,13 +160,13 @@ pub struct Decision {
 
 impl Decision {
     /// A decision with a response and no records.
-    pub fn reply(reply: impl Into<Response>) -> Self {
-        Self { reply: Some(reply.into()), ..Self::default() }
+    pub fn response(reply: impl Into<Response>) -> Self {
+        Self { response: Some(reply.into()), ..Self::default() }
     }
 
     /// Records that must be in one batch, and their response.
     pub fn atomic(records: Vec<Record>, reply: impl Into<Response>) -> Self {
-        Self { records, atomic: true, reply: Some(reply.into()), ..Self::default() }
+        Self { records, atomic: true, response: Some(reply.into()), ..Self::default() }
     }
 
     /// Creates the decision for one step of a change that affects too many partitions to be written at once. `again` is
@@ -177,7 +177,7 @@ impl Decision {
 
     /// Records that may need several batches, and their response.
     pub fn write(records: Vec<Record>, reply: impl Into<Response>) -> Self {
-        Self { records, reply: Some(reply.into()), ..Self::default() }
+        Self { records, response: Some(reply.into()), ..Self::default() }
     }
 }
 
@@ -268,9 +268,9 @@ apis! {
     AssignReplicasToDirs(AssignReplicasToDirsRequest, AssignReplicasToDirsResponse),
     CreateAcls(CreateAclsRequest, CreateAclsResponse),
     DeleteAcls(DeleteAclsRequest, DeleteAclsResponse),
-    CreateDelegationToken(Asked<CreateDelegationTokenRequest>, CreateDelegationTokenResponse),
-    RenewDelegationToken(Asked<RenewDelegationTokenRequest>, RenewDelegationTokenResponse),
-    ExpireDelegationToken(Asked<ExpireDelegationTokenRequest>, ExpireDelegationTokenResponse),
+    CreateDelegationToken(Attributed<CreateDelegationTokenRequest>, CreateDelegationTokenResponse),
+    RenewDelegationToken(Attributed<RenewDelegationTokenRequest>, RenewDelegationTokenResponse),
+    ExpireDelegationToken(Attributed<ExpireDelegationTokenRequest>, ExpireDelegationTokenResponse),
     SteerPartition(SteerPartitionRequest, SteerPartitionResponse),
 }
 
@@ -282,5 +282,5 @@ pub(crate) struct DecidedResponse {
     /// Offset of the last record that the response depends on; -1 if there is none.
     pub(crate) committed_offset: i64,
     /// True if the request was rejected because this controller is not the active one.
-    pub(crate) is_refused: bool,
+    pub(crate) is_rejected: bool,
 }

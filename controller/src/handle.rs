@@ -19,8 +19,8 @@ use protocol::versions::ApiKey;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::api_error::ApiError;
-use crate::controller::{Command, Senders, Setup, refusal};
-use crate::error_response::refuse;
+use crate::controller::{Command, Senders, Setup, rejection};
+use crate::error_response::reject;
 use crate::event::{DecidedResponse, Request, Response};
 use crate::liveness::connections::{BrokerConnection, BrokerConnections};
 use crate::metrics::{ControllerSnapshot, Metrics};
@@ -40,7 +40,7 @@ pub struct EncodedResponse {
     /// sees the change in all later responses from that broker.
     pub committed_offset: i64,
     /// True if the request was rejected because this controller is not the active one.
-    pub is_refused: bool,
+    pub is_rejected: bool,
 }
 
 /// A request that gets no response. The server closes its connection instead.
@@ -170,7 +170,7 @@ impl ControllerHandle {
     /// The server must keep the returned value with the connection, pass it as `known` with the next request, and drop
     /// it when the connection closes. When a broker's last heartbeat connection closes, the controller probes that
     /// broker.
-    pub fn note_heartbeat(
+    pub fn record_heartbeat(
         &self,
         header: &RequestHeader,
         body: &[u8],
@@ -203,12 +203,12 @@ impl ControllerHandle {
     pub(crate) async fn decide(&self, version: i16, request: Request) -> DecidedResponse {
         if request.timeout_ms().is_some_and(|timeout| timeout <= 0) {
             let error = ApiError { code: ErrorCode::REQUEST_TIMED_OUT, message: None };
-            let response = refuse(version, &request, &error);
-            return DecidedResponse { response, committed_offset: -1, is_refused: false };
+            let response = reject(version, &request, &error);
+            return DecidedResponse { response, committed_offset: -1, is_rejected: false };
         }
 
         // If the loop stops or steps down before it responds, the response is NOT_CONTROLLER.
-        let rejection = refusal(version, &request);
+        let rejection = rejection(version, &request);
         let (reply, receiver) = oneshot::channel();
         // Sending waits while the queue is full. That applies backpressure, because the caller's connection stops
         // reading requests.

@@ -6,7 +6,7 @@
 //! As in Apache Kafka, a silent broker is fenced when its session expires. Only evidence that its process has ended
 //! ([`probe`]) shortens the session, to 0.2 s. If the evidence misleads, the next accepted heartbeat restores the full
 //! timeout. A live broker sends one as soon as it loses its connection or learns of a new controller (see
-//! `lost_touch`).
+//! `connection_lost`).
 //!
 //! If the controller's own process was paused, it extends every session by the length of the pause.
 

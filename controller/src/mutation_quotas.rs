@@ -120,7 +120,7 @@ impl MutationQuotas {
 
     /// Finishes the accounting once the response is known. Refunds the partitions of the topics that failed. Then adds
     /// the throttle time to the response, and an error for each topic that was over the quota.
-    pub(crate) fn settle(&self, mut charged: Charged, response: &mut Response) {
+    pub(crate) fn refund_and_throttle(&self, mut charged: Charged, response: &mut Response) {
         for name in changed(response) {
             charged.taken.remove(name);
         }
@@ -275,7 +275,7 @@ mod tests {
                 left.topics.iter().map(|t| CreatableTopicResult::default().with_name(t.name.clone()));
             let mut response =
                 Response::CreateTopics(CreateTopicsResponse::default().with_topics(created.collect()));
-            quotas.settle(charged, &mut response);
+            quotas.refund_and_throttle(charged, &mut response);
             let Response::CreateTopics(response) = response else { panic!("another response") };
             (
                 response.topics.iter().map(|topic| topic.error_code).find(|code| *code != 0),

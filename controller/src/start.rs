@@ -11,7 +11,7 @@ use metadata::config::node::NodeConfig;
 use metadata::config::{BrokerConfig, Layers};
 use metadata::tokens::TokenSettings;
 use net::client::{ClientLimits, ClientSecurity};
-use net::{process, steady_ms};
+use net::{monotonic_ms, process};
 use parking_lot::Mutex;
 use protocol::StrBytes;
 use protocol::features::{FEATURES, MetadataVersion};
@@ -241,7 +241,7 @@ fn log_config(args: &StartArgs<'_>, config: &BrokerConfig) -> KraftLogConfig {
         segment_bytes: u32::try_from(config.metadata_log_segment_bytes).unwrap_or(1 << 30),
         segment_ms: config.metadata_log_segment_ms,
         durable: args.durable,
-        now_ms: steady_ms,
+        now_ms: monotonic_ms,
     }
 }
 
@@ -270,7 +270,7 @@ pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &BrokerConfig) 
         has_authorizer: node.authorizer.is_some(),
         tokens: TokenSettings::of(&node.properties),
         fixed: Arc::new(node.properties.clone()),
-        folders_ignore_case: node.is_broker && node.log_dirs.iter().any(|dir| ignores_case(Path::new(dir))),
+        dirs_ignore_case: node.is_broker && node.log_dirs.iter().any(|dir| ignores_case(Path::new(dir))),
         ..Rules::default()
     }
 }

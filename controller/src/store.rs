@@ -86,7 +86,7 @@ pub enum StoreEvent {
     Snapshot(Box<MetadataImage>),
     /// An event that arrived through the store, such as a request in a znode under `/admin`. It needs no response, and
     /// only the active controller gets it.
-    Asked(Event),
+    Requested(Event),
     /// This node has become the active controller. All committed records have already been reported.
     Leading {
         /// Epoch of the Raft leader, which is also the controller epoch.

@@ -115,7 +115,7 @@ impl Builder {
 
     /// Sets a configuration property on all brokers.
     pub fn set(mut self, key: &str, value: &str) -> Self {
-        self.0.given.insert(key.to_owned(), value.to_owned());
+        self.0.properties.insert(key.to_owned(), value.to_owned());
         self
     }
 
@@ -125,7 +125,7 @@ impl Builder {
     ///
     /// The options are invalid, or a node fails to start.
     pub async fn start(mut self) -> Result<Cluster, StartError> {
-        if !self.0.given.contains_key("listeners") {
+        if !self.0.properties.contains_key("listeners") {
             self.0.host.get_or_insert_with(|| "127.0.0.1".to_owned());
         }
 

@@ -41,7 +41,7 @@ pub mod simulation;
 use std::process::ExitCode;
 
 use crate::cli::{Cli, Command, ContainerCommand};
-use crate::commands::aliases::Called;
+use crate::commands::aliases::Invocation;
 pub use crate::embedded::{Builder, Cluster, StartError};
 pub use broker::refusals::Release;
 pub use metadata::config::listeners::SecurityProtocol;
@@ -49,12 +49,12 @@ pub use steering;
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
-    process::panics::end_the_process();
+    process::panics::exit_on_panic();
     net::tls::java_options::adopt();
     let cli = match commands::aliases::resolve(std::env::args_os().collect()) {
-        Called::Minikafka(args) => Cli::read(&args),
-        Called::Program(program, args) => return program(args),
-        Called::Daemon(args, files) => return commands::daemon::start(&args, files),
+        Invocation::Minikafka(args) => Cli::read(&args),
+        Invocation::Program(program, args) => return program(args),
+        Invocation::Daemon(args, files) => return commands::daemon::start(&args, files),
     };
 
     match cli.command {
@@ -77,7 +77,7 @@ pub fn main() -> ExitCode {
         Some(Command::Link { directory, program }) => commands::aliases::run(&directory, program),
         // The container's environment decides whether `container run` starts ZooKeeper, the registry or a node.
         Some(Command::Container { log, command: ContainerCommand::Run })
-            if container::zookeeper::is_wanted() =>
+            if container::zookeeper::is_requested() =>
         {
             commands::zookeeper::image::run(&log, None)
         }

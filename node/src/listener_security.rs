@@ -120,7 +120,7 @@ impl NodeSecurity {
             (incoming.is_some() || outgoing.is_some()).then(|| ListenerStores {
                 name: name.clone(),
                 protocol,
-                is_of_controllers: config.controller_listener_names.contains(name),
+                is_controller_listener: config.controller_listener_names.contains(name),
                 incoming,
                 outgoing,
                 joins_brokers,
@@ -260,7 +260,7 @@ impl Listener<'_> {
         };
         let max_session_ms =
             Some(self.number("connections.max.reauth.ms", Some(mechanism))?).filter(|ms| *ms > 0);
-        Ok(Offer { way, max_session_ms })
+        Ok(Offer { mechanism: way, max_session_ms })
     }
 
     /// Whether the listener is configured with Kafka's callback handler for signed tokens.
@@ -511,7 +511,7 @@ mod tests {
             ("listener.name.clients.oauthbearer.sasl.oauthbearer.clock.skew.seconds", "1"),
         ];
         let sasl = read(&keys, "").unwrap().of_listener("CLIENTS").sasl.unwrap();
-        let ServerMechanism::OauthBearer(rules) = &sasl.rules.offers[0].way else {
+        let ServerMechanism::OauthBearer(rules) = &sasl.rules.offers[0].mechanism else {
             panic!("another mechanism")
         };
         assert_eq!((rules.user_claim.as_str(), rules.clock_skew_ms), ("uid", 1000));
@@ -543,6 +543,6 @@ mod tests {
             ("listener.name.clients.plain.sasl.jaas.config", &login),
         ];
         let sasl = read(&keys, "").unwrap().of_listener("CLIENTS").sasl.unwrap();
-        assert!(matches!(sasl.rules.offers[..], [Offer { way: ServerMechanism::Plain(_), .. }]));
+        assert!(matches!(sasl.rules.offers[..], [Offer { mechanism: ServerMechanism::Plain(_), .. }]));
     }
 }

@@ -81,7 +81,7 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
     };
     if !paths.iter().any(is_formatted) {
         let paths = paths.iter().map(|path| path.as_str()).collect::<Vec<_>>().join(", ");
-        return refuse(format!(
+        return reject(format!(
             "No readable meta.properties files found. Not formatted: {paths}. If the disk is not mounted, \
              mount it. For a new node, run `minikafka storage format --config FILE --cluster-id ID` first. \
              All nodes of a cluster need the same id, and `minikafka storage random-uuid` generates one. \
@@ -142,7 +142,7 @@ fn check_migration(config: &NodeConfig) -> Result<(), OpenError> {
     }
 
     if !controller::has_metadata(Path::new(&config.metadata_log_dir)) {
-        return refuse(format!(
+        return reject(format!(
             "{KEY}=true, but this controller cannot copy the metadata from ZooKeeper, and would start an empty cluster. \
              Use Apache Kafka 3.9 as the controller until the migration is finalized, or run `minikafka migrate`. To join \
              a cluster that is already migrated, remove the property."
@@ -160,7 +160,7 @@ fn check_formatted(path: &str, config: &NodeConfig) -> Result<(), OpenError> {
     let _wait = DiskWait::at(path);
     match Path::new(path).join("meta.properties").try_exists() {
         Ok(false) if *path == config.metadata_log_dir => {
-            refuse(format!("Metadata log directory {path} is not formatted. {ONE_MORE_DIRECTORY}"))
+            reject(format!("Metadata log directory {path} is not formatted. {ONE_MORE_DIRECTORY}"))
         }
         Ok(false) => Err(not_formatted(path)),
         Ok(true) | Err(_) => Ok(()),
@@ -181,7 +181,7 @@ fn open_formatted(path: &str) -> Result<(LogDir, MetaProperties), OpenError> {
     Ok((dir, properties))
 }
 
-pub(crate) fn refuse<T>(message: String) -> Result<T, OpenError> {
+pub(crate) fn reject<T>(message: String) -> Result<T, OpenError> {
     Err(OpenError::Mismatch(message))
 }
 
@@ -206,7 +206,7 @@ pub(crate) fn verify_ids(
             "The directory was formatted for another cluster. Check log.dirs and the mounted volumes. To use the \
              directory without its old records, empty it and format it with this cluster's id."
         };
-        return refuse(format!(
+        return reject(format!(
             "Invalid cluster.id in: {file}. Expected {expected}, but read {read}. {advice}"
         ));
     }
@@ -214,7 +214,7 @@ pub(crate) fn verify_ids(
     if let Some(stored) = properties.node_id
         && stored != node_id
     {
-        return refuse(format!(
+        return reject(format!(
             "Stored node id {stored} doesn't match previous node id {node_id} in {file}. If you moved your data, make \
              sure your configured node id matches. If you intend to create a new node, you should remove all data in \
              your data directories."
@@ -231,7 +231,7 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
         // Version 0 means ZooKeeper mode, unless there is a directory id. Apache Kafka's migration adds that id but
         // keeps the version, so that the broker can roll back to ZooKeeper.
         if properties.version == 0 && properties.directory_id.is_none() {
-            return refuse(format!(
+            return reject(format!(
                 "Found unexpected version in {path}/meta.properties. This node runs in KRaft mode, but the \
                  directory belongs to a broker in ZooKeeper mode. Use `minikafka migrate` to convert the \
                  cluster to KRaft mode."
@@ -245,14 +245,14 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
         if let Some(id) = properties.directory_id {
             if ids.contains(&id) {
                 let id = protocol::base64_id(id);
-                return refuse(format!("Found duplicate directory.id {id} in {path}/meta.properties."));
+                return reject(format!("Found duplicate directory.id {id} in {path}/meta.properties."));
             }
             ids.push(id);
         }
 
         // A metadata log in another directory suggests that `metadata.log.dir` was changed without moving the log.
         if **path != config.metadata_log_dir && Path::new(path).join(CLUSTER_METADATA_DIR).exists() {
-            return refuse(format!(
+            return reject(format!(
                 "Found unexpected metadata location in data directory `{path}/{CLUSTER_METADATA_DIR}` (the \
                  configured metadata directory is {}).",
                 config.metadata_log_dir
@@ -262,6 +262,6 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
 
     match cluster_id {
         Some(id) => Ok(id.clone()),
-        None => refuse("No readable meta.properties files found.".to_owned()),
+        None => reject("No readable meta.properties files found.".to_owned()),
     }
 }

@@ -40,7 +40,7 @@ use uuid::Uuid;
 use self::controller_role::{ControllerLink, ControllerService, LocalMetadata, renew_certificates};
 use self::stored_config::reachable_host;
 use self::zookeeper_mode::{Joined, Session};
-use crate::config::own_keys::OwnKeys;
+use crate::config::own_keys::OwnProperties;
 use crate::listener_security::NodeSecurity;
 use crate::log_dirs::OpenDirs;
 use crate::observe::{ObserveError, Observed, Observer};
@@ -133,7 +133,7 @@ pub(crate) fn run(
     config: NodeConfig,
     dirs: OpenDirs,
     cluster: Cluster,
-    own: &OwnKeys,
+    own: &OwnProperties,
     slot: Option<&Arc<Slot>>,
     stop: Option<CancellationToken>,
 ) -> Result<Stop, NodeError> {
@@ -168,7 +168,7 @@ struct NodeContext<'a> {
     control: &'a Handle,
     probe: Arc<Probe>,
     observer: Option<Observer>,
-    own: &'a OwnKeys,
+    own: &'a OwnProperties,
     slot: Option<&'a Arc<Slot>>,
     stop: Option<CancellationToken>,
 }
@@ -214,7 +214,7 @@ async fn serve(
     };
     let ControllerParts { handle, channel, mut metadata, tasks: controller_tasks, member } = controller;
     if let Some(slot) = slot {
-        metadata = dashboard_feed::tell(slot.clone(), metadata);
+        metadata = dashboard_feed::notify_slot(slot.clone(), metadata);
     }
     let (member, zk_metadata) = member.unzip();
     observer.iter().for_each(|observer| observer.set_controller(handle.clone(), config, &security));
@@ -365,7 +365,7 @@ async fn control_with_raft(
     drop(wait);
 
     let tasks = serve_controller(&handle, controller_listeners, &controller_bounds, control);
-    for stores in broker_config.stores.iter().filter(|stores| stores.is_of_controllers) {
+    for stores in broker_config.stores.iter().filter(|stores| stores.is_controller_listener) {
         let fixed = broker_config.properties.clone();
         let deltas = handle.subscribe();
         tasks.spawn_on(
@@ -460,7 +460,7 @@ fn broker_config(
     dirs: &OpenDirs,
     security: &NodeSecurity,
     capacity: broker::Capacity,
-    own: &OwnKeys,
+    own: &OwnProperties,
 ) -> BrokerConfig {
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let listeners = config
@@ -614,12 +614,12 @@ fn announce(
             let runtime = Handle::current();
             slot.ready(Running { broker: broker.service(), controller, runtime, addresses, rack });
         }
-        (Some(_), None) => tell_addresses(&addresses.join(",")),
+        (Some(_), None) => log_bootstrap_address(&addresses.join(",")),
         (None, _) => {}
     }
 }
 
 /// Logs the addresses of the cluster, separated by commas.
-pub(crate) fn tell_addresses(addresses: &str) {
+pub(crate) fn log_bootstrap_address(addresses: &str) {
     tracing::info!(target: "minikafka", "Bootstrap address: {addresses}");
 }

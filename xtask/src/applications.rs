@@ -51,8 +51,8 @@ pub(crate) fn run(shell: &Shell, names: &[&str]) -> Result<(), Failed> {
         let pom = pom(artifacts);
         unless_stamped(&dir, &[], &pom, || {
             fs::write(dir.join("pom.xml"), &pom).map_err(|e| Failed(format!("pom.xml: {e}")))?;
-            let words = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=libs"];
-            shell.run_in(&dir, &[], "mvn", &words)
+            let args = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=libs"];
+            shell.run_in(&dir, &[], "mvn", &args)
         })?;
         compile(shell, &dir, &shell.root().join("tests/clients/applications").join(source))?;
     }

@@ -24,15 +24,15 @@ const GO_SUITES: [(&str, &str, &[&str]); 3] = [
 const TOXIPROXY: &str = "github.com/Shopify/toxiproxy/v2/cmd/server@v2.12.0";
 
 /// Downloads the suites and runs them. Without names, it runs all suites.
-pub(crate) fn run(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
-    let (flags, suites): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| word.starts_with("--"));
+pub(crate) fn run(shell: &Shell, args: &[&str]) -> Result<(), Failed> {
+    let (flags, suites): (Vec<&str>, Vec<&str>) = args.iter().partition(|word| word.starts_with("--"));
     if let Some(unknown) = flags.iter().find(|flag| !["--write", "--saved"].contains(flag)) {
         return Err(Failed(format!("{unknown} is no option of compat")));
     }
     let wants = |suite: &str| suites.is_empty() || suites.contains(&suite);
     setup::run(shell)?;
     if wants("kafka-python") || wants("aiokafka") || wants("confluent") {
-        let dir = folder(shell, "python");
+        let dir = suite_dir(shell, "python");
         setup::virtual_environment(shell, &dir, "tests/compat/python-requirements.txt")?;
     }
     if wants("kafka-python") {
@@ -42,7 +42,7 @@ pub(crate) fn run(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
         go_suite(shell, name, module, arguments)?;
     }
     if wants("sarama") {
-        let (dir, go) = (folder(shell, "toxiproxy"), go_program(shell)?);
+        let (dir, go) = (suite_dir(shell, "toxiproxy"), go_program(shell)?);
         unless_stamped(&dir, &[], TOXIPROXY, || {
             shell.run_in(&dir, &[("GOBIN", &dir.display().to_string())], &go, &["install", TOXIPROXY])
         })?;
@@ -54,28 +54,28 @@ pub(crate) fn run(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
         rdkafka(shell)?;
     }
     if ["kafka", "kafka-admin", "kafka-security", "kafka-streams"].into_iter().any(wants) {
-        apache_kafka::fetch(shell, &folder(shell, "kafka"))?;
+        apache_kafka::fetch(shell, &suite_dir(shell, "kafka"))?;
     }
 
     let node = shell.node_under_test("release")?;
-    let mut words = vec!["run", "-q", "--example", "compat", "--"];
-    words.extend(suites);
-    words.extend(flags);
-    shell.run_with(&[("MINIKAFKA_BIN", &node)], "cargo", &words)
+    let mut args = vec!["run", "-q", "--example", "compat", "--"];
+    args.extend(suites);
+    args.extend(flags);
+    shell.run_with(&[("MINIKAFKA_BIN", &node)], "cargo", &args)
 }
 
-fn folder(shell: &Shell, name: &str) -> PathBuf {
+fn suite_dir(shell: &Shell, name: &str) -> PathBuf {
     shell.setup_dir().join("compat").join(name)
 }
 
 /// The source package of kafka-python contains its tests.
 fn kafka_python(shell: &Shell) -> Result<(), Failed> {
-    let dir = folder(shell, "kafka-python");
-    let python = folder(shell, "python").join("bin/python").display().to_string();
+    let dir = suite_dir(shell, "kafka-python");
+    let python = suite_dir(shell, "python").join("bin/python").display().to_string();
     unless_stamped(&dir, &[], KAFKA_PYTHON, || {
-        let words =
+        let args =
             ["-m", "pip", "download", "-q", "--no-binary", ":all:", "--no-deps", "-d", ".", KAFKA_PYTHON];
-        shell.run_in(&dir, &[], &python, &words)?;
+        shell.run_in(&dir, &[], &python, &args)?;
         let archive = only(&dir, ".tar.gz")?;
         shell.run_in(&dir, &[], "tar", &["xzf", &archive, "--strip-components=1"])
     })
@@ -83,7 +83,7 @@ fn kafka_python(shell: &Shell) -> Result<(), Failed> {
 
 /// The sources of a Go module contain its tests. They are compiled here, because the test run has no network.
 fn go_suite(shell: &Shell, name: &str, module: &str, arguments: &[&str]) -> Result<(), Failed> {
-    let dir = folder(shell, name);
+    let dir = suite_dir(shell, name);
     let (go, env) = (go_program(shell)?, [("GOFLAGS", "-mod=mod")]);
     unless_stamped(&dir, &[], module, || {
         let text = shell.read(&go, &["mod", "download", "-json", module])?;
@@ -102,8 +102,8 @@ fn go_suite(shell: &Shell, name: &str, module: &str, arguments: &[&str]) -> Resu
 /// The sources of a crate that cargo has already, because our rdkafka test client uses it.
 fn crate_sources(shell: &Shell, name: &str) -> Result<PathBuf, Failed> {
     let manifest = shell.root().join("tests/clients/rdkafka/Cargo.toml").display().to_string();
-    let words = ["metadata", "--format-version", "1", "--locked", "--manifest-path", &manifest];
-    let text = shell.read("cargo", &words)?;
+    let args = ["metadata", "--format-version", "1", "--locked", "--manifest-path", &manifest];
+    let text = shell.read("cargo", &args)?;
     let metadata: Value = serde_json::from_str(&text).map_err(|e| Failed(format!("cargo metadata: {e}")))?;
     let mut packages = metadata["packages"].as_array().into_iter().flatten();
     let package = packages.find(|package| package["name"] == name);
@@ -115,7 +115,7 @@ fn crate_sources(shell: &Shell, name: &str) -> Result<PathBuf, Failed> {
 /// The crate rdkafka-sys contains all of librdkafka, with its tests.
 fn librdkafka(shell: &Shell) -> Result<(), Failed> {
     let sources = crate_sources(shell, "rdkafka-sys")?.join("librdkafka");
-    let dir = folder(shell, "librdkafka");
+    let dir = suite_dir(shell, "librdkafka");
     unless_stamped(&dir, &[], &sources.display().to_string(), || {
         copy_writable(shell, &sources, &dir)?;
         // Without RapidJSON, the suite skips the tests that read statistics.
@@ -130,13 +130,13 @@ fn librdkafka(shell: &Shell) -> Result<(), Failed> {
 /// The crate sources of rdkafka contain its tests.
 fn rdkafka(shell: &Shell) -> Result<(), Failed> {
     let sources = crate_sources(shell, "rdkafka")?;
-    let dir = folder(shell, "rdkafka");
+    let dir = suite_dir(shell, "rdkafka");
     unless_stamped(&dir, &[], &sources.display().to_string(), || {
         copy_writable(shell, &sources, &dir)?;
         // Otherwise cargo takes the copy for a member of our workspace.
         shell.run_in(&dir, &[], "sh", &["-c", "printf '\\n[workspace]\\n' >> Cargo.toml"])
     })?;
-    let target = folder(shell, "rdkafka-target").display().to_string();
+    let target = suite_dir(shell, "rdkafka-target").display().to_string();
     let env = [("CARGO_TARGET_DIR", target.as_str()), ("CARGO_PROFILE_DEV_DEBUG", "0")];
     shell.run_in(&dir, &env, "cargo", &["test", "-q", "--tests", "--no-run"])
 }

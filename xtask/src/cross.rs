@@ -33,9 +33,9 @@ pub(crate) fn setup(shell: &Shell) -> Result<(), Failed> {
     unless_stamped(&conda_dir(shell), &[], &packages.join(" "), || {
         let prefix = conda_dir(shell).join("rust").display().to_string();
         // The dependencies are a C compiler and its libraries. That of this machine does the same.
-        let mut words = vec!["create", "-q", "-y", "--no-deps", "-c", "conda-forge", "-p", &prefix];
-        words.extend(packages.iter().map(String::as_str));
-        shell.run("micromamba", &words)
+        let mut args = vec!["create", "-q", "-y", "--no-deps", "-c", "conda-forge", "-p", &prefix];
+        args.extend(packages.iter().map(String::as_str));
+        shell.run("micromamba", &args)
     })
 }
 
@@ -52,10 +52,10 @@ pub(crate) fn run(shell: &Shell, checks: &[Check]) -> Result<(), Failed> {
     }
     for (target, package) in checks {
         let settings = without_c(shell, target)?;
-        let mut words = vec!["check", "-q", "--release", "-p", package];
-        words.extend(["--target", target, "--target-dir", &target_dir]);
-        words.extend(settings.iter().flat_map(|setting| ["--config", setting]));
-        shell.run_with(&env, "cargo", &words)?;
+        let mut args = vec!["check", "-q", "--release", "-p", package];
+        args.extend(["--target", target, "--target-dir", &target_dir]);
+        args.extend(settings.iter().flat_map(|setting| ["--config", setting]));
+        shell.run_with(&env, "cargo", &args)?;
     }
     Ok(())
 }

@@ -35,7 +35,7 @@ pub(crate) fn run(shell: &Shell, options: &Options<'_>) -> Result<(), Failed> {
     let fuzzer = build(shell)?;
     let mut broken = Vec::new();
     for (name, max_len) in targets(&fuzzer)? {
-        if options.target.is_some_and(|wanted| wanted != name) {
+        if options.target.is_some_and(|expected| expected != name) {
             continue;
         }
         let place = TargetFiles::new(shell, &name)?;
@@ -53,7 +53,7 @@ pub(crate) fn run(shell: &Shell, options: &Options<'_>) -> Result<(), Failed> {
 
 /// Builds the program. Returns its path.
 fn build(shell: &Shell) -> Result<PathBuf, Failed> {
-    let words = [
+    let args = [
         "build",
         "-q",
         "-p",
@@ -65,7 +65,7 @@ fn build(shell: &Shell) -> Result<PathBuf, Failed> {
         "--target",
         TRIPLE,
     ];
-    shell.run_with(&[("RUSTFLAGS", COVERAGE)], "cargo", &words)?;
+    shell.run_with(&[("RUSTFLAGS", COVERAGE)], "cargo", &args)?;
     Ok(shell.target().join(TRIPLE).join("fuzz/minikafka-fuzz"))
 }
 

@@ -47,9 +47,9 @@ fn bash(shell: &Shell) -> Result<Option<String>, Failed> {
     }
     let scripts = scripts(shell);
     // The scripts read each other by their paths in the image.
-    let mut words = vec!["--shell=bash", "--exclude=SC1090,SC1091"];
-    words.extend(scripts.iter().map(String::as_str));
-    shell.run("shellcheck", &words).map(|()| None)
+    let mut args = vec!["--shell=bash", "--exclude=SC1090,SC1091"];
+    args.extend(scripts.iter().map(String::as_str));
+    shell.run("shellcheck", &args).map(|()| None)
 }
 
 fn workflows(shell: &Shell) -> Result<Option<String>, Failed> {
@@ -64,8 +64,8 @@ fn workflows(shell: &Shell) -> Result<Option<String>, Failed> {
     })?;
     let directory = shell.root().join(".github/workflows");
     let names = files(&directory);
-    let words: Vec<&str> = names.iter().map(String::as_str).collect();
-    shell.run_in(&directory, &[], &bin.join("actionlint").display().to_string(), &words).map(|()| None)
+    let args: Vec<&str> = names.iter().map(String::as_str).collect();
+    shell.run_in(&directory, &[], &bin.join("actionlint").display().to_string(), &args).map(|()| None)
 }
 
 fn javascript(shell: &Shell) -> Result<Option<String>, Failed> {
@@ -80,8 +80,8 @@ fn javascript(shell: &Shell) -> Result<Option<String>, Failed> {
         &["crates/page/lint/package.json", "crates/page/lint/eslint.config.js"],
     )?;
     let path = |name: &str| dir.join(name).display().to_string();
-    let words = ["--max-warnings=0", "--config", &path("eslint.config.js"), PAGE];
-    shell.run(&path("node_modules/.bin/eslint"), &words)?;
+    let args = ["--max-warnings=0", "--config", &path("eslint.config.js"), PAGE];
+    shell.run(&path("node_modules/.bin/eslint"), &args)?;
     shell.run(&path("node_modules/.bin/tsc"), &["--checkJs", "--noEmit", "--project", PAGE]).map(|()| None)
 }
 
@@ -93,8 +93,8 @@ fn java(shell: &Shell) -> Result<Option<String>, Failed> {
     let jars = kafka.join("*").display().to_string();
     let classes = shell.target().join("tmp/linted").display().to_string();
     // These two are about the jars of Apache Kafka.
-    let words = ["-Xlint:all,-path,-classfile", "-Werror", "-proc:none", "-cp", &jars, "-d", &classes];
-    shell.run("javac", &[&words, JAVA].concat()).map(|()| None)
+    let args = ["-Xlint:all,-path,-classfile", "-Werror", "-proc:none", "-cp", &jars, "-d", &classes];
+    shell.run("javac", &[&args, JAVA].concat()).map(|()| None)
 }
 
 fn scripts(shell: &Shell) -> Vec<String> {

@@ -76,16 +76,16 @@ cargo xtask bench [WHAT] [OPTIONS]    compare the speed with the floor and Apach
 cargo xtask profile CELL [OPTIONS]    draw a flame graph of the node during a cell of the benchmark";
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let shell = Shell::new();
     let started = Instant::now();
-    let result = match words.as_slice() {
+    let result = match args.as_slice() {
         ["setup"] => setup::run(&shell),
         ["setup", "--prefetch"] => shell.in_background("prefetch", test::prefetch),
         ["tidy"] => tidy::run(&shell),
         ["codegen"] => codegen::run(&shell),
-        ["run", words @ ..] => shell.build_node("dev").and_then(|node| shell.run(&node, words)),
+        ["run", args @ ..] => shell.build_node("dev").and_then(|node| shell.run(&node, args)),
         ["check", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::Check, filters),
         ["test"] => test::run(&shell, test::Scope::Test, &[]),
         ["test", "--remaining"] => test::run(&shell, test::Scope::Remaining, &[]),
@@ -116,19 +116,19 @@ fn main() -> ExitCode {
             Some(options) => fuzz::run(&shell, &options),
             None => return usage(),
         },
-        ["sim", words @ ..] => sim::run(&shell, words),
+        ["sim", args @ ..] => sim::run(&shell, args),
         ["soak", "kill", options @ ..] => match soak_options(options) {
             Some(env) => soak_kill(&shell, &env),
             None => return usage(),
         },
-        ["soak", example @ ("age" | "network" | "sizes"), words @ ..] => soak_example(&shell, example, words),
+        ["soak", example @ ("age" | "network" | "sizes"), args @ ..] => soak_example(&shell, example, args),
         ["soak", "chaos", options @ ..] => match chaos_options(options) {
             Some((faults, mode, env)) => soak_chaos(&shell, faults, mode, &env),
             None => return usage(),
         },
-        ["failover", words @ ..] => failover(&shell, words),
-        ["bench", words @ ..] => bench(&shell, words),
-        ["profile", words @ ..] => profile(&shell, words),
+        ["failover", args @ ..] => failover(&shell, args),
+        ["bench", args @ ..] => bench(&shell, args),
+        ["profile", args @ ..] => profile(&shell, args),
         _ => return usage(),
     };
     match result {
@@ -140,8 +140,8 @@ fn main() -> ExitCode {
     }
 }
 
-fn are_names(words: &[&str]) -> bool {
-    !words.iter().any(|word| word.starts_with('-'))
+fn are_names(args: &[&str]) -> bool {
+    !args.iter().any(|word| word.starts_with('-'))
 }
 
 fn usage() -> ExitCode {
@@ -149,10 +149,10 @@ fn usage() -> ExitCode {
     ExitCode::from(2)
 }
 
-fn fuzz_options<'a>(mut words: &[&'a str]) -> Option<fuzz::Options<'a>> {
+fn fuzz_options<'a>(mut args: &[&'a str]) -> Option<fuzz::Options<'a>> {
     let mut options = fuzz::Options { target: None, seconds: "60", merge: false };
     loop {
-        words = match words {
+        args = match args {
             [] => return Some(options),
             ["--merge", rest @ ..] => {
                 options.merge = true;
@@ -172,16 +172,16 @@ fn fuzz_options<'a>(mut words: &[&'a str]) -> Option<fuzz::Options<'a>> {
 }
 
 /// Builds the node and runs a soak, whose light load needs no optimized generator.
-fn soak_example(shell: &Shell, example: &str, words: &[&str]) -> Result<(), Failed> {
+fn soak_example(shell: &Shell, example: &str, args: &[&str]) -> Result<(), Failed> {
     let node = shell.node_under_test("release")?;
     shell.run("cargo", &["build", "--example", example])?;
-    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program(&format!("debug/examples/{example}")), words)
+    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program(&format!("debug/examples/{example}")), args)
 }
 
 /// Converts the options of a soak to the environment variables of its test.
-fn soak_options<'a>(words: &[&'a str]) -> Option<Vec<(&'static str, &'a str)>> {
+fn soak_options<'a>(args: &[&'a str]) -> Option<Vec<(&'static str, &'a str)>> {
     let mut env = vec![("MINIKAFKA_KILL_ROUNDS", "1000")];
-    for pair in words.chunks(2) {
+    for pair in args.chunks(2) {
         let [option, value] = *pair else { return None };
         value.parse::<u32>().ok()?;
         let name = match option {
@@ -204,9 +204,9 @@ fn soak_kill(shell: &Shell, env: &[(&str, &str)]) -> Result<(), Failed> {
 type Variables<'a> = Vec<(&'a str, &'a str)>;
 
 /// Converts the options of a soak to the kind of faults, the mode, and the environment variables of its test.
-fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, &'a str, Variables<'a>)> {
+fn chaos_options<'a>(args: &[&'a str]) -> Option<(&'a str, &'a str, Variables<'a>)> {
     let (mut faults, mut mode, mut env) = ("", "kraft", vec![("MINIKAFKA_CHAOS_ROUNDS", "200")]);
-    for pair in words.chunks(2) {
+    for pair in args.chunks(2) {
         match *pair {
             ["--mode", chosen @ ("kraft" | "zookeeper")] => mode = chosen,
             ["--faults", chosen @ ("process" | "disk" | "power" | "steered")] => faults = chosen,
@@ -239,20 +239,20 @@ fn soak_chaos(shell: &Shell, faults: &str, mode: &str, env: &[(&str, &str)]) -> 
 }
 
 /// Builds the node and runs the failover measurement.
-fn failover(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
+fn failover(shell: &Shell, args: &[&str]) -> Result<(), Failed> {
     let node = shell.node_under_test("dist")?;
     shell.run("cargo", &["build", "--release", "-p", "minikafka-tests", "--example", "failover"])?;
-    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("release/examples/failover"), words)
+    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("release/examples/failover"), args)
 }
 
 /// Builds the node and the benchmark, and runs the benchmark.
-fn bench(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
-    if words.contains(&"client") || words.contains(&"publish") {
+fn bench(shell: &Shell, args: &[&str]) -> Result<(), Failed> {
+    if args.contains(&"client") || args.contains(&"publish") {
         build_rdkafka_bench(shell)?;
     }
     let node = shell.node_under_test("dist")?;
     shell.run("cargo", &["build", "--profile", "dist", "-p", "minikafka-bench"])?;
-    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("dist/minikafka-bench"), words)
+    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("dist/minikafka-bench"), args)
 }
 
 /// Builds the program that the client library is compared with.
@@ -265,11 +265,11 @@ fn build_rdkafka_bench(shell: &Shell) -> Result<(), Failed> {
 }
 
 /// Like [`bench()`], but the node has frame pointers for perf. It is built in a separate directory.
-fn profile(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
+fn profile(shell: &Shell, args: &[&str]) -> Result<(), Failed> {
     let node = ["build", "--profile", "profiling", "-p", "minikafka-node"];
     shell.run_with(&[("RUSTFLAGS", "-Cforce-frame-pointers=yes")], "cargo", &node)?;
     shell.run("cargo", &["build", "--profile", "dist", "-p", "minikafka-bench"])?;
     let program = shell.program("profiling/minikafka");
-    let words: Vec<&str> = ["profile"].iter().chain(words).copied().collect();
-    shell.run_with(&[("MINIKAFKA_BIN", &program)], &shell.program("dist/minikafka-bench"), &words)
+    let args: Vec<&str> = ["profile"].iter().chain(args).copied().collect();
+    shell.run_with(&[("MINIKAFKA_BIN", &program)], &shell.program("dist/minikafka-bench"), &args)
 }

@@ -33,10 +33,10 @@ pub(crate) fn generate(shell: &Shell) -> Result<(), Failed> {
             "this task needs cargo-deny: `cargo install --locked cargo-deny@0.19.0`".to_owned(),
         ));
     }
-    let deny = |words: &[&'static str]| [&["deny", "--exclude-dev"], GRAPH, words].concat();
-    let json = |words: &[&str]| {
-        serde_json::from_str::<Value>(&shell.read("cargo", words)?)
-            .map_err(|e| Failed(format!("cargo {}: {e}", words[0])))
+    let deny = |args: &[&'static str]| [&["deny", "--exclude-dev"], GRAPH, args].concat();
+    let json = |args: &[&str]| {
+        serde_json::from_str::<Value>(&shell.read("cargo", args)?)
+            .map_err(|e| Failed(format!("cargo {}: {e}", args[0])))
     };
     shell.run("cargo", &deny(&["check", "licenses"]))?;
     let listed = json(&deny(&["list", "--format=json", "--layout=crate"]))?;

@@ -131,22 +131,22 @@ fn archive(
     runnable: Option<&str>,
 ) -> Result<(), Failed> {
     let name = format!("minikafka-{VERSION}-{processor}-{OS}");
-    let folder = packages.join(&name);
-    let failed = |e: std::io::Error| Failed(format!("{}: {e}", folder.display()));
-    fs::create_dir_all(folder.join("completions")).map_err(failed)?;
-    fs::copy(program, folder.join("minikafka")).map_err(failed)?;
-    shell.run("cp", &["-R", "LICENSE", "notices", &folder.display().to_string()])?;
+    let dir = packages.join(&name);
+    let failed = |e: std::io::Error| Failed(format!("{}: {e}", dir.display()));
+    fs::create_dir_all(dir.join("completions")).map_err(failed)?;
+    fs::copy(program, dir.join("minikafka")).map_err(failed)?;
+    shell.run("cp", &["-R", "LICENSE", "notices", &dir.display().to_string()])?;
     if let Some(runnable) = runnable {
         for (kind, file) in COMPLETIONS {
             let script = completions(shell, runnable, kind)?;
-            fs::write(folder.join("completions").join(file), script).map_err(failed)?;
+            fs::write(dir.join("completions").join(file), script).map_err(failed)?;
         }
-        shell.read(runnable, &["layout", &folder.display().to_string(), "--program", "minikafka"])?;
+        shell.read(runnable, &["layout", &dir.display().to_string(), "--program", "minikafka"])?;
     }
 
     let archive = format!("{name}.tar.gz");
     shell.run_in(packages, &[], "tar", &["-czf", &archive, &name])?;
-    fs::remove_dir_all(&folder).map_err(failed)?;
+    fs::remove_dir_all(&dir).map_err(failed)?;
     let sum = if has("sha256sum") { "sha256sum" } else { "shasum -a 256" };
     shell.run_in(packages, &[], "sh", &["-c", &format!("{sum} {archive} > {archive}.sha256")])?;
     println!("{}", packages.join(archive).display());

@@ -235,8 +235,8 @@ pub(crate) fn node_modules(shell: &Shell, dir: &Path, files: &[&str]) -> Result<
     let files: Vec<&Path> = paths.iter().map(|path| path.as_path()).collect();
     unless_stamped(dir, &files, "", || {
         files.iter().try_for_each(|file| copy(file, &dir.join(file.file_name().unwrap_or_default())))?;
-        let words = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts"];
-        shell.run_in(dir, &[], "npm", &words)
+        let args = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts"];
+        shell.run_in(dir, &[], "npm", &args)
     })
 }
 
@@ -273,8 +273,8 @@ fn java(shell: &Shell, version: &str, artifacts: &[&str], sources: &[&str]) -> R
     let exclusions = "-DexcludeArtifactIds=slf4j-reload4j";
     unless_stamped(&dir, &[], &format!("{pom}{exclusions}"), || {
         fs::write(dir.join("pom.xml"), &pom).map_err(|e| Failed(format!("pom.xml: {e}")))?;
-        let words = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=libs", exclusions];
-        shell.run_in(&dir, &[], "mvn", &words)
+        let args = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=libs", exclusions];
+        shell.run_in(&dir, &[], "mvn", &args)
     })?;
     let classes = dir.join("classes");
     let paths: Vec<_> = sources.iter().map(|s| shell.root().join("tests/clients/java").join(s)).collect();
@@ -282,10 +282,10 @@ fn java(shell: &Shell, version: &str, artifacts: &[&str], sources: &[&str]) -> R
     unless_stamped(&classes, &files, "", || {
         let class_path = format!("{}/libs/*", dir.display());
         let out = classes.display().to_string();
-        let mut words = vec!["-nowarn", "-Xlint:none", "-cp", &class_path, "-d", &out];
+        let mut args = vec!["-nowarn", "-Xlint:none", "-cp", &class_path, "-d", &out];
         let names: Vec<String> = paths.iter().map(|p| p.display().to_string()).collect();
-        words.extend(names.iter().map(String::as_str));
-        shell.run("javac", &words)
+        args.extend(names.iter().map(String::as_str));
+        shell.run("javac", &args)
     })?;
     let has_node = artifacts.iter().any(|artifact| artifact.contains(":kafka_"));
     if has_node { class_archive(shell, &dir) } else { Ok(()) }
@@ -312,8 +312,8 @@ fn rust(shell: &Shell) -> Result<(), Failed> {
     let target = shell.setup_dir().join("rdkafka").display().to_string();
     // librdkafka optimises itself whatever the profile says, which takes minutes.
     let env = [("CFLAGS", "-O0 -g0"), ("CXXFLAGS", "-O0 -g0"), ("CARGO_PROFILE_DEV_DEBUG", "false")];
-    let words = ["build", "-q", "--locked", "--manifest-path", &manifest, "--target-dir", &target];
-    shell.run_with(&env, "cargo", &words)
+    let args = ["build", "-q", "--locked", "--manifest-path", &manifest, "--target-dir", &target];
+    shell.run_with(&env, "cargo", &args)
 }
 
 /// A Maven project that only lists the artifacts to download: `group:artifact:version`, with `:classifier` for
@@ -349,18 +349,19 @@ pub(crate) fn unless_stamped(
     more: &str,
     make: impl FnOnce() -> Result<(), Failed>,
 ) -> Result<(), Failed> {
-    let mut wanted = format!("{}\n{more}", dir.display());
+    let mut expected = format!("{}\n{more}", dir.display());
     for input in inputs {
-        wanted.push_str(&fs::read_to_string(input).map_err(|e| Failed(format!("{}: {e}", input.display())))?);
+        expected
+            .push_str(&fs::read_to_string(input).map_err(|e| Failed(format!("{}: {e}", input.display())))?);
     }
     let stamp = dir.join(".stamp");
-    if fs::read_to_string(&stamp).is_ok_and(|found| found == wanted) {
+    if fs::read_to_string(&stamp).is_ok_and(|found| found == expected) {
         return Ok(());
     }
     let _ = fs::remove_dir_all(dir);
     fs::create_dir_all(dir).map_err(|e| Failed(format!("{}: {e}", dir.display())))?;
     make()?;
-    fs::write(&stamp, wanted).map_err(|e| Failed(format!("{}: {e}", stamp.display())))
+    fs::write(&stamp, expected).map_err(|e| Failed(format!("{}: {e}", stamp.display())))
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), Failed> {

@@ -143,7 +143,7 @@ impl Shell {
             .current_dir(dir)
             .status();
         self.report_duration(started);
-        verdict(program, status)
+        to_result(program, status)
     }
 
     /// Runs a command without printing it. Returns its output.
@@ -173,7 +173,7 @@ impl Shell {
             child.wait()
         });
         self.report_duration(started);
-        verdict(program, status)
+        to_result(program, status)
     }
 
     /// Prints a command.
@@ -256,7 +256,7 @@ pub(crate) fn has(program: &str) -> bool {
     std::env::var_os("PATH").is_some_and(|p| std::env::split_paths(&p).any(|dir| dir.join(program).is_file()))
 }
 
-fn verdict(program: &str, status: io::Result<ExitStatus>) -> Result<(), Failed> {
+fn to_result(program: &str, status: io::Result<ExitStatus>) -> Result<(), Failed> {
     match status {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(Failed(format!("{program} ended with {status}"))),

@@ -240,7 +240,7 @@ fn conclude(
     unmet: &Unmet,
     steps: Vec<Step>,
 ) -> Result<(), Failed> {
-    let count = |wanted: Outcome| outcomes.iter().filter(|outcome| **outcome == wanted).count();
+    let count = |expected: Outcome| outcomes.iter().filter(|outcome| **outcome == expected).count();
     let failed_tests = tests.iter().zip(outcomes).filter(|(_, outcome)| **outcome == Outcome::Failed);
     let mut failures: Vec<String> = failed_tests.map(|(test, _)| test.to_string()).collect();
 

@@ -14,7 +14,7 @@ use crate::sim;
 /// The most lines of code in a Rust file. Files that contain only tests are exempt.
 const FILE_CAP: usize = 1000;
 /// The most modules in one folder of a crate.
-const FOLDER_CAP: usize = 27;
+const DIR_CAP: usize = 27;
 /// The most lines of code in a function. The `=>` lines of a flat match do not count.
 const FUNCTION_CAP: usize = 70;
 /// Each crate, and the crates of the workspace that it may use. `tests`, `sim` and `xtask` may use any crate.
@@ -159,7 +159,7 @@ pub(crate) fn sources(shell: &Shell) -> Result<(), Failed> {
         complaints.extend(modes(path, text));
     }
     complaints.extend(cycles(&sources)?);
-    complaints.extend(full_folders(&sources));
+    complaints.extend(full_dirs(&sources));
     complaints.extend(sim::edited_files(shell.root()).err().map(|Failed(why)| why));
     for complaint in &complaints {
         eprintln!("tidy: {complaint}");
@@ -244,13 +244,13 @@ fn built_twice(shell: &Shell) -> Result<Vec<String>, Failed> {
 }
 
 /// Finds folders in which nobody would find a module by its name.
-fn full_folders(sources: &[(String, String)]) -> Vec<String> {
+fn full_dirs(sources: &[(String, String)]) -> Vec<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for (folder, _) in sources.iter().filter_map(|(path, _)| path.rsplit_once('/')) {
-        *counts.entry(folder).or_default() += 1;
+    for (dir, _) in sources.iter().filter_map(|(path, _)| path.rsplit_once('/')) {
+        *counts.entry(dir).or_default() += 1;
     }
-    let full = counts.into_iter().filter(|(_, count)| *count > FOLDER_CAP);
-    full.map(|(folder, count)| format!("{folder}: {count} modules, more than {FOLDER_CAP}")).collect()
+    let full = counts.into_iter().filter(|(_, count)| *count > DIR_CAP);
+    full.map(|(dir, count)| format!("{dir}: {count} modules, more than {DIR_CAP}")).collect()
 }
 
 /// Finds cycles between the modules of each crate.
@@ -336,9 +336,9 @@ fn long_functions(path: &str, lines: &[&str]) -> Vec<String> {
             break;
         }
         let code = line.trim_start();
-        let words = code.split("fn ").next().unwrap_or_default();
+        let args = code.split("fn ").next().unwrap_or_default();
         let is_function = code.contains("fn ")
-            && words.split_whitespace().all(|w| {
+            && args.split_whitespace().all(|w| {
                 w.starts_with("pub") || ["const", "async", "unsafe", "crate)", "super)"].contains(&w)
             });
         if !is_function || code.ends_with([';', '}']) {

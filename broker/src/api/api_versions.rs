@@ -22,14 +22,14 @@ use crate::metrics::error_codes;
 
 /// Writes the response to a request of an unsupported version.
 pub(crate) fn unsupported(listener: Listener, correlation_id: i32, out: &mut Outbox) {
-    error_codes::note(ErrorCode::UNSUPPORTED_VERSION);
+    error_codes::record(ErrorCode::UNSUPPORTED_VERSION);
     let mut encoded = BytesMut::new();
     put_api_versions_unsupported(listener, correlation_id, &mut encoded);
     push(&encoded, out);
 }
 
 /// Lists the APIs and features of this broker.
-pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let Request { ctx, connection, header, frame } = request;
     let request = match guard::decode::<ApiVersionsRequest>(header.api_version, &frame[header.body_start..]) {
         Ok(request) => request,
@@ -47,10 +47,10 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     };
 
     if error.is_error() {
-        error_codes::note(error);
+        error_codes::record(error);
         put_api_versions_error(header.api_version, header.correlation_id, error, &mut encoded);
     } else {
-        error_codes::note(ErrorCode::NONE);
+        error_codes::record(ErrorCode::NONE);
         let image = ctx.metadata.image();
         let finalized: Vec<_> = image
             .features
@@ -81,7 +81,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     }
 
     push(&encoded, out);
-    RequestOutcome::Answered
+    RequestOutcome::Responded
 }
 
 /// Restricts an encoded response to the APIs and versions of an older release. The correlation id at its start

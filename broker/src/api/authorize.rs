@@ -40,7 +40,7 @@ pub(crate) type Check<Req, Res> = fn(&Access, i16, &mut Req) -> Checked<Res>;
 
 /// Allows or denies a request as a whole. `denied` builds the error response.
 fn whole<R>(is_allowed: bool, denied: impl FnOnce() -> R) -> Checked<R> {
-    if is_allowed { Checked::Allowed } else { Checked::Refused(denied()) }
+    if is_allowed { Checked::Allowed } else { Checked::Rejected(denied()) }
 }
 
 /// Defines authorization functions for requests that need one permission, and have a top-level error code.

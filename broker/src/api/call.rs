@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{self, Poll, Waker};
 
 use bytes::Bytes;
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, GroupCoordinator};
 use metadata::authorizer::{Access, Checked, Completion, Requester, Resource};
 use metadata::image::BrokerRegistration;
@@ -20,7 +20,7 @@ use crate::api::control_requests::ControlContext;
 use crate::api::topic_ids::TopicIds;
 use crate::cluster::controller_channel::{ControllerCall, Origin};
 use crate::connection_state::address::Reached;
-use crate::connection_state::{ConnectionState, Refusal};
+use crate::connection_state::{ConnectionState, InjectedError};
 use crate::context::Context;
 use crate::hooks::results;
 use crate::metrics::error_codes::{self, CodesOf};
@@ -47,7 +47,7 @@ pub(crate) struct Client {
 impl Client {
     /// Returns the requester and client id, which determine permissions and quotas, or `None` for this node's
     /// own requests.
-    pub(crate) fn asker(&self) -> Option<(&Requester, &str)> {
+    pub(crate) fn requester(&self) -> Option<(&Requester, &str)> {
         Some((self.access.requester()?, self.client_id.as_str()))
     }
 
@@ -117,7 +117,7 @@ impl Request<'_> {
                 access: ctx.access(connection, header.api_key),
             },
             connection_number: connection.number,
-            injected_error: connection.refusal.clone(),
+            injected_error: connection.injected_error.clone(),
             body_start: header.body_start,
             frame: Bytes::copy_from_slice(frame),
         }
@@ -130,7 +130,7 @@ pub(super) struct Call {
     responder: Responder,
     client: Client,
     connection_number: u64,
-    injected_error: Option<Arc<Refusal>>,
+    injected_error: Option<Arc<InjectedError>>,
     /// The whole frame: header and body.
     frame: Bytes,
     body_start: usize,
@@ -176,7 +176,7 @@ impl Call {
 
     /// Responds with an error without handling the request. `fill` gets the request, its version, an empty
     /// response and the error code.
-    pub(super) fn refuse<Req: protocol::Request<Response: Default>>(
+    pub(super) fn respond_with_error<Req: protocol::Request<Response: Default>>(
         self,
         code: ErrorCode,
         out: &mut Outbox,
@@ -187,7 +187,7 @@ impl Call {
             Ok(request) => fill(request, self.responder.version, &mut response, code),
             Err(reason) => return RequestOutcome::Close(reason),
         }
-        error_codes::note(code);
+        error_codes::record(code);
         self.responder.respond(&response, |_, _| {}, out)
     }
 
@@ -212,7 +212,7 @@ impl<Req, Res> Decoded<Req, Res> {
 
     /// Removes the partitions for which a test has injected an error. `take` removes them, and returns a
     /// function that adds their errors to the response.
-    pub(super) fn without(self, take: fn(&Refusal, &mut Req) -> Completion<Res>) -> Self
+    pub(super) fn without(self, take: fn(&InjectedError, &mut Req) -> Completion<Res>) -> Self
     where
         Res: 'static,
     {
@@ -234,7 +234,7 @@ impl<Req, Res> Decoded<Req, Res> {
                     complete(response);
                     last(response);
                 }),
-                rejected @ Checked::Refused(_) => rejected,
+                rejected @ Checked::Rejected(_) => rejected,
             };
             (request, checked)
         });
@@ -253,7 +253,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         let Call { ctx, client, responder, .. } = &self.call;
         match self.request {
             Ok((request, checked)) => {
-                responder.respond(&checked.answer_with(|| handler(ctx, client, request)), codes, out)
+                responder.respond(&checked.respond_with(|| handler(ctx, client, request)), codes, out)
             }
             Err(reason) => RequestOutcome::Close(reason),
         }
@@ -284,7 +284,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
                 };
                 responder.respond_when_ready(completed, codes, out)
             }
-            Ok((_, Checked::Refused(response))) => responder.respond(&response, codes, out),
+            Ok((_, Checked::Rejected(response))) => responder.respond(&response, codes, out),
             Err(reason) => RequestOutcome::Close(reason),
         }
     }
@@ -293,7 +293,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
     /// once the other members have joined.
     pub(super) fn group(
         self,
-        handler: fn(&GroupCoordinator, i16, ClientContext<'_>, Req) -> Reply<Res>,
+        handler: fn(&GroupCoordinator, i16, ClientContext<'_>, Req) -> ResponseFuture<Res>,
         codes: CodesOf<Res>,
         out: &mut Outbox,
     ) -> RequestOutcome
@@ -310,14 +310,14 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
                 complete(&mut response);
                 response
             }),
-            Ok((_, Checked::Refused(response))) => Reply::ready(response),
+            Ok((_, Checked::Rejected(response))) => ResponseFuture::ready(response),
             Err(reason) => return RequestOutcome::Close(reason),
         };
 
         match reply {
-            Reply::Ready(Some(response)) => responder.respond(&response, codes, out),
-            Reply::Ready(None) => RequestOutcome::Close("cannot respond to the request".to_owned()),
-            Reply::Later(later) => responder.respond_when_ready(later, codes, out),
+            ResponseFuture::Ready(Some(response)) => responder.respond(&response, codes, out),
+            ResponseFuture::Ready(None) => RequestOutcome::Close("cannot respond to the request".to_owned()),
+            ResponseFuture::Later(later) => responder.respond_when_ready(later, codes, out),
         }
     }
 
@@ -364,7 +364,7 @@ impl Call {
             return self.responder.respond(&response, codes, out);
         }
 
-        let reply = self.ctx.controller.answer_here(self.frame.clone());
+        let reply = self.ctx.controller.call_local(self.frame.clone());
         self.forwarded(reply, codes)
     }
 
@@ -386,9 +386,9 @@ impl Call {
             // Wait until this broker has applied the change, so that the client's next request sees it.
             ctx.metadata.wait_for(reply.committed_offset).await;
 
-            error_codes::note_frame(responder.key, responder.version, &reply.response, codes);
+            error_codes::record_frame(responder.key, responder.version, &reply.response, codes);
             if let Ok((_, body)) = parse_response_header(responder.key, responder.version, &reply.response) {
-                results::note_body(responder.key, responder.version, &reply.response[body..]);
+                results::report_body(responder.key, responder.version, &reply.response[body..]);
             }
 
             let mut out = Outbox::new();
@@ -418,7 +418,7 @@ impl Responder {
     /// Writes the response now.
     fn respond<R: Encodable>(self, response: &R, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome {
         match self.encode(response, codes, out) {
-            Ok(()) => RequestOutcome::Answered,
+            Ok(()) => RequestOutcome::Responded,
             Err(reason) => RequestOutcome::Close(reason),
         }
     }
@@ -451,7 +451,7 @@ impl Responder {
     /// Encodes a response as one frame. If encoding fails, nothing is added to `out`.
     fn encode<R: Encodable>(self, response: &R, codes: CodesOf<R>, out: &mut Outbox) -> Result<(), String> {
         let Self { key, version, correlation_id } = self;
-        error_codes::note_answer(response, codes);
+        error_codes::record_response(response, codes);
 
         let flexible = versions::response_header_version(key, version) == 1;
         let mark = begin_response(out, correlation_id, flexible);
@@ -460,7 +460,7 @@ impl Responder {
 
         let reason = match encoded {
             Ok(()) if out.buffer().len() - start <= MAX_RESPONSE_BYTES => {
-                results::note_body(key, version, &out.buffer()[start..]);
+                results::report_body(key, version, &out.buffer()[start..]);
                 out.end_frame(mark);
                 return Ok(());
             }

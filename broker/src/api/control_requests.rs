@@ -50,7 +50,7 @@ pub(crate) async fn update_metadata(
 
     let result = broker.zk_metadata.update_metadata(broker.arrival, &request);
     if let Ok(offset) = result {
-        broker.metadata.has_applied(offset).await;
+        broker.metadata.wait_until_applied(offset).await;
     }
     UpdateMetadataResponse { error_code: result.err().unwrap_or(ErrorCode::NONE).code() }
 }
@@ -73,7 +73,7 @@ pub(crate) async fn leader_and_isr(
         Ok(accepted) => accepted,
         Err(code) => return error_response(&request, code),
     };
-    metadata.has_applied(offset).await;
+    metadata.wait_until_applied(offset).await;
 
     // Report the replicas that have no usable log as storage errors. This is known only after the change has
     // been applied.
@@ -101,7 +101,7 @@ pub(crate) async fn stop_replica(broker: ControlContext, request: StopReplicaReq
     let logs = |topic_id, replica: &_| replicas.log_state(topic_id, replica);
     match zk_metadata.stop_replica(arrival, &request, &logs) {
         Ok((offset, response)) => {
-            metadata.has_applied(offset).await;
+            metadata.wait_until_applied(offset).await;
             response
         }
         Err(code) => StopReplicaResponse { error_code: code.code(), ..StopReplicaResponse::default() },

@@ -32,25 +32,25 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use metadata::authorizer::Access;
-use net::{Kept, Outbox, RequestOutcome};
+use net::{Outbox, RequestOutcome, RetainedMemory};
 use protocol::messages::FetchRequest;
 use protocol::old_versions::Translation;
 use protocol::{Decodable, ErrorCode, Principal, StrBytes, guard};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use self::injected_errors::Refused;
+use self::injected_errors::InjectedPartitionErrors;
 use self::old_versions::{BATCHES, Conversion};
 use self::read::{FollowerId, Limits, ReadPass, ReadResult, read_all, read_loaded};
-use self::response::{FetchAnswer, encode};
+use self::response::{FetchResponseData, encode};
 use crate::api::Request;
 use crate::api::old_versions::malformed;
-use crate::connection_state::Refusal;
+use crate::connection_state::InjectedError;
 use crate::context::Context;
 use crate::fetch_session::{
     FINAL_EPOCH, FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionReader, SessionRequest,
 };
-use crate::hooks::results::note_partition;
-use crate::limits::client_quotas::{Consumer, Limited};
+use crate::hooks::results::report_partition;
+use crate::limits::client_quotas::{QuotaClient, QuotaKind};
 use crate::metrics::{Flow, error_codes};
 use crate::replica::partition::ReadBound;
 use crate::replica::stall_wait;
@@ -59,7 +59,7 @@ use crate::wire::{PartitionKey, TopicKey};
 
 /// The maximum size of the records in one response, even if the request allows more. It keeps the response
 /// within the 31 bits of a frame's size field.
-pub(super) const MAX_ANSWER_BYTES: usize = 1 << 30;
+pub(super) const MAX_RESPONSE_RECORD_BYTES: usize = 1 << 30;
 
 /// The approximate size of a partition's fields in a response, which is charged to the consumer's quota.
 const PARTITION_BYTES: usize = 60;
@@ -84,7 +84,7 @@ struct Fetch {
     /// The partitions that the client may not read.
     forbidden: Vec<PartitionRequest>,
     /// The partitions with an injected error.
-    injected: Option<Box<Refused>>,
+    injected: Option<Box<InjectedPartitionErrors>>,
     limits: Limits,
     min_bytes: usize,
     /// The consumer's principal and client id, if client quotas are enabled.
@@ -94,7 +94,7 @@ struct Fetch {
 }
 
 /// Handles a Fetch request. Responds immediately if there is enough data, and otherwise parks the request.
-pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let header = request.header;
     let mut body = Bytes::copy_from_slice(&request.frame[header.body_start..]);
     match FetchRequest::decode(&mut body, header.api_version) {
@@ -105,12 +105,12 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
 
 /// Handles a Fetch request of a version before 4. The caller has not checked that the request is well-formed,
 /// so this function translates it to version 4 and runs the request guard on that.
-pub(crate) fn answer_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+pub(crate) fn handle_old_request(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let header = request.header;
     let decoded = Translation::of_request(request.frame, &|_| None).and_then(|(_, frame)| {
         let body = frame.freeze().slice(header.body_start..);
         let checked = guard::check(header.api_key, BATCHES, &body)?;
-        request.connection.kept = Kept::bytes(body.len() + checked.decoded_bytes);
+        request.connection.retained = RetainedMemory::bytes(body.len() + checked.decoded_bytes);
         guard::decode(BATCHES, body)
     });
     match decoded {
@@ -136,20 +136,20 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
     let limits = read_limits(ctx, request, version, follower, quota_client.as_ref());
     let min_bytes = if limits.wants_records { to_size(request.min_bytes).min(limits.max_bytes) } else { 1 };
     // Do not wait for records if fault injection adds an error to this fetch.
-    let max_wait_ms = if connection.refusal.is_some() { 0 } else { request.max_wait_ms };
+    let max_wait_ms = if connection.injected_error.is_some() { 0 } else { request.max_wait_ms };
     let max_wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
 
     // Merge the request into its fetch session, and remove the partitions that must not be read.
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
     let requested = session_request(request, &limits, access.as_ref());
-    let resolved = resolve(ctx, access.as_ref(), connection.refusal.as_deref(), &limits, requested);
+    let resolved = resolve(ctx, access.as_ref(), connection.injected_error.as_deref(), &limits, requested);
     let (session, forbidden, injected) = match resolved {
         Ok(resolved) => resolved,
         Err(error) => {
-            error_codes::note(error);
+            error_codes::record(error);
             let leaders = ctx.metadata.leaders(&connection.listener);
-            encode(&leaders, version, header.correlation_id, &FetchAnswer::error(error), out);
-            return RequestOutcome::Answered;
+            encode(&leaders, version, header.correlation_id, &FetchResponseData::error(error), out);
+            return RequestOutcome::Responded;
         }
     };
 
@@ -180,12 +180,12 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
     // Respond from this thread, unless records must be loaded from disk or converted first.
     if is_due && !is_cold && stalled.is_none() && version >= BATCHES {
         fetch.respond(results, out);
-        return RequestOutcome::Answered;
+        return RequestOutcome::Responded;
     }
 
     // Park the fetch. The connection gets a handle to the wait, so that it can complete the fetch early.
     let wait = Wait::for_bytes(0);
-    connection.kept.wait = Some(wait.clone());
+    connection.retained.wait = Some(wait.clone());
     let max_wait = if may_wait { max_wait } else { Duration::ZERO };
     fetch.park(wait, Instant::now() + max_wait, access, stalled)
 }
@@ -204,10 +204,11 @@ fn read_limits(
     follower: Option<FollowerId>,
     quota_client: Option<&(Arc<Principal>, String)>,
 ) -> Limits {
-    let mut max_bytes =
-        to_size(request.max_bytes).min(to_size(ctx.settings().fetch_max_bytes)).min(MAX_ANSWER_BYTES);
+    let mut max_bytes = to_size(request.max_bytes)
+        .min(to_size(ctx.settings().fetch_max_bytes))
+        .min(MAX_RESPONSE_RECORD_BYTES);
     if let Some(client) = quota_client {
-        max_bytes = max_bytes.min(ctx.client_quotas.most_fetched(&ctx.metadata.image(), consumer(client)));
+        max_bytes = max_bytes.min(ctx.client_quotas.max_fetch_bytes(&ctx.metadata.image(), consumer(client)));
     }
 
     let bound = match request.isolation_level {
@@ -219,13 +220,13 @@ fn read_limits(
     Limits { max_bytes, bound, version, follower, rack: rack(ctx, request), wants_records }
 }
 
-type Resolved = (FetchContext, Vec<PartitionRequest>, Option<Box<Refused>>);
+type Resolved = (FetchContext, Vec<PartitionRequest>, Option<Box<InjectedPartitionErrors>>);
 
 /// Returns the partitions to read, those that the client may not read, and those with an injected error.
 fn resolve(
     ctx: &Context,
     access: Option<&Access>,
-    injected_error: Option<&Refusal>,
+    injected_error: Option<&InjectedError>,
     limits: &Limits,
     requested: SessionRequest,
 ) -> Result<Resolved, ErrorCode> {
@@ -233,7 +234,7 @@ fn resolve(
     session.name_topics(|id| ctx.metadata.image().topics.by_id(id).map(|topic| topic.name.clone()));
     let Some(injected_error) = injected_error else { return Ok((session, forbidden, None)) };
 
-    match Refused::take(injected_error, &mut session, limits.version) {
+    match InjectedPartitionErrors::take(injected_error, &mut session, limits.version) {
         Ok(injected) => Ok((session, forbidden, Some(injected))),
         Err(error) => {
             // Close the session. A response with a top-level error carries no session id, so the client would
@@ -295,7 +296,7 @@ impl Fetch {
     async fn wait(&mut self, wait: &Arc<Wait>, mut timer: Pin<&mut Sleep>) -> Vec<ReadResult> {
         let is_replicating = self.limits.follower.is_some() && self.limits.wants_records;
         let event = if is_replicating { WaitsFor::Appends } else { WaitsFor::Commits };
-        let _wakeup_guard = is_replicating.then(|| wait.turn());
+        let _wakeup_guard = is_replicating.then(|| wait.chain_guard());
 
         let mut registrations = Vec::new();
         let mut registered = 0;
@@ -432,18 +433,18 @@ impl Fetch {
                 session_id = NO_SESSION;
             }
             let response =
-                FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
+                FetchResponseData { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
             return self.encode(&response, out);
         }
 
         self.update_session(&mut results);
         let session_id = self.session.session_id;
-        let response = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms: 0, results };
+        let response = FetchResponseData { error: ErrorCode::NONE, session_id, throttle_ms: 0, results };
         response.results.iter().for_each(|result| count(&self.ctx, result));
         self.encode(&response, out);
     }
 
-    fn encode(&self, response: &FetchAnswer, out: &mut Outbox) {
+    fn encode(&self, response: &FetchResponseData, out: &mut Outbox) {
         match &self.conversion {
             None => encode(
                 &self.ctx.metadata.leaders(&self.listener),
@@ -487,14 +488,14 @@ impl Fetch {
         let is_sent = |result: &&ReadResult| {
             session
                 .as_ref()
-                .is_none_or(|state| !result.is_stalled && state.is_news(&result.key, found(result)))
+                .is_none_or(|state| !result.is_stalled && state.has_changed(&result.key, found(result)))
         };
         let bytes: usize = results.iter().filter(is_sent).map(|result| result.len() + PARTITION_BYTES).sum();
         drop(session);
 
         let image = self.ctx.metadata.image();
         let quotas = &self.ctx.client_quotas;
-        match quotas.record(&image, Limited::FetchedBytes, consumer(client), bytes as f64) {
+        match quotas.record(&image, QuotaKind::FetchedBytes, consumer(client), bytes as f64) {
             0 => None,
             throttle_ms => Some(i32::try_from(throttle_ms).unwrap_or(i32::MAX)),
         }
@@ -508,27 +509,27 @@ fn found(result: &ReadResult) -> FoundInPartition {
         log_start: result.log_start,
         has_records: result.len() > 0,
         is_noteworthy: result.is_noteworthy(),
-        is_void: result.error != ErrorCode::NONE || result.diverging.is_some(),
+        invalidates_offsets: result.error != ErrorCode::NONE || result.diverging.is_some(),
     }
 }
 
-fn consumer((principal, client_id): &(Arc<Principal>, String)) -> Consumer<'_> {
-    Consumer { user: &principal.name, client_id }
+fn consumer((principal, client_id): &(Arc<Principal>, String)) -> QuotaClient<'_> {
+    QuotaClient { user: &principal.name, client_id }
 }
 
 /// Records a partition's result in the replication throttle, the request log and the metrics.
 pub(super) fn count(ctx: &Context, result: &ReadResult) {
     if result.is_throttled && result.len() > 0 {
-        ctx.throttles.leader.record(result.len(), net::steady_ms());
+        ctx.throttles.leader.record(result.len(), net::monotonic_ms());
     }
     if result.error.is_error() {
-        note_partition(&result.key, result.error, None);
+        report_partition(&result.key, result.error, None);
     }
     if !ctx.metrics.is_watched() {
         return;
     }
 
-    error_codes::note(result.error);
+    error_codes::record(result.error);
     if result.len() > 0
         && let Ok(partition) = ctx.replicas.find(&result.key.0, result.key.1)
     {

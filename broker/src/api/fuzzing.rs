@@ -12,7 +12,7 @@ use storage::txn_index::AbortedTxn;
 use uuid::Uuid;
 
 use crate::api::fetch::read::ReadResult;
-use crate::api::fetch::response::{self, FetchAnswer};
+use crate::api::fetch::response::{self, FetchResponseData};
 use crate::api::produce;
 use crate::api::produce::request::{PartitionResult, ProduceRequest, ProducedTopic, TopicResult, Topics};
 use crate::wire::{LeaderHint, Leaders, NodeEndpoint, TopicKey};
@@ -75,7 +75,7 @@ impl Leaders for Hints {
 
 /// One partition in a response. Fields that the API or its version does not have are not written.
 #[derive(Debug, Clone)]
-pub struct AnsweredPartition {
+pub struct PartitionResponse {
     /// The topic's name, for versions with names.
     pub topic: String,
     /// The topic's id, for versions with ids.
@@ -106,7 +106,7 @@ pub struct AnsweredPartition {
 pub fn encode_produce(
     version: i16,
     correlation_id: i32,
-    all: &[AnsweredPartition],
+    all: &[PartitionResponse],
     hints: &Hints,
 ) -> Vec<u8> {
     let topics: Topics = all
@@ -139,7 +139,7 @@ pub fn encode_fetch(
     version: i16,
     correlation_id: i32,
     (error, session_id): (i16, i32),
-    all: &[AnsweredPartition],
+    all: &[PartitionResponse],
     hints: &Hints,
 ) -> (Vec<u8>, usize) {
     let results = all.iter().map(|partition| {
@@ -173,7 +173,7 @@ pub fn encode_fetch(
     });
 
     let fetch_response =
-        FetchAnswer { error: ErrorCode(error), session_id, throttle_ms: 0, results: results.collect() };
+        FetchResponseData { error: ErrorCode(error), session_id, throttle_ms: 0, results: results.collect() };
     let mut out = Outbox::new();
     response::encode(hints, version, correlation_id, &fetch_response, &mut out);
     let size = out.len();

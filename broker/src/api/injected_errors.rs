@@ -15,30 +15,30 @@ use protocol::{ErrorCode, StrBytes};
 use super::call::Call;
 use super::fill::{fill, push_default};
 use super::{api_versions, metadata};
-use crate::connection_state::{Refusal, WHOLE_TOPIC};
+use crate::connection_state::{InjectedError, WHOLE_TOPIC};
 use crate::wire::TopicKey;
 
-/// A function that responds to a request with an error. `None` if the API's handler applies the [`Refusal`]
+/// A function that responds to a request with an error. `None` if the API's handler applies the [`InjectedError`]
 /// itself.
-pub(super) type Refuse = Option<fn(Call, ErrorCode, &mut Outbox) -> RequestOutcome>;
+pub(super) type ErrorResponder = Option<fn(Call, ErrorCode, &mut Outbox) -> RequestOutcome>;
 
-/// Defines a [`Refuse`] constant for each row. A row has the API key, the request type, patterns that bind the
+/// Defines a [`ErrorResponder`] constant for each row. A row has the API key, the request type, patterns that bind the
 /// request and its version, and the entries for `fill!`.
 macro_rules! error_responses {
     ($($key:ident: $request:ident($request_name:pat, $version:pat) { $($entries:tt)* })+) => {$(
-        pub(super) const $key: Refuse = Some(|call, code, out| {
-            call.refuse::<$request>(code, out, |$request_name, $version, response, code| {
+        pub(super) const $key: ErrorResponder = Some(|call, code, out| {
+            call.respond_with_error::<$request>(code, out, |$request_name, $version, response, code| {
                 fill!(response, code, $($entries)*);
             })
         });
     )+};
 }
 
-pub(super) const PRODUCE: Refuse = None;
-pub(super) const FETCH: Refuse = None;
+pub(super) const PRODUCE: ErrorResponder = None;
+pub(super) const FETCH: ErrorResponder = None;
 
 /// Fails every topic, but still lists the brokers. No topic is auto-created.
-pub(super) const METADATA: Refuse = Some(|call, code, out| {
+pub(super) const METADATA: ErrorResponder = Some(|call, code, out| {
     call.check(|_, _, _| Checked::Allowed).deferred(
         |b, client, request: MetadataRequest| {
             let has_code = client.version >= 13;
@@ -60,13 +60,15 @@ pub(super) const METADATA: Refuse = Some(|call, code, out| {
     )
 });
 
-pub(super) const API_VERSIONS: Refuse = Some(|call, code, out| {
+pub(super) const API_VERSIONS: ErrorResponder = Some(|call, code, out| {
     if code == ErrorCode::UNSUPPORTED_VERSION {
         // Clients parse a response with this error as version 0.
         api_versions::unsupported(call.listener(), call.correlation_id(), out);
-        return RequestOutcome::Answered;
+        return RequestOutcome::Responded;
     }
-    call.refuse::<ApiVersionsRequest>(code, out, |_, _, response, code| response.error_code = code.code())
+    call.respond_with_error::<ApiVersionsRequest>(code, out, |_, _, response, code| {
+        response.error_code = code.code()
+    })
 });
 
 // Topics and their partitions.
@@ -296,7 +298,7 @@ error_responses! {
 /// Removes the topics with an injected error from a request. Returns a function that adds their errors to the
 /// response.
 pub(super) fn metadata_topics(
-    injected_error: &Refusal,
+    injected_error: &InjectedError,
     request: &mut MetadataRequest,
 ) -> Completion<MetadataResponse> {
     let (code, topics) = (injected_error.code, request.topics.get_or_insert_default());
@@ -305,7 +307,7 @@ pub(super) fn metadata_topics(
             Some(name) => TopicKey::Name(name.as_str().into()),
             None => TopicKey::Id(topic.topic_id),
         };
-        !injected_error.hits(&key, WHOLE_TOPIC)
+        !injected_error.affects(&key, WHOLE_TOPIC)
     });
 
     let is_none_left = topics.is_empty();
@@ -322,11 +324,11 @@ macro_rules! partial_failures {
     ($($name:ident($request:ty) -> $response:ty;)+) => {$(
         /// Removes the partitions with an injected error from a request. Returns a function that adds their errors
         /// to the response.
-        pub(super) fn $name(injected_error: &Refusal, request: &mut $request) -> Completion<$response> {
+        pub(super) fn $name(injected_error: &InjectedError, request: &mut $request) -> Completion<$response> {
             let (code, mut failed_topics) = (injected_error.code, Vec::new());
             request.topics.retain_mut(|topic| {
                 let key = TopicKey::Name(topic.name.as_str().into());
-                let failed = split_off(&mut topic.partitions, |p| !injected_error.hits(&key, p.partition_index));
+                let failed = split_off(&mut topic.partitions, |p| !injected_error.affects(&key, p.partition_index));
                 failed_topics.extend((!failed.is_empty()).then(|| (topic.name.clone(), failed)));
                 !topic.partitions.is_empty()
             });

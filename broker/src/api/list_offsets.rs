@@ -172,7 +172,7 @@ impl Lookup {
         partition: &'a Partition,
         request: &ListOffsetsPartition,
     ) -> Result<Locked<'a>, ErrorCode> {
-        let state = partition.enter_soon().filter(|_| !partition.is_offline());
+        let state = partition.lock_unless_hung().filter(|_| !partition.is_offline());
         let state = state.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         state.check_epoch(request.current_leader_epoch)?;
         if !state.is_leader() && !self.any_replica {
@@ -206,8 +206,8 @@ impl Lookup {
         timestamp: i64,
     ) -> Result<Option<TimestampOffset>, ErrorCode> {
         let searched = partition.clone();
-        let found = self.replicas.read_aside(partition.log_dir(), move || {
-            let lock = || searched.enter().map(LockedLog).map_err(SearchError::Closed);
+        let found = self.replicas.read_blocking(partition.log_dir(), move || {
+            let lock = || searched.lock_unless_offline().map(LockedLog).map_err(SearchError::Closed);
             match timestamp {
                 MAX_TIMESTAMP => offset_of_max_timestamp(lock),
                 _ => offset_for_timestamp(lock, timestamp),

@@ -70,7 +70,7 @@ pub(crate) async fn handle(
             let missing = topics.iter().filter(|t| is_missing(t)).filter_map(|t| t.name.as_ref());
             let missing: Vec<_> = missing.map(ToString::to_string).collect();
             if !missing.is_empty() {
-                if auto_topics.create_for_request(client.asker(), &missing).await {
+                if auto_topics.create_for_request(client.requester(), &missing).await {
                     image = metadata.image();
                 } else if metadata.is_zookeeper_mode() {
                     missing_error = ErrorCode::LEADER_NOT_AVAILABLE;

@@ -53,7 +53,7 @@ fn find(
     if partition.is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     state.check_epoch(request.current_leader_epoch)?;
     if !state.is_leader() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);

@@ -44,14 +44,14 @@ pub(super) fn translated(
     // Collect the response in a separate outbox, because it must be translated before it is sent.
     let mut response = Outbox::new();
     match serve(Request { ctx, connection, header: &header, frame: &mut frame }, &mut response) {
-        RequestOutcome::Answered => match translator.put(response, out) {
-            Some(()) => RequestOutcome::Answered,
+        RequestOutcome::Responded => match translator.put(response, out) {
+            Some(()) => RequestOutcome::Responded,
             None => RequestOutcome::Close("cannot convert the response to the requested version".to_owned()),
         },
         RequestOutcome::Pending(pending) => RequestOutcome::Pending(translator.translate_later(pending)),
         RequestOutcome::Exclusive(pending) => RequestOutcome::Exclusive(translator.translate_later(pending)),
         RequestOutcome::Last(pending) => RequestOutcome::Last(translator.translate_later(pending)),
-        other @ (RequestOutcome::Unanswered | RequestOutcome::Early(_) | RequestOutcome::Close(_)) => other,
+        other @ (RequestOutcome::NoResponse | RequestOutcome::Early(_) | RequestOutcome::Close(_)) => other,
     }
 }
 

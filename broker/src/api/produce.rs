@@ -21,7 +21,7 @@ pub(crate) mod transaction;
 
 use std::sync::Arc;
 
-use net::{Kept, Outbox, RequestOutcome};
+use net::{Outbox, RequestOutcome, RetainedMemory};
 use protocol::ErrorCode;
 use protocol::batch::{batches, message_set};
 use protocol::compress::{ALWAYS_ALLOWED, CLIENT_RATIO, max_decompressed};
@@ -34,7 +34,7 @@ use storage::{AppendOrigin, ProducerArgs, VerificationGuard};
 
 use self::request::{PartitionResult, ProduceRequest, ProducedTopic, TopicResult};
 use crate::api::Request;
-use crate::blocking::aside;
+use crate::blocking::run_blocking;
 use crate::clock;
 use crate::connection_state::Produced;
 use crate::context::Context;
@@ -82,14 +82,14 @@ struct Appending<'a> {
 }
 
 /// Handles a Produce request.
-pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let Request { ctx, connection, header, frame } = request;
     let Some(request) = ProduceRequest::read(header, frame) else { return undecodable(header) };
 
     // Decide which partitions may be written. A transactional request may have to wait for the coordinator.
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
     let produced = &mut connection.produced;
-    let injected_error = connection.refusal.as_deref();
+    let injected_error = connection.injected_error.as_deref();
     let received = Received { header, frame, request, listener: &connection.listener };
     let decide = || authorize::decide(ctx, access.as_ref(), injected_error, &received);
     if received.request.has_transactional_id() {
@@ -102,12 +102,12 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
 
     // If a log directory is stalled, park the request instead of blocking this thread on it.
     if let Some(wait) = stall_wait::wait(ctx, &received, produced) {
-        connection.kept = Kept { bytes: received.frame.len(), wait: None, has_records: true };
+        connection.retained = RetainedMemory { bytes: received.frame.len(), wait: None, has_records: true };
         return wait;
     }
 
     if header.api_version < BATCHES {
-        return old_versions::in_turn(ctx, received, produced, |received, produced| {
+        return old_versions::run_in_slot(ctx, received, produced, |received, produced| {
             handle(ctx, received, produced, out)
         });
     }
@@ -142,7 +142,7 @@ fn handle(
         report_results(&request.topics);
         let failed = request.topics.iter().flat_map(|t| &t.partitions).find(|p| p.error != ErrorCode::NONE);
         return match failed {
-            None => RequestOutcome::Unanswered,
+            None => RequestOutcome::NoResponse,
             Some(failed) => RequestOutcome::Close(format!(
                 "a produce with acks=0 from client {:?} failed with {}",
                 header.client_id(frame).unwrap_or_default(),
@@ -154,7 +154,7 @@ fn handle(
     // Respond at once if no batch is waiting for replication or an fsync.
     let Some(ack) = ack else {
         encode(&ctx.metadata.leaders(listener), version, correlation_id, &request.topics, out);
-        return RequestOutcome::Answered;
+        return RequestOutcome::Responded;
     };
 
     // The response must wait for replication or an fsync. Start the timeout now, even if earlier responses on
@@ -166,10 +166,10 @@ fn handle(
         if acks == 1 {
             // With acks=1, only an fsync is pending. Wait without a timeout, because in Kafka the request's
             // timeout applies only to replication. If the disk hangs, the stall detector ends the wait.
-            ack.settled().await;
+            ack.completed().await;
         } else {
             // Batches that are still waiting at the deadline get REQUEST_TIMED_OUT.
-            let _ = tokio::time::timeout_at(deadline, ack.settled()).await;
+            let _ = tokio::time::timeout_at(deadline, ack.completed()).await;
         }
 
         let mut topics = request.topics;
@@ -193,7 +193,7 @@ fn report_results(topics: &[TopicResult]) {
         };
         for result in partitions {
             let scope = Scope { topic, partition: Some(result.index), ..Scope::default() };
-            results::note_part(Part {
+            results::report_part(Part {
                 scope,
                 topic_id,
                 error: result.error,
@@ -227,7 +227,8 @@ impl Appending<'_> {
             if !error.is_error()
                 && let Ok(partition) = find(ctx, topic, result.index)
             {
-                result.base_offset = partition.enter().map_or(-1, |state| state.log.log_end_offset());
+                result.base_offset =
+                    partition.lock_unless_offline().map_or(-1, |state| state.log.log_end_offset());
             }
             return;
         }
@@ -266,7 +267,7 @@ impl Appending<'_> {
 
         // Apply the result of the transaction verification.
         self.guard = match permit {
-            Some(Permit::Refused(error, message)) => {
+            Some(Permit::Rejected(error, message)) => {
                 result.error = error;
                 result.message = message;
                 return;
@@ -279,7 +280,7 @@ impl Appending<'_> {
         // this worker's other connections meanwhile.
         let bytes = records.len();
         if header.api_version < BATCHES {
-            aside(|| self.append_messages(&partition, records, result));
+            run_blocking(|| self.append_messages(&partition, records, result));
         } else if bytes <= INLINE_BYTES {
             self.append(&partition, records, result);
         } else {
@@ -328,7 +329,7 @@ impl Appending<'_> {
             return;
         }
 
-        let validated = match self.produced.unpacking.validate(records, &args, &self.ctx.decompressions) {
+        let validated = match self.produced.decompression.validate(records, &args, &self.ctx.decompressions) {
             Ok(validated) => validated,
             Err(error) => {
                 result.reject(&error, partition);
@@ -360,7 +361,7 @@ impl Appending<'_> {
         result: &mut PartitionResult,
     ) {
         let ctx = self.ctx;
-        let mut state = match partition.enter() {
+        let mut state = match partition.lock_unless_offline() {
             Ok(state) => state,
             Err(error) => {
                 result.error = error;
@@ -372,7 +373,7 @@ impl Appending<'_> {
         // acks=all, also reject it if a follower that is needed for the commit has no space.
         let reserve = ctx.replicas.reserve_of(partition);
         if reserve.blocks(&partition.name.topic) && state.is_leader() {
-            ctx.replicas.step_aside(partition, &mut state);
+            ctx.replicas.propose_handover(partition, &mut state);
             return result.reject_for_space(ctx.config.node_id);
         }
         if self.acks == -1
@@ -418,8 +419,10 @@ impl Appending<'_> {
         // Remember that this partition has waiting fetches. The connection wakes them later, so that
         // consecutive appends to the same partition cause only one wake-up.
         let has_waiters = wakes_followers || partition.waiters.has_deferred_wakeup();
-        if has_waiters && !self.produced.grown.last().is_some_and(|last| Arc::ptr_eq(last, partition)) {
-            self.produced.grown.push(partition.clone());
+        if has_waiters
+            && !self.produced.appended_partitions.last().is_some_and(|last| Arc::ptr_eq(last, partition))
+        {
+            self.produced.appended_partitions.push(partition.clone());
         }
 
         result.base_offset = info.first_offset;
@@ -464,7 +467,7 @@ fn log_start_for_error(error: ErrorCode, partition: &Partition) -> i64 {
         | ErrorCode::RECORD_LIST_TOO_LARGE
         | ErrorCode::NOT_LEADER_OR_FOLLOWER
         | ErrorCode::KAFKA_STORAGE_ERROR => -1,
-        _ => partition.enter().map_or(-1, |state| state.log.log_start_offset()),
+        _ => partition.lock_unless_offline().map_or(-1, |state| state.log.log_start_offset()),
     }
 }
 
@@ -473,7 +476,7 @@ impl PartitionResult {
     /// out, stores the error in this result.
     fn complete(&mut self) {
         let Some(ack) = self.ack.take() else { return };
-        let error = ack.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT);
+        let error = ack.result().unwrap_or(ErrorCode::REQUEST_TIMED_OUT);
         if error != ErrorCode::NONE {
             self.error = error;
             self.base_offset = -1;
@@ -529,7 +532,7 @@ pub(crate) fn encode(
 
         w.array(topic.partitions.len());
         for result in &topic.partitions {
-            error_codes::note(result.error);
+            error_codes::record(result.error);
             encode_partition(&mut w, version, result);
 
             // KIP-951: name the current leader, to save the client a Metadata request.

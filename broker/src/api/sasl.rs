@@ -8,13 +8,13 @@ use crate::api::Request;
 use crate::metrics::error_codes;
 
 /// Responds with ILLEGAL_SASL_STATE, and keeps the connection open.
-pub(super) fn out_of_place(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
-    let Some(response) = security::sasl::server::answer_out_of_place(request.header) else {
+pub(super) fn illegal_state(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+    let Some(response) = security::sasl::server::illegal_state_response(request.header) else {
         return RequestOutcome::Close("the response to a SASL request cannot be encoded".to_owned());
     };
-    error_codes::note(ErrorCode::ILLEGAL_SASL_STATE);
+    error_codes::record(ErrorCode::ILLEGAL_SASL_STATE);
     let mark = out.begin_frame();
     out.buffer().extend_from_slice(&response);
     out.end_frame(mark);
-    RequestOutcome::Answered
+    RequestOutcome::Responded
 }

@@ -80,7 +80,7 @@ pub struct Snapshot {
     /// Fetch sessions that were evicted for new ones.
     pub fetch_session_evictions: u64,
     /// The number of fetch sessions that were not created because the cache was full.
-    pub fetch_session_refusals: u64,
+    pub fetch_session_rejections: u64,
     /// The number of groups by type and state. Empty while a partition with groups is being loaded.
     pub groups: BTreeMap<(&'static str, &'static str), u64>,
     /// Transactions.
@@ -312,7 +312,7 @@ impl Probe {
 
         snapshot.fetch_sessions = ctx.sessions.size();
         snapshot.fetch_session_evictions = ctx.sessions.evictions();
-        snapshot.fetch_session_refusals = ctx.sessions.refusals();
+        snapshot.fetch_session_rejections = ctx.sessions.rejections();
         snapshot.groups = ctx.groups.counts();
         snapshot.transactions = transactions(&ctx, &snapshot.partitions);
         snapshot.shares = ctx.shares.snapshot();
@@ -346,7 +346,7 @@ fn transactions(ctx: &Context, partitions: &[PartitionSnapshot]) -> TransactionS
 impl PartitionSnapshot {
     /// Returns `None` while the partition's log directory is stalled.
     fn of(partition: &Partition) -> Option<Self> {
-        let state = partition.try_enter()?;
+        let state = partition.lock_unless_stalled()?;
         Some(Self {
             topic: partition.name.topic.clone(),
             partition: partition.name.partition,

@@ -13,7 +13,7 @@ use coordinator::dev::{DevClock, ExpiredId};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use storage::Advances;
-use storage::log::{AgeNote, LogAges};
+use storage::log::{AgeMark, LogAges};
 use uuid::Uuid;
 
 /// The clock advances of a cluster, and their effects on logs, transactional ids, tokens and sessions.
@@ -40,7 +40,7 @@ pub struct SavedAges {
     /// See [`Advances`].
     advances: Vec<(i64, i64)>,
     /// The log end offsets at the advances, by topic id and partition.
-    logs: BTreeMap<u128, BTreeMap<i32, Notes>>,
+    logs: BTreeMap<u128, BTreeMap<i32, AdvanceTimes>>,
     /// The transactional ids that have expired only because of an advance.
     expired_ids: BTreeMap<String, ExpiredId>,
     /// By how much each delegation token's lifetime has been shortened, in milliseconds, by token id.
@@ -49,14 +49,14 @@ pub struct SavedAges {
 
 /// The log end offsets that the replicas of a partition had at clock advances.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Notes {
+struct AdvanceTimes {
     /// For each node, the total advance at the time when it last recorded its log end offset.
     noted_at: BTreeMap<i32, i64>,
     /// Each entry is a (leader epoch, log end offset) pair, and the total advance that preceded the records below that offset. Later advances age those records. Both values are in ascending order.
     ends: Vec<((i32, i64), i64)>,
 }
 
-impl Notes {
+impl AdvanceTimes {
     /// Records the log end of the replica on `node`. The records below it have aged by every advance since that node's previous call.
     fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
         let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
@@ -69,13 +69,13 @@ impl Notes {
         }
     }
 
-    fn ages(&self, advanced_ms: i64) -> Vec<AgeNote> {
-        let note = |&((epoch, end_offset), before_ms): &((i32, i64), i64)| AgeNote {
+    fn ages(&self, advanced_ms: i64) -> Vec<AgeMark> {
+        let mark = |&((epoch, end_offset), before_ms): &((i32, i64), i64)| AgeMark {
             epoch,
             end_offset,
             older_by_ms: advanced_ms.saturating_sub(before_ms),
         };
-        self.ends.iter().map(note).collect()
+        self.ends.iter().map(mark).collect()
     }
 }
 
@@ -93,9 +93,9 @@ impl Ages {
     pub(crate) fn of_log(&self, log: (Uuid, i32), node: i32, end: Option<(i32, i64)>) -> Option<LogAges> {
         let state = &mut *self.state.lock();
         let &(_, advanced_ms) = state.saved.advances.first()?;
-        let notes = state.saved.logs.entry(log.0.as_u128()).or_default().entry(log.1).or_default();
-        notes.record_end(node, end, advanced_ms);
-        Some(LogAges { advances: state.advances.clone(), notes: notes.ages(advanced_ms) })
+        let marks = state.saved.logs.entry(log.0.as_u128()).or_default().entry(log.1).or_default();
+        marks.record_end(node, end, advanced_ms);
+        Some(LogAges { advances: state.advances.clone(), marks: marks.ages(advanced_ms) })
     }
 
     pub(crate) fn expire_producers(&self, expires: bool) {
@@ -182,16 +182,16 @@ mod tests {
     #[test]
     fn advancing_the_clock_ages_the_same_offsets_on_every_replica() {
         let ages = Ages::default();
-        let note = |node, end| -> Vec<_> {
-            let notes = ages.of_log((Uuid::nil(), 0), node, Some((0, end))).unwrap().notes;
-            notes.iter().map(|note| (note.end_offset, note.older_by_ms)).collect()
+        let mark = |node, end| -> Vec<_> {
+            let marks = ages.of_log((Uuid::nil(), 0), node, Some((0, end))).unwrap().marks;
+            marks.iter().map(|mark| (mark.end_offset, mark.older_by_ms)).collect()
         };
         ages.advance(100, 4);
-        assert_eq!(note(2, 5), [(5, 4)]);
-        assert_eq!(note(1, 10), [(10, 4)], "the leader has had more");
-        assert_eq!(note(1, 15), [(10, 4)], "these records are new");
+        assert_eq!(mark(2, 5), [(5, 4)]);
+        assert_eq!(mark(1, 10), [(10, 4)], "the leader has had more");
+        assert_eq!(mark(1, 15), [(10, 4)], "these records are new");
         ages.advance(200, 3);
-        assert_eq!(note(1, 20), [(10, 7), (20, 3)]);
-        assert_eq!(note(3, 8), [(10, 7), (20, 3)], "it was down in both advances");
+        assert_eq!(mark(1, 20), [(10, 7), (20, 3)]);
+        assert_eq!(mark(3, 8), [(10, 7), (20, 3)], "it was down in both advances");
     }
 }

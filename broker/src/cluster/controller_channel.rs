@@ -45,13 +45,13 @@ pub trait ControllerChannel: Send + Sync + 'static {
     fn call(&self, origin: Origin, request: Bytes) -> ControllerCall;
 
     /// Passes another broker's request to the controller in this process, which may not be the active one. This is used only in ZooKeeper mode, where ControlledShutdown, AlterPartition and AllocateProducerIds arrive on a broker listener.
-    fn answer_here(&self, _request: Bytes) -> ControllerCall {
+    fn call_local(&self, _request: Bytes) -> ControllerCall {
         Box::pin(async { Err(ControllerUnavailable) })
     }
 
     /// Completes when the active controller may not know that this broker is alive: there is a new controller
     /// since the last heartbeat, or the connection has ended. A channel that cannot detect this never completes.
-    fn lost_touch(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+    fn connection_lost(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(std::future::pending())
     }
 

@@ -44,7 +44,7 @@ const LENIENT_HEARTBEAT: Duration = Duration::from_secs(2);
 pub enum RegistrationError {
     /// The controller rejected the registration with an error that is not retriable.
     #[error("the controller refused the registration of broker {id}: {code:?} {name}")]
-    Refused {
+    Rejected {
         /// `node.id`.
         id: i32,
         /// The error code.
@@ -107,7 +107,7 @@ impl Lifecycle {
         // The state machine runs until the registration has succeeded or failed permanently.
         match lifecycle.drive(LifecycleInput::Tick).await {
             BrokerState::Failed(Some(code)) => {
-                Err(RegistrationError::Refused { id, code: code.code(), name: code.name() })
+                Err(RegistrationError::Rejected { id, code: code.code(), name: code.name() })
             }
             BrokerState::Failed(None) => Err(RegistrationError::TimedOut(millis(
                 settings.initial_broker_registration_timeout_ms.into(),
@@ -148,7 +148,7 @@ impl Lifecycle {
     }
 
     /// Reports the applied metadata offset to the controller soon. Clients wait until every broker knows a new topic.
-    pub(crate) fn tell_applied(&self) {
+    pub(crate) fn notify_applied(&self) {
         self.applied.notify_one();
     }
 
@@ -224,7 +224,7 @@ impl Lifecycle {
                 () = self.leaving.cancelled(), if sends_heartbeats => LifecycleInput::ShutDown { replicas: self.replicas.all().len() },
                 Some(response) = self.call(request) => response,
                 () = self.sleep_until(deadline, state) => LifecycleInput::Tick,
-                () = self.heartbeat_needed(&mut dir_failures), if sends_heartbeats && request.is_none() => LifecycleInput::Hurry,
+                () = self.heartbeat_needed(&mut dir_failures), if sends_heartbeats && request.is_none() => LifecycleInput::HeartbeatNow,
             };
         }
     }
@@ -242,14 +242,14 @@ impl Lifecycle {
 
     /// Completes when an extra heartbeat is needed: a log directory has failed, an applied metadata change must be reported, or the controller or the connection has changed. In the last case, the heartbeat keeps the controller from treating the broker as dead.
     async fn heartbeat_needed<T>(&self, dir_failures: &mut watch::Receiver<T>) {
-        let lost_touch = async {
+        let connection_lost = async {
             tokio::time::sleep(MIN_HEARTBEAT_INTERVAL).await;
-            self.channel.lost_touch().await;
+            self.channel.connection_lost().await;
         };
         tokio::select! {
             _ = dir_failures.changed() => {}
             () = self.applied.notified() => {}
-            () = lost_touch => {}
+            () = connection_lost => {}
         }
     }
 

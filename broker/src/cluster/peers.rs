@@ -41,7 +41,7 @@ pub(crate) struct Peer {
 
 impl Peer {
     /// Returns the connection to the pool. Call this only after the response has arrived.
-    pub(crate) fn keep(self) {
+    pub(crate) fn release(self) {
         self.pool.idle.lock().push(self.connection);
     }
 }
@@ -66,7 +66,7 @@ impl Peers {
     }
 
     /// Takes an idle connection to a broker, or opens a new one. Waits while too many requests are in flight.
-    pub(crate) async fn reach(&self, broker: i32) -> Result<Peer, ClientError> {
+    pub(crate) async fn acquire(&self, broker: i32) -> Result<Peer, ClientError> {
         let new = || {
             Arc::new(BrokerPool {
                 permits: Arc::new(Semaphore::new(MAX_IN_FLIGHT_PER_BROKER)),
@@ -92,7 +92,7 @@ impl Peers {
     ) -> Result<T, ClientError> {
         let response = tokio::select! {
             response = response => response,
-            () = self.metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),
+            () = self.metadata.wait_until_fenced(broker) => Err(ClientError::Disconnected),
         };
 
         // After a timeout, close the idle connections too. They may be dead as well, and each would make another request wait for its whole timeout.

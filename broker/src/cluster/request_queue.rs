@@ -20,7 +20,7 @@ pub(crate) trait Queued: Sized {
     fn request(node_id: i32, broker_epoch: i64, batch: &[Self]) -> Self::Request;
 
     /// Removes the updates that the response completes from `batch`. If any remain to be retried, returns the reason as an error.
-    fn settle(batch: &mut Vec<Self>, response: &ResponseTo<Self>) -> Result<(), String>;
+    fn handle_response(batch: &mut Vec<Self>, response: &ResponseTo<Self>) -> Result<(), String>;
 
     /// Logs that `count` updates will be retried after `pause_ms`.
     fn log_retry(count: usize, pause_ms: i64, why: &str);
@@ -62,7 +62,7 @@ impl<T: Queued> RequestQueue<T> {
 
     /// Handles the response to the request in flight, or the reason why it has failed.
     pub(crate) fn step(&mut self, response: Result<&ResponseTo<T>, String>, now_ms: i64) {
-        match response.and_then(|response| T::settle(&mut self.batch, response)) {
+        match response.and_then(|response| T::handle_response(&mut self.batch, response)) {
             Ok(()) => (self.due_ms, self.pause_ms) = (Some(now_ms), T::RETRY_MIN_MS),
             Err(why) => {
                 T::log_retry(self.batch.len(), self.pause_ms, &why);

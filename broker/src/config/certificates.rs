@@ -48,7 +48,7 @@ pub struct ListenerStores {
     /// The listener's security protocol, which uses TLS.
     pub protocol: SecurityProtocol,
     /// Whether this is a controller listener.
-    pub is_of_controllers: bool,
+    pub is_controller_listener: bool,
     /// For incoming connections. `None` if only other nodes have this listener.
     pub incoming: Option<Arc<TlsListener>>,
     /// For outgoing connections to this listener on other nodes.

@@ -10,7 +10,7 @@ pub(super) const EVICT_AFTER_MS: i64 = 120_000;
 /// The priority of a session for staying in the cache. Any follower ranks above any consumer. Within each kind,
 /// more partitions rank higher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Worth {
+pub(super) struct Priority {
     pub(super) is_follower: bool,
     pub(super) partitions: usize,
 }
@@ -19,28 +19,28 @@ pub(super) struct Worth {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
     pub(super) id: i32,
-    pub(super) worth: Worth,
+    pub(super) worth: Priority,
     pub(super) idle_ms: i64,
 }
 
 /// Chooses the sessions to evict in order to free one slot and room for `lacking_partitions`. Stale sessions are
-/// evicted first, and then those with the lowest [`Worth`].
+/// evicted first, and then those with the lowest [`Priority`].
 ///
 /// Returns `None` unless the new session is worth more than all the active sessions that it would displace.
 pub(super) fn choose(
     mut cached: Vec<Candidate>,
-    new: Worth,
+    new: Priority,
     mut lacking_partitions: usize,
 ) -> Option<Vec<i32>> {
     let stale_for = |session: &Candidate| Some(session.idle_ms).filter(|idle_ms| *idle_ms > EVICT_AFTER_MS);
     cached.sort_by_key(|session| (Reverse(stale_for(session)), session.worth, session.id));
 
     let mut evicted = Vec::new();
-    let mut displaced = Worth { is_follower: false, partitions: 0 };
+    let mut displaced = Priority { is_follower: false, partitions: 0 };
     for session in cached {
         if stale_for(&session).is_none() {
             displaced =
-                Worth { partitions: displaced.partitions + session.worth.partitions, ..session.worth };
+                Priority { partitions: displaced.partitions + session.worth.partitions, ..session.worth };
             if displaced >= new {
                 return None;
             }
@@ -59,10 +59,10 @@ pub(super) fn choose(
 mod tests {
     use super::*;
 
-    const CONSUMER: Worth = Worth { is_follower: false, partitions: 500 };
-    const FOLLOWER: Worth = Worth { is_follower: true, partitions: 1 };
+    const CONSUMER: Priority = Priority { is_follower: false, partitions: 500 };
+    const FOLLOWER: Priority = Priority { is_follower: true, partitions: 1 };
 
-    fn cache(sessions: &[(Worth, i64)]) -> Vec<Candidate> {
+    fn cache(sessions: &[(Priority, i64)]) -> Vec<Candidate> {
         (1..).zip(sessions).map(|(id, &(worth, idle_ms))| Candidate { id, worth, idle_ms }).collect()
     }
 

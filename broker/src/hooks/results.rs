@@ -9,7 +9,7 @@ use metadata::MetadataImage;
 use protocol::ErrorCode;
 use protocol::response_parts::{self, Part};
 
-use crate::metrics::error_codes::{note_first, with_first_error};
+use crate::metrics::error_codes::{record_first, with_first_error};
 use crate::wire::{PartitionKey, TopicKey};
 
 /// Receives the results of one request.
@@ -52,9 +52,9 @@ pub fn observe<T>(
 
     // If no part has reported the error, report it for the request as a whole.
     if error.is_error() && OBSERVATIONS.with_borrow(|all| all.last().is_some_and(|own| !own.has_error)) {
-        note_part(Part { error, ..Part::default() });
+        report_part(Part { error, ..Part::default() });
     }
-    note_first(error);
+    record_first(error);
     (written, error)
 }
 
@@ -64,13 +64,13 @@ pub(crate) fn is_observed() -> bool {
 }
 
 /// Reports a part of the response that this thread is writing. A negative offset is treated as absent.
-pub fn note_part(part: Part<'_>) {
+pub fn report_part(part: Part<'_>) {
     let offset = part.offset.filter(|offset| *offset >= 0);
     if offset.is_none() && !part.error.is_error() {
         return;
     }
 
-    note_first(part.error);
+    record_first(part.error);
     OBSERVATIONS.with_borrow_mut(|all| {
         for Observation { observer, image, has_error } in all {
             let mut part = Part { offset, ..part };
@@ -84,19 +84,19 @@ pub fn note_part(part: Part<'_>) {
 }
 
 /// Reports the result for a partition of a fetch.
-pub(crate) fn note_partition((topic, index): &PartitionKey, error: ErrorCode, offset: Option<i64>) {
+pub(crate) fn report_partition((topic, index): &PartitionKey, error: ErrorCode, offset: Option<i64>) {
     let mut part = Part { error, offset, ..Part::default() };
     part.scope.partition = Some(*index);
     match topic {
         TopicKey::Name(name) => part.scope.topic = Some(name),
         TopicKey::Id(id) => part.topic_id = Some(*id),
     }
-    note_part(part);
+    report_part(part);
 }
 
 /// Reports all parts of an encoded response.
-pub(crate) fn note_body(api_key: i16, version: i16, body: &[u8]) {
+pub(crate) fn report_body(api_key: i16, version: i16, body: &[u8]) {
     if is_observed() {
-        response_parts::find(api_key, version, body, &mut note_part);
+        response_parts::find(api_key, version, body, &mut report_part);
     }
 }

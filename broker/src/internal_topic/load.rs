@@ -87,7 +87,7 @@ fn read<S: Shard>(
 ) {
     for piece in pieces(partition) {
         // Stop early if the broker is shutting down or has lost the leadership.
-        if cancelled.is_cancelled() || !coordinator.is_wanted(&load) {
+        if cancelled.is_cancelled() || !coordinator.is_current(&load) {
             return;
         }
 
@@ -98,7 +98,7 @@ fn read<S: Shard>(
         if let Err(error) = result {
             // If the replica was removed from this broker, its log may be deleted during the read. Do not log that as
             // an error.
-            if coordinator.is_wanted(&load) {
+            if coordinator.is_current(&load) {
                 tracing::error!("{}: the log cannot be loaded: {error}", partition.name);
             }
             return coordinator.give_up(&load);
@@ -109,11 +109,11 @@ fn read<S: Shard>(
 
 /// The records of a log from its start to its end, in pieces of whole batches.
 fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, ReadError>> + '_ {
-    let mut next = partition.enter().map_or(0, |state| state.log.log_start_offset());
+    let mut next = partition.lock_unless_offline().map_or(0, |state| state.log.log_start_offset());
     std::iter::from_fn(move || {
         let slice = {
             // End the iteration if the log is blocked in a directory that has failed.
-            let state = partition.enter().ok()?;
+            let state = partition.lock_unless_offline().ok()?;
             partition.read(&state, next, PIECE_BYTES, ReadBound::LogEnd, true)
         };
 
@@ -132,8 +132,9 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
             let whole = whole_batches(&bytes, &mut next);
             if whole == 0 {
                 // Report corruption, because the iterator would otherwise read from the same offset forever.
-                let base_offset =
-                    partition.enter().map_or(next, |state| state.log.active_segment_base_offset());
+                let base_offset = partition
+                    .lock_unless_offline()
+                    .map_or(next, |state| state.log.active_segment_base_offset());
                 return Err(ReadError::Corrupt { base_offset, position: 0 });
             }
             bytes.truncate(whole);

@@ -17,7 +17,7 @@ const RATES_BEFORE_CLEANUP: usize = 10_000;
 
 /// The resource that a quota limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Limited {
+pub(crate) enum QuotaKind {
     ProducedBytes,
     FetchedBytes,
     /// The bytes of a ShareFetch. They count as fetched bytes, but are sent even above the quota, because the member has already acquired the records.
@@ -25,7 +25,7 @@ pub(crate) enum Limited {
     RequestTime,
 }
 
-impl Limited {
+impl QuotaKind {
     const fn key(self) -> &'static str {
         match self {
             Self::ProducedBytes => "producer_byte_rate",
@@ -37,7 +37,7 @@ impl Limited {
 
 /// The client that a quota applies to.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Consumer<'a> {
+pub(crate) struct QuotaClient<'a> {
     pub(crate) user: &'a str,
     pub(crate) client_id: &'a str,
 }
@@ -99,8 +99,8 @@ impl ClientQuotas {
     pub(crate) fn record(
         &self,
         image: &MetadataImage,
-        limited: Limited,
-        client: Consumer<'_>,
+        limited: QuotaKind,
+        client: QuotaClient<'_>,
         amount: f64,
     ) -> u64 {
         let found = quota_of(&image.quotas, limited.key(), client.user, client.client_id);
@@ -118,19 +118,19 @@ impl ClientQuotas {
         let throttle_ms = rate.record(now_ms, amount, limit);
         match limited {
             // The time has already been spent, so the throttle is capped at one sample window.
-            Limited::RequestTime => throttle_ms.min(self.window.sample_ms()),
-            Limited::FetchedBytes if throttle_ms > 0 => {
+            QuotaKind::RequestTime => throttle_ms.min(self.window.sample_ms()),
+            QuotaKind::FetchedBytes if throttle_ms > 0 => {
                 // A throttled fetch is sent without its records, so do not count them.
                 rate.take_back(amount);
                 throttle_ms
             }
-            Limited::ProducedBytes | Limited::FetchedBytes | Limited::AcquiredBytes => throttle_ms,
+            QuotaKind::ProducedBytes | QuotaKind::FetchedBytes | QuotaKind::AcquiredBytes => throttle_ms,
         }
     }
 
     /// The maximum number of bytes that the client's quota allows in one fetch.
-    pub(crate) fn most_fetched(&self, image: &MetadataImage, client: Consumer<'_>) -> usize {
-        let quota = quota_of(&image.quotas, Limited::FetchedBytes.key(), client.user, client.client_id);
+    pub(crate) fn max_fetch_bytes(&self, image: &MetadataImage, client: QuotaClient<'_>) -> usize {
+        let quota = quota_of(&image.quotas, QuotaKind::FetchedBytes.key(), client.user, client.client_id);
         quota.map_or(usize::MAX, |quota| (quota.limit * self.window.shortest_ms() as f64 / 1000.0) as usize)
     }
 

@@ -9,7 +9,7 @@ use protocol::compress::{ALWAYS_ALLOWED, Codec, DecompressError, is_slow_level};
 use storage::validate::{self, CompressionType, ValidateArgs, ValidateError, Validated};
 use tokio::time::Instant;
 
-use crate::blocking::aside;
+use crate::blocking::run_blocking;
 
 /// The maximum work that runs on the thread that serves the connection. The unit of work is one byte of lz4 or snappy, which decompress at 1 to 5 GB/s.
 const INLINE_BYTES: usize = 1024 * 1024;
@@ -65,7 +65,7 @@ impl DecompressionSlots {
 
     /// Waits for a slot and calls `work`. Another thread serves the other connections meanwhile.
     fn run<T>(&self, work: impl FnOnce() -> T) -> T {
-        aside(|| {
+        run_blocking(|| {
             let mut free = self.free.lock();
             self.freed.wait_while(&mut free, |free| *free == 0);
             *free -= 1;

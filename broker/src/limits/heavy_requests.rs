@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use net::RequestOutcome;
-use net::tasks::aside;
+use net::tasks::run_blocking;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
@@ -24,34 +24,34 @@ impl Heavy {
     /// Runs a handler while another thread serves the other connections. If no slot is free, the request waits for one.
     pub(crate) fn run(&self, handler: impl FnOnce() -> RequestOutcome) -> RequestOutcome {
         match self.take() {
-            Ok(_slot) => aside(handler),
+            Ok(_slot) => run_blocking(handler),
             Err(freed) => RequestOutcome::Early(Box::pin(freed)),
         }
     }
 
     /// Like [`Heavy::run`], for a request that is already parked.
-    pub(crate) async fn run_in_turn<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(crate) async fn run_with_permit<T>(&self, work: impl FnOnce() -> T) -> T {
         loop {
             match self.take() {
-                Ok(_slot) => return aside(work),
+                Ok(_slot) => return run_blocking(work),
                 Err(freed) => freed.await,
             }
         }
     }
 
     /// Takes a slot, or returns a future that completes when one is freed.
-    pub(crate) fn take(&self) -> Result<Turn<'_>, OwnedNotified> {
+    pub(crate) fn take(&self) -> Result<Permit<'_>, OwnedNotified> {
         // Created before the slots are checked, so that no wake-up is lost.
         let freed = self.freed.clone().notified_owned();
         let taken = self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1));
-        taken.map(|_| Turn(self)).map_err(|_| freed)
+        taken.map(|_| Permit(self)).map_err(|_| freed)
     }
 }
 
 /// A taken slot. It is freed on drop.
-pub(crate) struct Turn<'a>(&'a Heavy);
+pub(crate) struct Permit<'a>(&'a Heavy);
 
-impl Drop for Turn<'_> {
+impl Drop for Permit<'_> {
     fn drop(&mut self) {
         self.0.free.fetch_add(1, Ordering::SeqCst);
         self.0.freed.notify_waiters();
@@ -69,12 +69,12 @@ mod tests {
         let (heavy, mut third) = (Heavy::new(2), None);
         heavy.run(|| {
             heavy.run(|| {
-                third = Some(heavy.run(|| RequestOutcome::Answered));
-                RequestOutcome::Answered
+                third = Some(heavy.run(|| RequestOutcome::Responded));
+                RequestOutcome::Responded
             })
         });
         let Some(RequestOutcome::Early(mut wait)) = third else { panic!("there was a third place") };
         assert!(wait.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready());
-        assert!(matches!(heavy.run(|| RequestOutcome::Answered), RequestOutcome::Answered));
+        assert!(matches!(heavy.run(|| RequestOutcome::Responded), RequestOutcome::Responded));
     }
 }

@@ -87,7 +87,7 @@ pub struct ZkMetadata {
 struct Shared {
     inter_broker_listener: String,
     znodes: Arc<dyn ZnodeReader>,
-    turn: Arc<tokio::sync::Mutex<()>>,
+    read_lock: Arc<tokio::sync::Mutex<()>>,
     inner: Mutex<Inner>,
     controller: watch::Sender<Option<ControllerNode>>,
     /// Cancelled when the first delta is published.
@@ -110,7 +110,7 @@ impl ZkMetadata {
             shared: Arc::new(Shared {
                 inter_broker_listener: inter_broker_listener.to_owned(),
                 znodes,
-                turn: Arc::default(),
+                read_lock: Arc::default(),
                 inner: Mutex::new(inner),
                 controller: watch::Sender::new(None),
                 begun: CancellationToken::new(),
@@ -132,8 +132,8 @@ impl ZkMetadata {
     }
 
     /// Returns the lock that must be held from the start of a ZooKeeper read until its result has been passed to [`ZkMetadata::observe`].
-    pub fn turn(&self) -> Arc<tokio::sync::Mutex<()>> {
-        Arc::clone(&self.shared.turn)
+    pub fn read_lock(&self) -> Arc<tokio::sync::Mutex<()>> {
+        Arc::clone(&self.shared.read_lock)
     }
 
     /// Applies new or changed znodes with configurations, quotas, SCRAM credentials and ACLs. The first call must include all such znodes, and the broker does not start before that call. Returns the metadata offset of the change.
@@ -184,7 +184,7 @@ impl ZkMetadata {
     async fn reread(&self, paths: &[String]) {
         for step in paths.chunks(REFRESH_STEP) {
             let read = async {
-                let _read_guard = self.shared.turn.lock().await;
+                let _read_guard = self.shared.read_lock.lock().await;
                 self.observe(&self.shared.znodes.read(step.to_vec()).await);
             };
             if tokio::time::timeout(REFRESH_TIMEOUT, read).await.is_err() {
@@ -207,9 +207,9 @@ impl ZkMetadata {
     pub(crate) async fn read_configs(&self, topics: impl Iterator<Item = (&str, Uuid)>) {
         let paths = self.shared.inner.lock().state.unread_configs(topics);
         if !paths.is_empty() {
-            let _read_guard = self.shared.turn.lock().await;
+            let _read_guard = self.shared.read_lock.lock().await;
             let znodes = self.shared.znodes.read(paths).await;
-            self.shared.inner.lock().state.keep_configs(znodes);
+            self.shared.inner.lock().state.store_prefetched_configs(znodes);
         }
     }
 
@@ -360,7 +360,7 @@ mod tests {
         assert!(refresh.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         release.cancel();
         let change = async {
-            let _read_guard = inner.turn().lock_owned().await;
+            let _read_guard = inner.read_lock().lock_owned().await;
             inner.observe(&retention("new"));
         };
         tokio::join!(biased; change, refresh);

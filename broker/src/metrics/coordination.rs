@@ -7,24 +7,24 @@ use std::time::Duration;
 /// Counts the requests to transaction coordinators that verify whether a partition is in a transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Verifications {
-    answered: AtomicU64,
-    refused: AtomicU64,
+    completed: AtomicU64,
+    rejected: AtomicU64,
     nanoseconds: AtomicU64,
 }
 
 impl Verifications {
     /// Records a completed verification.
-    pub(crate) fn answered(&self, took: Duration, is_refused: bool) {
+    pub(crate) fn completed(&self, took: Duration, is_rejected: bool) {
         let nanoseconds = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
-        self.answered.fetch_add(1, Ordering::Relaxed);
-        self.refused.fetch_add(u64::from(is_refused), Ordering::Relaxed);
+        self.completed.fetch_add(1, Ordering::Relaxed);
+        self.rejected.fetch_add(u64::from(is_rejected), Ordering::Relaxed);
         self.nanoseconds.fetch_add(nanoseconds, Ordering::Relaxed);
     }
 
     pub(crate) fn counts(&self) -> VerificationCounts {
         VerificationCounts {
-            answered: self.answered.load(Ordering::Relaxed),
-            refused: self.refused.load(Ordering::Relaxed),
+            completed: self.completed.load(Ordering::Relaxed),
+            rejected: self.rejected.load(Ordering::Relaxed),
             time: Duration::from_nanos(self.nanoseconds.load(Ordering::Relaxed)),
         }
     }
@@ -63,9 +63,9 @@ impl Acknowledged {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VerificationCounts {
     /// The number of completed verifications.
-    pub answered: u64,
+    pub completed: u64,
     /// The number of verifications that returned an error.
-    pub refused: u64,
+    pub rejected: u64,
     /// The total time spent waiting for the responses.
     pub time: Duration,
 }

@@ -1,6 +1,6 @@
 //! Counts the error codes in the response that a thread is writing.
 //!
-//! The API table lists the fields that contain error codes. Produce, Fetch and ApiVersions encode their responses directly, and call [`note`] instead. If the request is not watched, a call only reads thread-local cells.
+//! The API table lists the fields that contain error codes. Produce, Fetch and ApiVersions encode their responses directly, and call [`record`] instead. If the request is not watched, a call only reads thread-local cells.
 
 use std::cell::{Cell, RefCell};
 
@@ -48,7 +48,7 @@ pub fn with_first_error<T>(write: impl FnOnce() -> T) -> (T, ErrorCode) {
 }
 
 /// Records a code for [`with_first_error`] only, without counting it in the metrics.
-pub(crate) fn note_first(code: ErrorCode) {
+pub(crate) fn record_first(code: ErrorCode) {
     if code.is_error() && FIRST.get() == Some(ErrorCode::NONE) {
         FIRST.set(Some(code));
     }
@@ -65,8 +65,8 @@ pub(crate) fn end() -> Tally {
 }
 
 /// Records a code in the response that this thread is writing.
-pub(crate) fn note(code: ErrorCode) {
-    note_first(code);
+pub(crate) fn record(code: ErrorCode) {
+    record_first(code);
     TALLY.with_borrow_mut(|tally| {
         if let Some(tally) = tally {
             tally.add(code.code());
@@ -82,19 +82,19 @@ fn is_watched() -> bool {
 pub(crate) type CodesOf<R> = fn(&R, &mut dyn FnMut(i16));
 
 /// Records all codes of a response.
-pub(crate) fn note_answer<R>(response: &R, codes: CodesOf<R>) {
+pub(crate) fn record_response<R>(response: &R, codes: CodesOf<R>) {
     if is_watched() {
-        codes(response, &mut |code| note(ErrorCode(code)));
+        codes(response, &mut |code| record(ErrorCode(code)));
     }
 }
 
 /// Records the codes of a response that the controller has encoded. `frame` excludes the size field.
-pub(crate) fn note_frame<R: Decodable>(api_key: i16, version: i16, frame: &Bytes, codes: CodesOf<R>) {
+pub(crate) fn record_frame<R: Decodable>(api_key: i16, version: i16, frame: &Bytes, codes: CodesOf<R>) {
     if is_watched()
         && let Ok((_, body)) = request::parse_response_header(api_key, version, frame)
         && let Ok(response) = protocol::guard::decode_checked(version, frame.slice(body..))
     {
-        note_answer(&response, codes);
+        record_response(&response, codes);
     }
 }
 
@@ -114,11 +114,11 @@ mod tests {
             |a, found| a.topics.iter().for_each(|t| found(t.error_code));
         let topic = |code| CreatableTopicResult::default().with_error_code(code);
         let response = CreateTopicsResponse::default().with_topics(vec![topic(5), topic(0), topic(9)]);
-        note_answer(&response, codes);
+        record_response(&response, codes);
         assert_eq!(end(), Tally::default(), "the request is not watched");
         begin();
-        note_answer(&response, codes);
-        note(ErrorCode(9));
+        record_response(&response, codes);
+        record(ErrorCode(9));
         let tally = end();
         assert_eq!((tally.none, &tally.errors[..]), (1, &[(5, 1), (9, 2)][..]));
         assert_eq!(tally.first(), ErrorCode(5));
@@ -127,7 +127,7 @@ mod tests {
         request::put_response_header(ApiKey::CREATE_TOPICS, 7, 1, &mut frame);
         CreateTopicsResponse::default().with_topics(vec![topic(36)]).encode(&mut frame, 7).unwrap();
         begin();
-        note_frame(ApiKey::CREATE_TOPICS, 7, &frame.freeze(), codes);
+        record_frame(ApiKey::CREATE_TOPICS, 7, &frame.freeze(), codes);
         assert_eq!(end().errors, [(36, 1)]);
     }
 }

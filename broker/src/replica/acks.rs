@@ -34,7 +34,7 @@ struct BatchResults {
 
 impl PendingAck {
     /// Waits until every batch has its result.
-    pub(crate) async fn settled(&self) {
+    pub(crate) async fn completed(&self) {
         while self.results.lock().pending > 0 {
             self.all_complete.notified().await;
         }
@@ -79,7 +79,7 @@ struct Waiting {
 
 impl AckQueue {
     /// Adds a batch. It is committed when the high watermark reaches `offset`.
-    pub(crate) fn add(self: &Arc<Self>, offset: i64, ack: &Arc<PendingAck>) -> AckPlace {
+    pub(crate) fn add(self: &Arc<Self>, offset: i64, ack: &Arc<PendingAck>) -> AckEntry {
         let index = ack.add();
 
         let mut waiting = self.waiting.lock();
@@ -88,7 +88,7 @@ impl AckQueue {
         waiting.batches.insert(key, (ack.clone(), index));
         self.len.store(waiting.batches.len(), Ordering::Release);
 
-        AckPlace { queue: self.clone(), key, ack: ack.clone(), index }
+        AckEntry { queue: self.clone(), key, ack: ack.clone(), index }
     }
 
     /// Completes the batches that a high watermark of `offset` commits.
@@ -116,21 +116,21 @@ impl AckQueue {
 
 /// A batch's entry in the queue of its partition. Dropping it removes the batch from the queue.
 #[derive(Debug)]
-pub(crate) struct AckPlace {
+pub(crate) struct AckEntry {
     queue: Arc<AckQueue>,
     key: (i64, u64),
     ack: Arc<PendingAck>,
     index: usize,
 }
 
-impl AckPlace {
+impl AckEntry {
     /// The batch's error code for the Produce response. `None` while the batch is waiting.
-    pub(crate) fn verdict(&self) -> Option<ErrorCode> {
+    pub(crate) fn result(&self) -> Option<ErrorCode> {
         self.ack.results.lock().by_index[self.index]
     }
 }
 
-impl Drop for AckPlace {
+impl Drop for AckEntry {
     fn drop(&mut self) {
         let mut waiting = self.queue.waiting.lock();
         if waiting.batches.remove(&self.key).is_some() {
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     fn is_settled(ack: &PendingAck) -> bool {
-        pin!(ack.settled()).poll(&mut Context::from_waker(Waker::noop())).is_ready()
+        pin!(ack.completed()).poll(&mut Context::from_waker(Waker::noop())).is_ready()
     }
 
     #[test]
@@ -157,7 +157,7 @@ mod tests {
         let ack = Arc::new(PendingAck::default());
         let (first, second, third) = (slow.add(5, &ack), moving.add(7, &ack), moving.add(9, &ack));
         moving.committed(8);
-        assert_eq!((second.verdict(), third.verdict()), (Some(ErrorCode::NONE), None));
+        assert_eq!((second.result(), third.result()), (Some(ErrorCode::NONE), None));
         // While the first partition still waits, the second one loses its
         // leadership and gets it back. Its offsets then belong to other records.
         moving.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -165,7 +165,7 @@ mod tests {
         assert!(!is_settled(&ack));
         slow.committed(5);
         assert!(is_settled(&ack));
-        let verdicts = [&first, &second, &third].map(|place| place.verdict());
+        let verdicts = [&first, &second, &third].map(|entry| entry.result());
         assert_eq!(
             verdicts.map(Option::unwrap),
             [ErrorCode::NONE, ErrorCode::NONE, ErrorCode::NOT_LEADER_OR_FOLLOWER]
@@ -181,7 +181,7 @@ mod tests {
         let [first, second] = places;
         drop(first);
         queue.committed(2);
-        assert_eq!((second.verdict(), queue.len.load(Ordering::Relaxed)), (None, 1));
+        assert_eq!((second.result(), queue.len.load(Ordering::Relaxed)), (None, 1));
         queue.committed(3);
         assert!(is_settled(&late) && !is_settled(&early));
         assert_eq!(queue.len.load(Ordering::Relaxed), 0);

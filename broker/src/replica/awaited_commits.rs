@@ -26,7 +26,7 @@ struct OfLeader {
 impl AwaitedCommits {
     /// Records that a consumer has nothing to read from this replica. Does nothing unless the replica is a follower
     /// with uncommitted records.
-    pub(crate) fn note_consumer(&self, partition: &Arc<Partition>, state: &PartitionState) {
+    pub(crate) fn record_consumer(&self, partition: &Arc<Partition>, state: &PartitionState) {
         if !state.role.is_follower() || state.log.log_end_offset() <= partition.high_watermark() {
             return;
         }
@@ -36,11 +36,11 @@ impl AwaitedCommits {
         awaited.added.notify_one();
     }
 
-    /// Like [`AwaitedCommits::note_consumer`], but called after the replica has changed. Does nothing unless a consumer is
+    /// Like [`AwaitedCommits::record_consumer`], but called after the replica has changed. Does nothing unless a consumer is
     /// waiting.
-    pub(crate) fn note_change(&self, partition: &Arc<Partition>, state: &PartitionState) {
+    pub(crate) fn record_change(&self, partition: &Arc<Partition>, state: &PartitionState) {
         if partition.waiters.has_consumers() {
-            self.note_consumer(partition, state);
+            self.record_consumer(partition, state);
         }
     }
 

@@ -106,7 +106,10 @@ impl DirState {
 
     /// Runs `read` on a blocking thread. Only a few reads run at a time, so that clients with large reads
     /// cannot take all threads and CPUs. If the disk hangs, this never returns.
-    pub(crate) async fn read_aside<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> T {
+    pub(crate) async fn read_blocking<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
         let permit = self.readers.clone().acquire_owned().await;
         blocking(move || {
             let _permit = permit;

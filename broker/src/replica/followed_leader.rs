@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::replica::partition::Partition;
 
 /// A message to the replica fetchers that names the leader which a replica must follow from now on.
-pub(crate) struct FollowOrder {
+pub(crate) struct FollowRequest {
     pub(crate) partition: Arc<Partition>,
     /// The leader and its epoch. `None` if the replica follows no leader.
     pub(crate) leader: Option<(i32, i32)>,

@@ -279,7 +279,7 @@ impl Leadership {
     }
 
     /// Whether any ISR member has fallen behind because it is short of disk space.
-    pub(crate) fn has_refusing_member(&self, isr: &[i32]) -> bool {
+    pub(crate) fn has_member_out_of_space(&self, isr: &[i32]) -> bool {
         self.followers.iter().any(|(id, f)| f.is_out_of_space(self.data_end_offset) && isr.contains(id))
     }
 
@@ -553,7 +553,7 @@ mod tests {
         assert_eq!(l.shrink(&[1, 2], 20, LATER, LAG), None);
 
         l.appended(Some(21));
-        assert!(l.has_refusing_member(&[1, 2]) && !l.has_refusing_member(&[1]));
+        assert!(l.has_member_out_of_space(&[1, 2]) && !l.has_member_out_of_space(&[1]));
         assert_eq!(l.shrink(&[1, 2], 21, NOW, LAG), Some(vec![1]));
         l.clear_pending_isr();
         assert_eq!(high_watermark(&l, &[1], 21, NOW), 21);

@@ -63,7 +63,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::Traffic;
 pub(crate) use crate::replica::dir_state::DirState;
 use crate::replica::dir_state::NameClash;
-use crate::replica::followed_leader::FollowOrder;
+use crate::replica::followed_leader::FollowRequest;
 use crate::replica::partition::{FoundLog, NodeShared, Partition, PartitionState, ReplicaSet};
 use crate::replica::reserve::Reserve;
 use crate::replica::stall_detector::StallDetector;
@@ -136,22 +136,22 @@ pub(crate) struct ReplicaManager {
     dir_failures: watch::Sender<usize>,
     /// Whether the error about too many open files or too little memory has been logged.
     is_shortage_logged: AtomicBool,
-    /// Identifies the thread that may currently apply metadata. See [`Turn`].
-    turn: AtomicU64,
+    /// Identifies the thread that may currently apply metadata. See [`ApplyAttempt`].
+    latest_attempt: AtomicU64,
     /// Changes of leadership that are not reported yet.
     changes: Mutex<Vec<LeadershipChange>>,
 }
 
 /// A thread's permission to apply metadata. Only the most recently issued one is valid. If the applier hangs on a disk,
 /// its replacement gets a new permission. When the old thread resumes, it sees that its own has been revoked, and stops.
-pub(crate) struct Turn<'a> {
+pub(crate) struct ApplyAttempt<'a> {
     current: &'a AtomicU64,
-    mine: u64,
+    number: u64,
 }
 
-impl Turn<'_> {
-    pub(crate) fn is_over(&self) -> bool {
-        self.current.load(Ordering::Acquire) != self.mine
+impl ApplyAttempt<'_> {
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.current.load(Ordering::Acquire) != self.number
     }
 }
 
@@ -199,7 +199,7 @@ impl ReplicaManager {
             shared,
             settings,
             checkpoints,
-            turn: AtomicU64::new(0),
+            latest_attempt: AtomicU64::new(0),
             changes: Mutex::default(),
             task_senders,
             elsewhere: Traffic::default(),
@@ -222,7 +222,7 @@ impl ReplicaManager {
     /// Called when a leader has rejected a write for lack of disk space. Proposes moving the leadership to a follower, if the
     /// followers can accept writes without this replica.
     #[cold]
-    pub(crate) fn step_aside(&self, partition: &Arc<Partition>, state: &mut PartitionState) {
+    pub(crate) fn propose_handover(&self, partition: &Arc<Partition>, state: &mut PartitionState) {
         if let Some(proposal) = partition.handover(state) {
             self.propose_isr(proposal);
         }
@@ -239,19 +239,24 @@ impl ReplicaManager {
     }
 
     /// Gives the caller the permission to apply metadata, and revokes that of the previous thread.
-    pub(crate) fn begin_turn(&self) -> Turn<'_> {
-        Turn { current: &self.turn, mine: self.turn.fetch_add(1, Ordering::AcqRel) + 1 }
+    pub(crate) fn begin_attempt(&self) -> ApplyAttempt<'_> {
+        ApplyAttempt {
+            current: &self.latest_attempt,
+            number: self.latest_attempt.fetch_add(1, Ordering::AcqRel) + 1,
+        }
     }
 
     /// Makes a follower's fetcher retry at once, instead of finishing its backoff.
     pub(crate) fn follow_at_once(&self, partition: &Arc<Partition>) {
         // Send while holding the partition's lock. Otherwise this message could reach the fetchers after the
         // message for a later leader, and override it.
-        if let Some(state) = partition.try_enter().filter(|state| state.role.is_follower()) {
+        if let Some(state) = partition.lock_unless_stalled().filter(|state| state.role.is_follower()) {
             let leader = Some((state.leader, state.leader_epoch));
             // The receiver is dropped only at shutdown.
-            let _ =
-                self.task_senders.follow_orders.send(FollowOrder { partition: partition.clone(), leader });
+            let _ = self
+                .task_senders
+                .follow_requests
+                .send(FollowRequest { partition: partition.clone(), leader });
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use storage::ProducerArgs;
 
-use crate::replica::acks::{AckPlace, PendingAck};
+use crate::replica::acks::{AckEntry, PendingAck};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Partition, PartitionState};
 
@@ -19,13 +19,13 @@ pub(crate) fn append_for_all(
     by: impl Into<ProducerArgs>,
     now_ms: i64,
     ack: &mut Option<Arc<PendingAck>>,
-) -> Result<Option<AckPlace>, ErrorCode> {
-    let mut state = partition.enter_soon().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+) -> Result<Option<AckEntry>, ErrorCode> {
+    let mut state = partition.lock_unless_hung().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     writable(partition, &state, -1)?;
 
     // Register for the acknowledgement under the same lock as the append, so that no commit or leader change is missed.
     let appended = partition.append_as_leader(&mut state, batch, by, now_ms);
-    let place = match &appended {
+    let entry = match &appended {
         Ok(info) => partition.await_commit(&state, info.last_offset + 1, ack),
         Err(_) => None,
     };
@@ -37,7 +37,7 @@ pub(crate) fn append_for_all(
     if let Some(rolled_at) = info.rolled_at {
         replicas.flush_later(partition, rolled_at);
     }
-    Ok(place)
+    Ok(entry)
 }
 
 /// Checks that the partition accepts writes with these `acks`. Kafka does this before it validates the

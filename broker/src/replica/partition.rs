@@ -27,7 +27,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use metadata::partition::{NO_LEADER, PartitionRegistration};
-use net::steady_ms;
+use net::monotonic_ms;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use protocol::batch::BatchHeader;
@@ -43,7 +43,7 @@ use self::syncing::SyncState;
 use crate::config::TopicSettings;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::{Flow, Traffic};
-use crate::replica::acks::{AckPlace, AckQueue, PendingAck};
+use crate::replica::acks::{AckEntry, AckQueue, PendingAck};
 use crate::replica::leader::Leadership;
 use crate::replica::loss::Loss;
 use crate::replica::stall_detector::StallDetector;
@@ -218,7 +218,7 @@ impl Partition {
 
         // The checkpoint is written only periodically, so its high watermark may be outside the log.
         let high_watermark = high_watermark.clamp(log.log_start_offset(), log.log_end_offset());
-        let flushed_at_ms = steady_ms();
+        let flushed_at_ms = monotonic_ms();
 
         Self {
             name,
@@ -321,7 +321,7 @@ impl Partition {
     /// cache ([`Partition::complete_delayed_requests`]).
     pub(crate) fn mark_deleted(&self) {
         self.is_marked_deleted.store(true, Ordering::Release);
-        if let Some(mut state) = self.try_enter() {
+        if let Some(mut state) = self.lock_unless_stalled() {
             state.role = Role::None;
         }
     }
@@ -353,7 +353,7 @@ impl Partition {
     /// Gives up the leader or follower role, which stops appends. Does nothing if the lock's holder is hung
     /// on a failed disk, because nobody can append then anyway.
     pub(crate) fn lose_role(&self) {
-        if let Ok(mut state) = self.enter() {
+        if let Ok(mut state) = self.lock_unless_offline() {
             state.role = Role::None;
         }
     }
@@ -365,7 +365,7 @@ impl Partition {
 
     /// Applies the partition's state from the metadata, and returns how the replica's role has changed.
     pub(crate) fn apply(&self, registration: &PartitionRegistration) -> Result<Applied, StorageError> {
-        let Ok(mut state) = self.enter() else {
+        let Ok(mut state) = self.lock_unless_offline() else {
             // The lock's holder is hung on a failed disk, so the state cannot be updated. The replica is out
             // of service in any case.
             return Ok(if registration.leader == self.shared.node_id {
@@ -435,7 +435,7 @@ impl Partition {
 
     /// Ends the replica's role and resets its epochs, so that no later registration is ignored as stale.
     pub(crate) fn forget_epochs(&self) {
-        let Ok(mut state) = self.enter() else { return };
+        let Ok(mut state) = self.lock_unless_offline() else { return };
         self.follow(&mut state, NO_LEADER, NewEpoch::Leader);
         (state.leader, state.leader_epoch, state.partition_epoch) = (NO_LEADER, -1, -1);
         self.waiters.wake_all();
@@ -444,7 +444,7 @@ impl Partition {
     /// Marks the log as possibly lacking its last records, because the ISR in the metadata cannot be trusted. The replica
     /// then compares its log with those of the other replicas before it leads.
     pub(crate) fn assume_lost_tail(&self) {
-        if let Ok(mut state) = self.enter()
+        if let Ok(mut state) = self.lock_unless_offline()
             && !state.loss.is_known()
         {
             state.loss = Loss::Tail;
@@ -480,7 +480,7 @@ impl Partition {
         registration: &PartitionRegistration,
         new_epoch: NewEpoch,
     ) -> Result<Applied, StorageError> {
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         state.has_rejoined = false;
 
         match &mut state.role {
@@ -521,7 +521,7 @@ impl Partition {
             // With a single replica, record the epoch only in memory, and write it to disk with the next
             // append. An epoch without records matters only when several replicas compare their logs after a
             // crash.
-            state.log.note_leader_epoch(state.leader_epoch, start);
+            state.log.record_leader_epoch(state.leader_epoch, start);
         } else if let Err(error) = state.log.assign_leader_epoch(state.leader_epoch, start)
             && !is_shortage(&error)
         {
@@ -614,11 +614,11 @@ impl Partition {
         _appended: &PartitionState,
         offset: i64,
         ack: &mut Option<Arc<PendingAck>>,
-    ) -> Option<AckPlace> {
+    ) -> Option<AckEntry> {
         (self.high_watermark() < offset).then(|| self.enqueue(&self.acks, offset, ack))
     }
 
-    fn enqueue(&self, queue: &Arc<AckQueue>, offset: i64, ack: &mut Option<Arc<PendingAck>>) -> AckPlace {
+    fn enqueue(&self, queue: &Arc<AckQueue>, offset: i64, ack: &mut Option<Arc<PendingAck>>) -> AckEntry {
         let entry = queue.add(offset, ack.get_or_insert_default());
 
         // Check for an offline replica after adding the entry. `set_offline` does not take the partition's
@@ -645,7 +645,7 @@ impl Partition {
             // Without followers, there is no need to pay for reading the clock.
             leader_end
         } else {
-            let now_ms = steady_ms();
+            let now_ms = monotonic_ms();
             let lag_max_ms = state.settings.replica_lag_max_ms;
             let may_join = |id, epoch| self.may_join_isr(id, epoch);
             leadership.compute_high_watermark(&state.isr, leader_end, now_ms, lag_max_ms, may_join)
@@ -670,7 +670,7 @@ impl Partition {
     ///
     /// Does nothing if the directory is stalled, so it must be called again when the directory recovers.
     pub(crate) fn commit(&self) {
-        let Some(mut state) = self.try_enter() else { return };
+        let Some(mut state) = self.lock_unless_stalled() else { return };
 
         let settings = self.settings();
         if !Arc::ptr_eq(&settings, &state.settings) {
@@ -925,12 +925,12 @@ pub(crate) mod tests {
         let early = produce();
         let job = partition.lock().log.prepare_flush(i64::MAX).unwrap().unwrap();
         let late = produce();
-        assert_eq!((partition.high_watermark(), early.verdict()), (0, None));
+        assert_eq!((partition.high_watermark(), early.result()), (0, None));
         partition.lock().log.complete_flush(job, Ok(())).unwrap();
         assert!(matches!(partition.end_sync(1, std::time::Duration::ZERO), NextSync::Now));
-        assert_eq!((partition.high_watermark(), early.verdict()), (1, Some(ErrorCode::NONE)));
+        assert_eq!((partition.high_watermark(), early.result()), (1, Some(ErrorCode::NONE)));
         partition.resign();
-        assert_eq!(late.verdict(), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        assert_eq!(late.result(), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
 
     /// The callback may make a coordinator append to the same partition, which would deadlock under the lock.

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 
-use crate::blocking::{aside, serving_threads};
+use crate::blocking::{run_blocking, serving_threads};
 use crate::hooks::faults::Faults;
 
 /// The interval between stall checks.
@@ -203,7 +203,7 @@ impl StallDetector {
             self.stalled.fetch_add(1, Ordering::Relaxed);
         }
 
-        aside(work)
+        run_blocking(work)
     }
 
     /// Records activity, and resumes the checks if they are paused.
@@ -281,7 +281,7 @@ impl StallDetector {
 
         let Some(remaining) = HUNG_AFTER.checked_sub(self.stalled_for(dir)) else { return false };
         let permit = self.waiting_threads.try_acquire();
-        permit.is_ok() && !aside(|| self.hangs(dir, remaining))
+        permit.is_ok() && !run_blocking(|| self.hangs(dir, remaining))
     }
 
     /// How long a directory has been stalled.

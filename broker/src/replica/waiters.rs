@@ -32,7 +32,7 @@ pub(crate) struct Wait {
     chain: Mutex<WakeChain>,
 }
 
-/// The requests that this request must wake when it runs. See [`wake_in_turn`].
+/// The requests that this request must wake when it runs. See [`wake_in_chain`].
 #[derive(Default)]
 struct WakeChain {
     /// Whether this request has stopped waiting, and so cannot pass a wake-up on.
@@ -44,7 +44,7 @@ struct WakeChain {
 ///
 /// Waking two requests at once would make the runtime wake another thread for the second, which costs more
 /// than the request itself.
-pub(crate) fn wake_in_turn(mut waits: Vec<Arc<Wait>>) {
+pub(crate) fn wake_in_chain(mut waits: Vec<Arc<Wait>>) {
     while let Some(wait) = waits.pop() {
         let mut chain = wait.chain.lock();
         if chain.has_stopped_waiting {
@@ -91,23 +91,23 @@ impl Wait {
         // Release the lock on `chain` before waking the next request in the chain. That request may be trying
         // to wake this one, and the two would deadlock.
         let waits = mem::take(&mut self.chain.lock().waits);
-        wake_in_turn(waits);
+        wake_in_chain(waits);
     }
 
     /// Returns a guard that a follower's fetch must hold while it waits. If the fetch ends, dropping the
-    /// guard wakes the requests that this fetch was supposed to wake (see [`wake_in_turn`]).
-    pub(crate) fn turn(self: &Arc<Self>) -> Turn {
-        Turn(self.clone())
+    /// guard wakes the requests that this fetch was supposed to wake (see [`wake_in_chain`]).
+    pub(crate) fn chain_guard(self: &Arc<Self>) -> WakeChainGuard {
+        WakeChainGuard(self.clone())
     }
 
     /// Marks this request as done waiting, and passes on the wake-up to the requests that it was supposed to
-    /// wake (see [`wake_in_turn`]).
+    /// wake (see [`wake_in_chain`]).
     fn stop_waiting(&self) {
         let mut chain = self.chain.lock();
         chain.has_stopped_waiting = true;
         let waits = mem::take(&mut chain.waits);
         drop(chain);
-        wake_in_turn(waits);
+        wake_in_chain(waits);
     }
 
     /// Makes the request respond with the available data.
@@ -133,18 +133,18 @@ impl Wait {
     }
 }
 
-/// Waiting requests are woken in a chain (see `wake_in_turn`). Dropping this guard wakes the next one, so the
+/// Waiting requests are woken in a chain (see `wake_in_chain`). Dropping this guard wakes the next one, so the
 /// chain continues when this request stops waiting.
-pub(crate) struct Turn(Arc<Wait>);
+pub(crate) struct WakeChainGuard(Arc<Wait>);
 
-impl Drop for Turn {
+impl Drop for WakeChainGuard {
     fn drop(&mut self) {
         self.0.stop_waiting();
     }
 }
 
 impl EarlyResponse for Wait {
-    fn answer_now(&self) {
+    fn respond_now(&self) {
         self.end();
     }
 
@@ -206,7 +206,7 @@ impl Waiters {
         self.wake_consumers();
         let mut waits = Vec::new();
         self.list_follower_fetches(&mut waits);
-        wake_in_turn(waits);
+        wake_in_chain(waits);
     }
 
     /// Adds the waiting fetches of followers to a list, each only once.
@@ -278,7 +278,7 @@ impl Waiters {
             list.lock().iter().for_each(|wait| wait.notify.notify_one());
         }
         self.notify_idle(None, |wait| wait.notify.notify_one());
-        crate::hooks::changes::tell();
+        crate::hooks::changes::notify();
     }
 }
 
@@ -337,8 +337,8 @@ mod tests {
     fn append_wakes_waiting_follower_fetches_one_after_the_other() {
         let waiters = Arc::new(Waiters::default());
         let waits: Vec<_> = (0..3).map(|_| Wait::for_bytes(0)).collect();
-        let place = |wait| (waiters.add(wait, WaitsFor::Appends), wait.turn());
-        let mut places: Vec<_> = waits.iter().map(place).collect();
+        let entry = |wait| (waiters.add(wait, WaitsFor::Appends), wait.chain_guard());
+        let mut places: Vec<_> = waits.iter().map(entry).collect();
         // Two appends happen before any request checks the log.
         waiters.appended();
         waiters.appended();
@@ -351,7 +351,7 @@ mod tests {
         drop(places.pop());
         assert!(is_woken(&waits[1]) && is_woken(&waits[0]));
         // A request that has ended already is skipped.
-        wake_in_turn(vec![waits[0].clone(), waits[2].clone()]);
+        wake_in_chain(vec![waits[0].clone(), waits[2].clone()]);
         assert!(is_woken(&waits[0]));
     }
 
@@ -360,7 +360,7 @@ mod tests {
     #[test]
     fn two_follower_fetches_that_wake_each_other_do_not_deadlock() {
         let [first, second] = [(); 2].map(|()| Wait::for_bytes(0));
-        wake_in_turn(vec![second.clone(), first.clone()]);
+        wake_in_chain(vec![second.clone(), first.clone()]);
         let of_second = second.chain.lock();
         std::thread::scope(|threads| {
             threads.spawn(|| is_woken(&first));
@@ -380,12 +380,12 @@ mod tests {
     fn delete_records_wakes_when_a_log_start_offset_moves() {
         let waiters = Arc::new(Waiters::default());
         let wait = Wait::for_log_starts();
-        let place = waiters.add(&wait, WaitsFor::LogStarts);
+        let entry = waiters.add(&wait, WaitsFor::LogStarts);
         waiters.readable(10);
         assert!(!is_woken(&wait));
         waiters.log_start_moved();
         assert!(is_woken(&wait));
-        drop(place);
+        drop(entry);
         assert_eq!(waiters.count.load(Ordering::SeqCst), 0);
     }
 }

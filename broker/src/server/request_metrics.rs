@@ -57,8 +57,8 @@ pub(crate) fn call(
     // A parked request is recorded when its response is ready. A request that closes the connection, or that will
     // be handled again later, is not recorded.
     match api::dispatch(ctx, connection, frame, out) {
-        outcome @ (RequestOutcome::Answered | RequestOutcome::Unanswered) => {
-            if matches!(outcome, RequestOutcome::Answered) {
+        outcome @ (RequestOutcome::Responded | RequestOutcome::NoResponse) => {
+            if matches!(outcome, RequestOutcome::Responded) {
                 out.label(watch.api_key);
             }
             watch.end(ctx, watch.started.elapsed(), Duration::ZERO, out.len().saturating_sub(before));

@@ -13,7 +13,7 @@ use protocol::{Principal, throttle};
 
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
-use crate::limits::client_quotas::{Consumer, Limited, Muting};
+use crate::limits::client_quotas::{Muting, QuotaClient, QuotaKind};
 
 /// The inter-broker APIs, which are exempt from all quotas.
 const INTER_BROKER_APIS: [i16; 7] = [
@@ -67,16 +67,16 @@ pub(crate) fn call(
     let nanos = began.elapsed().as_nanos() as f64;
 
     match outcome {
-        RequestOutcome::Answered => {
+        RequestOutcome::Responded => {
             let bytes = out.len().saturating_sub(bytes_before);
             charge.complete(
                 out.buffer().get_mut(before..).unwrap_or_default(),
                 bytes,
                 charge.count_request(nanos),
             );
-            RequestOutcome::Answered
+            RequestOutcome::Responded
         }
-        RequestOutcome::Unanswered | RequestOutcome::Close(_) => {
+        RequestOutcome::NoResponse | RequestOutcome::Close(_) => {
             // If there is no response, charge only the request's bytes, and not its processing time.
             charge.count_request(0.0);
             outcome
@@ -108,8 +108,8 @@ impl QuotaCharge {
     }
 
     /// Charges `amount` to a quota, and mutes the connection if the quota is exceeded. Returns the throttle time.
-    fn count(&self, limited: Limited, amount: f64) -> u64 {
-        let client = Consumer { user: &self.principal.name, client_id: &self.client_id };
+    fn count(&self, limited: QuotaKind, amount: f64) -> u64 {
+        let client = QuotaClient { user: &self.principal.name, client_id: &self.client_id };
         self.mute(self.ctx.client_quotas.record(&self.ctx.metadata.image(), limited, client, amount))
     }
 
@@ -125,9 +125,9 @@ impl QuotaCharge {
         if self.is_exempt() {
             return 0;
         }
-        let for_time = self.count(Limited::RequestTime, nanos * 100.0 / 1e9);
+        let for_time = self.count(QuotaKind::RequestTime, nanos * 100.0 / 1e9);
         match self.header.api_key {
-            ApiKey::PRODUCE => for_time.max(self.count(Limited::ProducedBytes, self.request_bytes as f64)),
+            ApiKey::PRODUCE => for_time.max(self.count(QuotaKind::ProducedBytes, self.request_bytes as f64)),
             _ => for_time,
         }
     }
@@ -143,7 +143,7 @@ impl QuotaCharge {
 
         let (key, version) = (self.header.api_key, self.header.api_version);
         if key == ApiKey::SHARE_FETCH {
-            throttle_ms = throttle_ms.max(self.count(Limited::AcquiredBytes, response_bytes as f64));
+            throttle_ms = throttle_ms.max(self.count(QuotaKind::AcquiredBytes, response_bytes as f64));
         }
 
         // Skip the size field, the correlation id and, in flexible versions, one byte for the header's tagged fields.

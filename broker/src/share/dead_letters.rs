@@ -189,13 +189,13 @@ impl DeadLetterQueues {
         let partition = self.replicas.by_id(key.topic, key.partition)?;
         let (log_dir, DeadLetters { first, last, .. }) = (partition.log_dir(), *letters);
         let read = move || {
-            let state = partition.try_enter()?;
+            let state = partition.lock_unless_stalled()?;
             let from = first.max(state.log.log_start_offset());
             let slice = partition.read(&state, from, ROUND_BYTES, ReadBound::HighWatermark, true).ok()?;
             drop(state);
             Some(originals(&slice.read().ok()?, first, last))
         };
-        let read = self.replicas.read_aside(log_dir, read).await.flatten();
+        let read = self.replicas.read_blocking(log_dir, read).await.flatten();
         let (originals, read_up_to) = read.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         letters.last = read_up_to;
         Ok(originals)
@@ -206,8 +206,8 @@ impl DeadLetterQueues {
         let partition = self.replicas.by_name(queue, index)?;
         // Dead-letter records must not use the disk's reserved space. The error makes the caller retry.
         if self.replicas.reserve_of(&partition).blocks(queue) {
-            if let Some(mut state) = partition.try_enter() {
-                self.replicas.step_aside(&partition, &mut state);
+            if let Some(mut state) = partition.lock_unless_stalled() {
+                self.replicas.propose_handover(&partition, &mut state);
             }
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         }
@@ -220,8 +220,8 @@ impl DeadLetterQueues {
         let pending =
             append_for_all(&self.replicas, &partition, &mut batch, AppendOrigin::Client, now_ms, &mut ack)?;
         let (Some(pending), Some(ack)) = (pending, ack) else { return Ok(()) };
-        ack.settled().await;
-        succeeded(pending.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT))
+        ack.completed().await;
+        succeeded(pending.result().unwrap_or(ErrorCode::REQUEST_TIMED_OUT))
     }
 
     /// Produces a batch to a dead-letter partition on another broker, with acks=all.
@@ -234,10 +234,10 @@ impl DeadLetterQueues {
         let request =
             ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms).with_topic_data(vec![topic]);
 
-        let peer = self.peers.reach(leader).await.map_err(|_| ErrorCode::NETWORK_EXCEPTION)?;
+        let peer = self.peers.acquire(leader).await.map_err(|_| ErrorCode::NETWORK_EXCEPTION)?;
         let (_, response) =
             peer.connection.request(9..=12, |_| request).await.map_err(|_| ErrorCode::NETWORK_EXCEPTION)?;
-        peer.keep();
+        peer.release();
 
         let result = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
         succeeded(result.map_or(ErrorCode::NETWORK_EXCEPTION, |result| ErrorCode(result.error_code)))

@@ -71,12 +71,12 @@ pub(crate) struct FetchedBatch {
     pub(crate) first: i64,
     pub(crate) last: i64,
     /// The batch is a control batch or belongs to an aborted transaction, and must not be delivered.
-    pub(crate) is_void: bool,
+    pub(crate) is_skipped: bool,
 }
 
 /// How many records a member acquires in one fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Portion {
+pub(crate) struct AcquireLimit {
     /// The number of records.
     pub(crate) records: i64,
     /// Whether `records` is a strict limit (KIP-1206). Otherwise the member gets whole batches.
@@ -292,7 +292,7 @@ impl InFlight {
         from: i64,
         batches: &[FetchedBatch],
         lock: &Lock,
-        portion: Portion,
+        portion: AcquireLimit,
     ) -> Vec<AcquiredRange> {
         let mut acquired: Vec<AcquiredRange> = Vec::new();
         let mut taken = 0;
@@ -308,7 +308,9 @@ impl InFlight {
         let throttled = self.records.iter().find(|(first, last, _)| (*first..=*last).contains(&next));
         let throttled = throttled.and_then(|(_, _, delivery)| limits.portion_of(delivery));
         let portion = match throttled {
-            Some(records) => Portion { records: records.min(portion.records), is_exact: true, ..portion },
+            Some(records) => {
+                AcquireLimit { records: records.min(portion.records), is_exact: true, ..portion }
+            }
             None => portion,
         };
 
@@ -327,7 +329,7 @@ impl InFlight {
                 break;
             }
 
-            if batch.is_void {
+            if batch.is_skipped {
                 self.archive(next, until);
             } else {
                 let end = if portion.is_exact {

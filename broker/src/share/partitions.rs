@@ -36,7 +36,7 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{LockedLog, Partition};
 use crate::replica::waiters::Waiters;
 
-use super::in_flight::{ARCHIVING, InFlight, Limits, Lock, Portion, Write};
+use super::in_flight::{ARCHIVING, AcquireLimit, InFlight, Limits, Lock, Write};
 use super::sessions::{Member, ShareSessions, TopicPartition};
 use super::{
     AcknowledgeError, Acknowledgement, AcquiredRange, DeadLetterQueues, FetchedBatch, Outcome, Persister,
@@ -70,9 +70,9 @@ pub(crate) struct SharePartition {
 
 /// A member's request to acquire records.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct AcquireRequest {
     pub(crate) member: Arc<str>,
-    pub(crate) portion: Portion,
+    pub(crate) portion: AcquireLimit,
     /// The duration of the acquisition lock.
     pub(crate) lock_ms: i32,
 }
@@ -303,9 +303,9 @@ impl SharePartitions {
 
         // Reading the state also fences earlier leaders.
         let read = StateRequest::Read { leader_epoch };
-        let state = self.persister.ask(key, &read).await;
+        let state = self.persister.send(key, &read).await;
         if matches!(state, Err(ErrorCode::FENCED_LEADER_EPOCH))
-            && let Ok(stored) = self.persister.ask(key, &StateRequest::Summary).await
+            && let Ok(stored) = self.persister.send(key, &StateRequest::Summary).await
         {
             // Fencing usually means that there is a newer leader. But if the metadata was restored from a
             // backup, the partition's leader epoch may never catch up with the coordinator's, so request an
@@ -341,14 +341,14 @@ impl SharePartitions {
 
     /// Updates the time of last use when a fetch begins or ends. Returns whether the partition was idle for
     /// so long that its state must be checked against the share coordinator.
-    pub(crate) fn note_use(&self, partition: &SharePartition) -> bool {
+    pub(crate) fn record_use(&self, partition: &SharePartition) -> bool {
         let now_ms = self.now_ms();
         now_ms - partition.used_ms.swap(now_ms, Ordering::Relaxed) >= IDLE_BEFORE_RECHECK_MS
     }
 
     /// Unloads a share partition if the share coordinator has replaced its state, or has seen a newer leader.
     pub(crate) async fn confirm(self: Arc<Self>, partition: Arc<SharePartition>) {
-        let Ok(state) = self.persister.ask(&partition.key, &StateRequest::Summary).await else { return };
+        let Ok(state) = self.persister.send(&partition.key, &StateRequest::Summary).await else { return };
         let (state_epoch, leader_epoch) = partition.epochs;
         // A deleted and recreated group can have the same state epoch, but has no start offset.
         let is_replaced =
@@ -372,10 +372,10 @@ impl SharePartitions {
             ShareStart::Ago(ms) => {
                 let (searched, since_ms) = (partition.clone(), clock::now_ms().saturating_sub(ms));
                 let search = move || {
-                    let lock = || searched.enter().map(LockedLog).map_err(|_| SearchFailed);
+                    let lock = || searched.lock_unless_offline().map(LockedLog).map_err(|_| SearchFailed);
                     offset_for_timestamp(lock, since_ms)
                 };
-                let found = self.replicas.read_aside(partition.log_dir(), search).await;
+                let found = self.replicas.read_blocking(partition.log_dir(), search).await;
                 let found = found.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
                 let found = found.map_err(|SearchFailed| ErrorCode::KAFKA_STORAGE_ERROR)?;
                 found.map_or(partition.high_watermark(), |found| found.offset)
@@ -383,7 +383,7 @@ impl SharePartitions {
         };
 
         let write = StateRequest::Write { epochs, start_offset: start, finished: 0, batches: Vec::new() };
-        self.persister.ask(key, &write).await.map_err(client_error)?;
+        self.persister.send(key, &write).await.map_err(client_error)?;
         Ok(start)
     }
 
@@ -393,7 +393,7 @@ impl SharePartitions {
         partition: &Arc<SharePartition>,
         from: i64,
         batches: &[FetchedBatch],
-        acquisition: &Wanted,
+        acquisition: &AcquireRequest,
     ) -> Vec<AcquiredRange> {
         let lock = self.lock(&acquisition.member, acquisition.lock_ms);
         let mut records = partition.records.lock();
@@ -620,7 +620,7 @@ impl SharePartitions {
             finished: write.finished,
             batches: write.batches.clone(),
         };
-        let written = self.persister.ask(&partition.key, &request).await.map_err(client_error);
+        let written = self.persister.send(&partition.key, &request).await.map_err(client_error);
 
         if let Err(error) = written {
             tracing::debug!(
@@ -685,13 +685,13 @@ impl From<storage::ReadError> for SearchFailed {
 }
 
 fn leader_epoch(partition: &Partition) -> Result<i32, ErrorCode> {
-    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     if state.is_leader() { Ok(state.leader_epoch) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
 }
 
 /// Returns the log start offset of a partition.
 pub(crate) fn log_start(partition: &Partition) -> Result<i64, ErrorCode> {
-    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     Ok(partition.offsets(&state).log_start)
 }
 

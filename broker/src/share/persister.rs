@@ -33,7 +33,7 @@ pub(crate) struct Persister {
 }
 
 /// The high watermark of each partition.
-pub(crate) type Ends = HashMap<(TopicName, i32), i64>;
+pub(crate) type EndOffsets = HashMap<(TopicName, i32), i64>;
 
 impl Persister {
     pub(crate) fn new(
@@ -47,7 +47,7 @@ impl Persister {
 
     /// Sends a request to the coordinator of a share partition. Retries for up to [`COORDINATOR_TIMEOUT`]
     /// while the coordinator is unavailable.
-    pub(crate) async fn ask(
+    pub(crate) async fn send(
         &self,
         key: &ShareKey,
         request: &StateRequest,
@@ -73,12 +73,12 @@ impl Persister {
 
     async fn send_once(&self, key: &ShareKey, request: &StateRequest) -> Result<PartitionState, ErrorCode> {
         match self.leader(key).await? {
-            broker if broker == self.peers.node_id => self.coordinator.ask(key, request).await,
+            broker if broker == self.peers.node_id => self.coordinator.handle(key, request).await,
             broker => {
                 let response = async {
-                    let peer = self.peers.reach(broker).await?;
-                    let response = remote::ask(&peer.connection, key, request).await?;
-                    peer.keep();
+                    let peer = self.peers.acquire(broker).await?;
+                    let response = remote::send(&peer.connection, key, request).await?;
+                    peer.release();
                     Ok(response)
                 };
                 self.peers.while_alive(broker, response).await.unwrap_or_else(|error| {
@@ -102,16 +102,16 @@ impl Persister {
 
     /// Fetches the end offsets of partitions from their leader. Returns no offsets if the leader does not
     /// respond.
-    pub(crate) async fn ends(&self, broker: i32, partitions: &[(TopicName, i32)]) -> Ends {
+    pub(crate) async fn ends(&self, broker: i32, partitions: &[(TopicName, i32)]) -> EndOffsets {
         let response = async {
-            let peer = self.peers.reach(broker).await?;
+            let peer = self.peers.acquire(broker).await?;
             let ends = remote::ends(&peer.connection, partitions).await?;
-            peer.keep();
+            peer.release();
             Ok(ends)
         };
         self.peers.while_alive(broker, response).await.unwrap_or_else(|error| {
             tracing::debug!("cannot get end offsets from broker {broker}: {error}");
-            Ends::new()
+            EndOffsets::new()
         })
     }
 }

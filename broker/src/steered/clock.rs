@@ -56,7 +56,7 @@ impl ClusterClock {
         // Each log records its end offset, which separates the aged records from later ones.
         let nodes: Vec<_> = self.nodes.lock().values().filter_map(Weak::upgrade).collect();
         for replicas in nodes {
-            replicas.all().iter().for_each(|partition| replicas.note_ages(partition));
+            replicas.all().iter().for_each(|partition| replicas.record_ages(partition));
         }
 
         // A timestamp from the same millisecond as the advance counts as aged, so let that millisecond pass.
@@ -237,11 +237,11 @@ async fn age_transactions(ctx: &Context, report: &Report) {
 /// Applies retention and expires producer ids in one log. Returns the numbers of deleted segments and of expired producer ids.
 fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
     // Refresh the ages of the log's records, because another replica may have recorded a higher end offset for an advance.
-    replicas.note_ages(partition);
+    replicas.record_ages(partition);
 
     let files = partition.files.try_lock_for(JOB_TIMEOUT);
     // Periodic retention skips a slow directory and tries again later. This job runs only once, so it waits for the lock.
-    let Ok(mut state) = partition.enter() else { return (0, 0) };
+    let Ok(mut state) = partition.lock_unless_offline() else { return (0, 0) };
     let producers = state.without_activating().log.expire_producers(clock::now_ms());
     (maintenance::apply_retention_locked(replicas, partition, files, state), producers)
 }
@@ -249,13 +249,15 @@ fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
 /// Runs [`AgeJob::Retention`] on the logs that this broker leads.
 fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
     replicas.open_unopened(|| true);
-    for partition in replicas.all().iter().filter(|p| p.enter().is_ok_and(|state| state.is_leader())) {
+    for partition in
+        replicas.all().iter().filter(|p| p.lock_unless_offline().is_ok_and(|state| state.is_leader()))
+    {
         let (segments, producers) = age_log(replicas, partition);
         report.lock().producers += producers;
 
         // If the log start offset has moved, complete the delayed fetches so that the followers learn it now.
         if segments > 0
-            && let Ok(log_start) = partition.enter().map(|state| state.log.log_start_offset())
+            && let Ok(log_start) = partition.lock_unless_offline().map(|state| state.log.log_start_offset())
         {
             partition.waiters.complete_follower_fetches();
             let mut report = report.lock();
@@ -278,7 +280,7 @@ async fn wait_for_log_starts(ctx: &Context, report: &Report) {
             // Listen before checking, so that a change during the check is not missed.
             let changed = listener.coming();
             let is_done = partition.is_offline()
-                || partition.try_enter().is_some_and(|state| {
+                || partition.lock_unless_stalled().is_some_and(|state| {
                     !state.isr.contains(&ctx.config.node_id) || state.log.log_start_offset() >= start
                 });
             if is_done {
@@ -290,7 +292,9 @@ async fn wait_for_log_starts(ctx: &Context, report: &Report) {
 }
 
 fn age_followed_logs(replicas: &ReplicaManager) {
-    for partition in replicas.all().iter().filter(|p| p.enter().is_ok_and(|state| !state.is_leader())) {
+    for partition in
+        replicas.all().iter().filter(|p| p.lock_unless_offline().is_ok_and(|state| !state.is_leader()))
+    {
         age_log(replicas, partition);
     }
 }

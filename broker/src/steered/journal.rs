@@ -29,7 +29,7 @@ use tokio::sync::Notify;
 
 use self::contents::Contents;
 use super::refusals::{Subject, observe};
-use super::selector::{Asked, Selector};
+use super::selector::{RequestInfo, Selector};
 use crate::api::produce::request::ProduceRequest;
 use crate::connection_state::ConnectionState;
 use crate::server::BrokerService;
@@ -161,9 +161,9 @@ impl Entry {
             && (query.error.is_none() || self.ending.is_some_and(|ending| ending.error.is_error()))
     }
 
-    fn check(&self, condition: impl FnOnce(Asked<'_>) -> bool) -> bool {
+    fn check(&self, condition: impl FnOnce(RequestInfo<'_>) -> bool) -> bool {
         let (api, node, client) = (self.api, self.node, self.client());
-        condition(Asked { api, node, client, subjects: &|found| self.subjects(found) })
+        condition(RequestInfo { api, node, client, subjects: &|found| self.subjects(found) })
     }
 }
 
@@ -281,7 +281,12 @@ impl Journal {
 
     /// Makes the selected parked fetches on `nodes` respond immediately with the available data, and returns their sequence
     /// numbers. A fetch keeps waiting if it is reserved by one of the `exempt_rules`.
-    pub fn hurry(&self, selector: &Selector, nodes: &[i32], exempt_rules: &[u64]) -> Vec<u64> {
+    pub fn complete_parked_fetches(
+        &self,
+        selector: &Selector,
+        nodes: &[i32],
+        exempt_rules: &[u64],
+    ) -> Vec<u64> {
         let query = Query { selector: selector.clone(), ..Query::default() };
         let (entries, _) = self.copy(0);
         let parked = entries.iter().filter_map(|entry| Some((entry, entry.wait.as_ref()?)));
@@ -290,7 +295,7 @@ impl Journal {
                 && entry.reserved_by.is_none_or(|rule| !exempt_rules.contains(&rule))
                 && (entry.matches(&query) || entry.may_hide_match(&query))
         });
-        selected.inspect(|(_, wait)| wait.answer_now()).map(|(entry, _)| entry.seq).collect()
+        selected.inspect(|(_, wait)| wait.respond_now()).map(|(entry, _)| entry.seq).collect()
     }
 
     /// Whether any of the requests with these sequence numbers is still in progress.
@@ -390,7 +395,7 @@ impl Recorder {
     }
 
     /// Whether this frame is being dispatched again after [`RequestOutcome::Early`].
-    pub fn is_again(&self, frame: &[u8]) -> bool {
+    pub fn is_redispatch(&self, frame: &[u8]) -> bool {
         self.early.as_ref().is_some_and(|(start, _)| frame.starts_with(start))
     }
 
@@ -405,7 +410,7 @@ impl Recorder {
         self.has_served = true;
 
         // A frame that is dispatched again keeps its entry, so that the request is logged only once.
-        let open = if self.is_again(frame) {
+        let open = if self.is_redispatch(frame) {
             self.early.take().and_then(|(_, open)| open)
         } else {
             self.abandon_early_request();
@@ -422,7 +427,7 @@ impl Recorder {
 
         // A finished request is queued for `turn_ended`, which completes all entries of the turn under one lock. The entry of any other request stays open.
         let response_bytes = match outcome {
-            RequestOutcome::Answered | RequestOutcome::Unanswered => {
+            RequestOutcome::Responded | RequestOutcome::NoResponse => {
                 Some(out.len().saturating_sub(len_before))
             }
             RequestOutcome::Close(_) => None,
@@ -430,7 +435,7 @@ impl Recorder {
                 self.early = frame.first_chunk().map(|start| (*start, open));
                 return outcome;
             }
-            pending => return self.park(open, error, pending, connection.kept.wait.as_ref()),
+            pending => return self.park(open, error, pending, connection.retained.wait.as_ref()),
         };
         self.ends.extend(open.map(|open| (open.seq, error, response_bytes)));
         outcome
@@ -455,7 +460,7 @@ impl Recorder {
         let header = HeaderView::parse(frame).ok()?;
         let image = self.broker.image();
         let mut contents = Contents::new(&header.client_id(frame).unwrap_or_default());
-        self.broker.subjects_behind(&header, frame, &mut |subject| contents.add(subject));
+        self.broker.subjects_with_header(&header, frame, &mut |subject| contents.add(subject));
         let (contents, reserved_by) = (Arc::new(contents), interceptor.and_then(Interceptor::reserved_by));
         let arrived = *self.arrived.get_or_insert_with(Instant::now);
 

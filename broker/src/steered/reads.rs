@@ -107,14 +107,14 @@ impl BrokerService {
             let outcome = api::dispatch(&self.ctx, &mut connection, &mut frame, &mut out);
             self.turn_ended(&mut connection);
             match outcome {
-                RequestOutcome::Answered => break out,
+                RequestOutcome::Responded => break out,
                 RequestOutcome::Early(wait) => wait.await,
                 RequestOutcome::Pending(pending)
                 | RequestOutcome::Exclusive(pending)
                 | RequestOutcome::Last(pending) => {
                     break pending.await.ok_or(RequestError::NoController)?;
                 }
-                RequestOutcome::Unanswered => return Err(RequestError::NoResponse),
+                RequestOutcome::NoResponse => return Err(RequestError::NoResponse),
                 RequestOutcome::Close(reason) => return Err(RequestError::Closed(reason)),
             }
         };

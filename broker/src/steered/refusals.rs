@@ -13,8 +13,8 @@ use protocol::{ErrorCode, throttle};
 
 pub use self::subjects::{Subject, SubjectKinds, subject_kinds};
 pub use crate::connection_state::Release;
-use crate::connection_state::{ConnectionState, Refusal, WHOLE_TOPIC};
-pub use crate::hooks::results::{Observer, note_part, observe};
+use crate::connection_state::{ConnectionState, InjectedError, WHOLE_TOPIC};
+pub use crate::hooks::results::{Observer, observe, report_part};
 pub use crate::metrics::error_codes::with_first_error;
 use crate::server::BrokerService;
 use crate::wire::TopicKey;
@@ -26,8 +26,8 @@ const PARTIAL_FAILURE_APIS: [i16; 5] =
 /// A predicate that selects partitions by topic name and index. The index is -1 if the request names only the topic.
 pub type Partitions<'a> = &'a dyn Fn(&str, i32) -> bool;
 
-/// See [`BrokerService::refuse_later`].
-pub type LateRefusal = Box<dyn FnOnce(ErrorCode) -> PendingResponse + Send>;
+/// See [`BrokerService::deferred_error`].
+pub type DeferredError = Box<dyn FnOnce(ErrorCode) -> PendingResponse + Send>;
 
 impl BrokerService {
     /// Calls `found` with each resource that a request names. `frame` is the request without its size field, and must not
@@ -38,12 +38,12 @@ impl BrokerService {
     /// all resources are missing.
     pub fn subjects(&self, frame: &[u8], found: &mut dyn FnMut(Subject<'_>)) {
         if let Ok(header) = HeaderView::parse(frame) {
-            self.subjects_behind(&header, frame, found);
+            self.subjects_with_header(&header, frame, found);
         }
     }
 
     /// Like [`Self::subjects`], for a caller that has already parsed the header.
-    pub(super) fn subjects_behind(
+    pub(super) fn subjects_with_header(
         &self,
         header: &HeaderView,
         frame: &[u8],
@@ -62,7 +62,7 @@ impl BrokerService {
     /// frame to this method again.
     ///
     /// `code` may be NONE only for a Produce without a transactional id, whose records are then silently discarded.
-    pub fn refuse(
+    pub fn inject_error(
         &self,
         connection: &mut ConnectionState,
         frame: &mut [u8],
@@ -79,31 +79,31 @@ impl BrokerService {
         let only =
             only.filter(|_| can_be_split).map(|is_selected| self.selected_partitions(frame, is_selected));
         if only.as_ref().is_none_or(|only| !only.is_empty()) {
-            connection.refusal = Some(Arc::new(Refusal { code, only }));
+            connection.injected_error = Some(Arc::new(InjectedError { code, only }));
         }
 
         // Use the normal entry point, so that quotas, metrics and the translation of old versions apply as usual.
         let outcome = self.call(connection, frame, out);
-        connection.refusal = None;
+        connection.injected_error = None;
         outcome
     }
 
     /// Returns a function that builds the error response to this request, to replace its real response later.
     ///
     /// Quotas and metrics do not see the request a second time.
-    pub fn refuse_later(&self, connection: &ConnectionState, frame: &[u8]) -> LateRefusal {
+    pub fn deferred_error(&self, connection: &ConnectionState, frame: &[u8]) -> DeferredError {
         let (ctx, mut connection, mut frame) =
             (self.ctx.clone(), connection.without_connection(), frame.to_vec());
 
         Box::new(move |code| {
-            connection.refusal = Some(Arc::new(Refusal { code, only: None }));
+            connection.injected_error = Some(Arc::new(InjectedError { code, only: None }));
 
             // Dispatch a copy of the request directly, which bypasses quotas and metrics. `None` closes the connection.
             Box::pin(async move {
                 loop {
                     let mut out = Outbox::new();
                     match crate::api::dispatch(&ctx, &mut connection, &mut frame, &mut out) {
-                        RequestOutcome::Answered | RequestOutcome::Unanswered => return Some(out),
+                        RequestOutcome::Responded | RequestOutcome::NoResponse => return Some(out),
                         RequestOutcome::Early(wait) => wait.await,
                         RequestOutcome::Pending(response) | RequestOutcome::Exclusive(response) => {
                             return response.await;

@@ -13,7 +13,7 @@ impl BrokerService {
     pub fn is_taking_over(&self, topic_id: Uuid, partition: i32) -> bool {
         let Ok(partition) = self.ctx.replicas.by_id(topic_id, partition) else { return false };
         // The lock is unavailable if the log directory is stalled. That is a separate fault, and not part of a takeover.
-        let Some(state) = partition.try_enter() else { return false };
+        let Some(state) = partition.lock_unless_stalled() else { return false };
         match &state.role {
             Role::Leader(leadership) => {
                 // Below `min.insync.replicas`, the high watermark cannot advance, so the takeover would never seem to end.
@@ -43,7 +43,7 @@ impl BrokerService {
     }
 
     /// The other groups in the same partition of `__consumer_offsets` as `group`. `None` unless this broker has loaded that partition.
-    pub fn groups_beside(&self, group: &str) -> Option<Vec<String>> {
+    pub fn groups_in_same_partition(&self, group: &str) -> Option<Vec<String>> {
         let groups = &self.ctx.groups;
         if !groups.is_loaded(groups.partition_for(group)) {
             return None;

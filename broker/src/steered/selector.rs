@@ -25,7 +25,7 @@ pub type Subjects<'a> = &'a dyn Fn(&mut dyn FnMut(Subject<'_>));
 
 /// The attributes of a request that are known before it is handled.
 #[derive(Clone, Copy)]
-pub struct Asked<'a> {
+pub struct RequestInfo<'a> {
     /// The API key.
     pub api: i16,
     /// The node that received the request.
@@ -57,7 +57,7 @@ pub struct Selector {
 
 impl Selector {
     /// Whether all conditions hold for a request.
-    pub fn matches(&self, request: Asked<'_>) -> bool {
+    pub fn matches(&self, request: RequestInfo<'_>) -> bool {
         // Check the header first, because listing the subjects may require decoding the request.
         let fits_header = self.matches_header(request);
         if !fits_header || !self.names_subjects() {
@@ -84,7 +84,7 @@ impl Selector {
     }
 
     /// Whether the conditions on the API, the node and the client hold.
-    pub(super) fn matches_header(&self, request: Asked<'_>) -> bool {
+    pub(super) fn matches_header(&self, request: RequestInfo<'_>) -> bool {
         self.apis.as_ref().is_none_or(|apis| apis.contains(&request.api))
             && self.node.is_none_or(|node| node == request.node)
             && allows(self.client.as_ref(), request.client)

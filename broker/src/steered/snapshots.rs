@@ -18,14 +18,14 @@ impl BrokerService {
     /// # Errors
     ///
     /// This broker does not lead the partition, or its disk has failed.
-    pub fn with_still_log<T>(
+    pub fn with_locked_log<T>(
         &self,
         (topic, partition): (&str, i32),
         copy: impl FnOnce(&mut Log, i32) -> T,
     ) -> Result<T, ErrorCode> {
         let partition = self.ctx.replicas.by_name(topic, partition)?;
         let _files = partition.files.lock();
-        let mut state = partition.enter()?;
+        let mut state = partition.lock_unless_offline()?;
         if !state.is_leader() {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
@@ -42,7 +42,7 @@ impl BrokerService {
             TRANSACTION_STATE_TOPIC => ctx.transactions.is_loaded(index),
             SHARE_STATE_TOPIC => ctx.share_states.is_loaded(index),
             _ => match ctx.replicas.by_name(topic, index) {
-                Ok(partition) => partition.try_enter().is_some_and(|state| state.is_leader()),
+                Ok(partition) => partition.lock_unless_stalled().is_some_and(|state| state.is_leader()),
                 Err(_) => false,
             },
         };

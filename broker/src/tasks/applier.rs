@@ -17,7 +17,7 @@ use crate::replica::manager::LeadershipChange;
 use crate::replica::partition::Partition;
 
 /// Applies one change on a blocking thread. If that thread hangs in a log directory, it is abandoned once the directory is marked as skipped or goes offline. A new thread then applies the same change without that directory.
-pub(crate) async fn apply_aside(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) {
+pub(crate) async fn apply_on_blocking_thread(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) {
     loop {
         let hangs = ctx.replicas.applier_hangs();
         let (thread_ctx, thread_delta) = (ctx.clone(), delta.clone());
@@ -29,7 +29,7 @@ pub(crate) async fn apply_aside(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) 
 }
 
 /// Returns the current image as a delta from the empty image. Applying it retries the replica changes that have failed or were postponed.
-pub(crate) fn all(ctx: &Context) -> Arc<MetadataDelta> {
+pub(crate) fn full_delta(ctx: &Context) -> Arc<MetadataDelta> {
     let image = MetadataImage::clone(&ctx.metadata.image());
     let mut delta = MetadataDelta::between(MetadataImage::empty(), image);
 
@@ -43,7 +43,7 @@ pub(crate) fn all(ctx: &Context) -> Arc<MetadataDelta> {
 /// Applies one metadata change, and publishes the new image. This blocks on file operations.
 pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     // Revoke the previous thread's permission to apply metadata, in case that thread is still hung.
-    let attempt = ctx.replicas.begin_turn();
+    let attempt = ctx.replicas.begin_attempt();
 
     // Announce the image before the replicas and coordinators act on it. For example, a group shard that is loaded below checks its offsets against the topics in this image.
     let image = Arc::new(delta.after().clone());
@@ -55,7 +55,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     let is_broker = |r: &ConfigResource| r.kind == resource_type::BROKER;
     if delta.changes.configs.iter().any(is_broker) {
         ctx.settings.store(Arc::new(ctx.settings_source.broker(&image)));
-        follow_settings(ctx);
+        propagate_settings(ctx);
         log_ineffective_properties(ctx, delta);
         let (names, exempt) = (ctx.config.listener_names(), Some(&*ctx.config.inter_broker_listener));
         let quotas = ctx.settings_source.with_layers(&image, |layers| {
@@ -65,7 +65,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     }
 
     // Reload the keystores. The node reloads those of the controller listeners itself, because they are needed before the broker starts, and on nodes without a broker.
-    for stores in ctx.config.stores.iter().filter(|stores| !stores.is_of_controllers) {
+    for stores in ctx.config.stores.iter().filter(|stores| !stores.is_controller_listener) {
         stores.follow(ctx.config.node_id, &ctx.config.properties, delta);
     }
 
@@ -89,7 +89,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
 
     // Create and delete replicas, and change their roles. Stop if a disk hung and another thread has taken over, because that thread applies the whole change again.
     let changes = ctx.replicas.apply(delta, &attempt);
-    if attempt.is_over() {
+    if attempt.is_superseded() {
         return;
     }
 
@@ -103,11 +103,11 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     // Publish only now, so that no handler sees this broker as a leader before its replica is ready.
     ctx.metadata.publish(image);
     ctx.groups.metadata_changed(delta);
-    crate::hooks::changes::tell();
+    crate::hooks::changes::notify();
 
     // Send the next heartbeat early, because clients wait until every broker knows about a new topic.
     if delta.adds_or_removes_partitions() {
-        ctx.lifecycle.tell_applied();
+        ctx.lifecycle.notify_applied();
     }
 
     if !delta.changes.brokers.is_empty() {
@@ -127,7 +127,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
 }
 
 /// Passes the current settings to the components that keep their own copy.
-pub(crate) fn follow_settings(ctx: &Context) {
+pub(crate) fn propagate_settings(ctx: &Context) {
     let settings = ctx.settings.load();
     ctx.groups.set_assignment_intervals([
         settings.group_consumer_assignment_interval_ms,
@@ -137,7 +137,7 @@ pub(crate) fn follow_settings(ctx: &Context) {
 
     // The controller learns of cordoned directories from heartbeats, so send one early.
     if ctx.replicas.cordon(&settings.cordoned_log_dirs) {
-        ctx.lifecycle.tell_applied();
+        ctx.lifecycle.notify_applied();
     }
 }
 
@@ -171,7 +171,7 @@ fn log_ineffective_properties(ctx: &Context, delta: &MetadataDelta) {
 }
 
 /// Called when a leader has completed its recovery and starts serving. If the partition belongs to a coordinator's internal topic, loads the coordinator's state.
-pub(crate) fn recovered_leader(ctx: &Context, partition: &Arc<Partition>) {
+pub(crate) fn on_leader_recovered(ctx: &Context, partition: &Arc<Partition>) {
     update_coordinator(
         ctx,
         &LeadershipChange { partition: partition.clone(), leads: true, is_deleted: false },
@@ -193,7 +193,8 @@ fn update_coordinator(ctx: &Context, change: &LeadershipChange) {
 fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, change: &LeadershipChange) {
     let partition = &change.partition;
     let index = partition.name.partition;
-    let Ok((epoch, is_elected)) = partition.enter().map(|state| (state.leader_epoch, state.is_elected()))
+    let Ok((epoch, is_elected)) =
+        partition.lock_unless_offline().map(|state| (state.leader_epoch, state.is_elected()))
     else {
         // The partition cannot be locked, because its log directory has hung and gone offline.
         coordinator.resign(index, None);

@@ -18,7 +18,7 @@ use net::MemoryClaim;
 use net::tasks::Tasks;
 use parking_lot::Mutex;
 use protocol::compress::ALWAYS_ALLOWED;
-use storage::DoomedFiles;
+use storage::PendingDeletion;
 use storage::compaction::{CleanArgs, CleanError, Cleanable, Cleaned};
 use storage::dirs::Checkpoint;
 use storage::log::clean;
@@ -27,7 +27,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::replicated::{Replicated, View};
-use self::schedule::{LogId, Turns};
+use self::schedule::{LogId, Schedule};
 use self::space::SpaceGuard;
 use crate::blocking::blocking;
 use crate::clock;
@@ -91,7 +91,7 @@ pub(crate) fn roll_and_clean(
 
     // A log that is being moved or recovered must not be rolled either.
     cleaner.wait_for_cleanable(partition)?;
-    let rolled = partition.enter().ok()?.log.roll(clock::now_ms());
+    let rolled = partition.lock_unless_offline().ok()?.log.roll(clock::now_ms());
     if let Err(error) = rolled {
         cleaner.ctx.replicas.storage_failed(partition, &error);
         return None;
@@ -114,7 +114,7 @@ struct Cleaner {
 #[derive(Default)]
 struct State {
     workers: usize,
-    schedule: Turns,
+    schedule: Schedule,
     /// Tracks the fully replicated offset of each compacted log.
     replicated: HashMap<LogId, Replicated>,
 }
@@ -218,11 +218,12 @@ impl Cleaner {
         // A record must be durable before the older record with the same key is removed. The same holds for the marker that commits or aborts it, which can be anywhere below the high watermark.
         let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
-        let cleaned = if partition.enter().is_ok_and(|state| state.log.recovery_point() >= up_to) {
-            self.clean(claim, cleanable)
-        } else {
-            Err(CleanError::Stale)
-        };
+        let cleaned =
+            if partition.lock_unless_offline().is_ok_and(|state| state.log.recovery_point() >= up_to) {
+                self.clean(claim, cleanable)
+            } else {
+                Err(CleanError::Stale)
+            };
         let cleaned = cleaned.inspect_err(|error| self.failed(partition, error)).ok();
 
         // The periodic retention check has skipped this log during the cleaning.
@@ -290,8 +291,9 @@ impl Cleaner {
         // If the directory has reserved space, delete replaced segments without delay, so that they do not use up the reserve.
         let has_reserve = replicas.reserve_of(partition).is_enabled();
         let delay_ms = if has_reserve { 0 } else { partition.settings().log.file_delete_delay_ms };
-        let remove =
-            |old: DoomedFiles| old.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms));
+        let remove = |old: PendingDeletion| {
+            old.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms))
+        };
         let began = Instant::now();
         let cleaned = clean(lock, cleanable, args, remove)?;
 
@@ -311,7 +313,7 @@ impl Cleaner {
         self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
         replicas.write_checkpoint(Checkpoint::Cleaner);
         self.state.lock().schedule.succeeded(id_of(partition));
-        crate::hooks::changes::tell();
+        crate::hooks::changes::notify();
         Ok(cleaned)
     }
 
@@ -321,7 +323,7 @@ impl Cleaner {
             return true;
         }
 
-        let Some(state) = claim.partition.try_enter() else { return false };
+        let Some(state) = claim.partition.lock_unless_stalled() else { return false };
         let (is_leader, replicas) = (state.is_leader(), state.replicas.clone());
         drop(state);
         is_leader || {
@@ -410,7 +412,7 @@ fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> 
     }
 
     // Read both under the same lock. This periodic check must not mark an idle replica as active.
-    let mut state = partition.try_enter()?;
+    let mut state = partition.lock_unless_stalled()?;
     let found = state.without_activating().log.cleanable(clock::now_ms()).transpose()?;
     let view = View {
         is_leader: state.is_leader(),

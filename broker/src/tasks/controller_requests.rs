@@ -23,10 +23,10 @@ pub(crate) async fn run<T: Queued>(
             while items.try_recv().map(|item| queue.push(item)).is_ok() {}
 
             // Send the next request if it is due. Otherwise wait for the retry backoff, or for a new item.
-            let now_ms = net::steady_ms();
+            let now_ms = net::monotonic_ms();
             if let Some(request) = queue.poll(ctx.config.node_id, ctx.lifecycle.epoch(), now_ms) {
                 let response = call::<T>(&ctx, &request).await;
-                queue.step(response.as_ref().map_err(String::clone), net::steady_ms());
+                queue.step(response.as_ref().map_err(String::clone), net::monotonic_ms());
             } else if let Some(due_ms) = queue.next_deadline() {
                 tokio::time::sleep(millis(due_ms - now_ms)).await;
             } else {
@@ -42,7 +42,7 @@ pub(crate) async fn run<T: Queued>(
 pub(crate) async fn send_now<T: Queued>(ctx: &Context, mut batch: Vec<T>) -> Result<(), String> {
     let request = T::request(ctx.config.node_id, ctx.lifecycle.epoch(), &batch);
     let response = call::<T>(ctx, &request).await?;
-    T::settle(&mut batch, &response)
+    T::handle_response(&mut batch, &response)
 }
 
 async fn call<T: Queued>(ctx: &Context, request: &T::Request) -> Result<ResponseTo<T>, String> {

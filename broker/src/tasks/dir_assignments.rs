@@ -20,7 +20,7 @@ impl Queued for DirAssignment {
     const RETRY_MIN_MS: i64 = 100;
     const RETRY_MAX_MS: i64 = 10_000;
 
-    fn settle(batch: &mut Vec<Self>, response: &AssignReplicasToDirsResponse) -> Result<(), String> {
+    fn handle_response(batch: &mut Vec<Self>, response: &AssignReplicasToDirsResponse) -> Result<(), String> {
         match ErrorCode(response.error_code) {
             // A cluster with an old metadata version does not store directories.
             ErrorCode::NONE | ErrorCode::UNSUPPORTED_VERSION => batch.clear(),

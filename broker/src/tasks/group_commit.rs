@@ -34,16 +34,16 @@ pub(crate) async fn run(
 }
 
 /// Waits until the records that are currently waiting for a sync have been synced.
-pub(crate) async fn settled(replicas: &ReplicaManager) {
+pub(crate) async fn wait_for_syncs(replicas: &ReplicaManager) {
     let mut ack = None;
     let wait = |partition: &Arc<Partition>| {
-        let state = partition.try_enter()?;
+        let state = partition.lock_unless_stalled()?;
         partition.await_sync(&state, state.log.log_end_offset(), &mut ack)
     };
     let _registrations: Vec<_> =
         replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();
     if let Some(ack) = ack {
-        ack.settled().await;
+        ack.completed().await;
     }
 }
 

@@ -81,7 +81,7 @@ impl Queued for IsrProposal {
             .with_topics(topics.into_iter().map(topic).collect())
     }
 
-    fn settle(batch: &mut Vec<Self>, response: &AlterPartitionResponse) -> Result<(), String> {
+    fn handle_response(batch: &mut Vec<Self>, response: &AlterPartitionResponse) -> Result<(), String> {
         let code = ErrorCode(response.error_code);
         if code.is_error() {
             // Retry the whole batch. This includes STALE_BROKER_EPOCH, because the next registration brings a new epoch.

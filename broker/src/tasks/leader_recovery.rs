@@ -58,7 +58,7 @@ fn take_step(ctx: &Context, partition: &Arc<Partition>) -> bool {
         Ok(RecoveryStep::Propose(proposal)) => ctx.replicas.propose_isr(proposal),
         Ok(RecoveryStep::Leave) => ctx.replicas.report_lost(partition),
         Ok(RecoveryStep::Lead) => {
-            applier::recovered_leader(ctx, partition);
+            applier::on_leader_recovered(ctx, partition);
             return true;
         }
         Err(error) => {

@@ -74,7 +74,7 @@ async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> 
         }
 
         let rate = ctx.settings().replica_alter_log_dirs_io_max_bytes_per_second;
-        if ctx.throttles.log_dirs.is_exceeded(rate, net::steady_ms()) {
+        if ctx.throttles.log_dirs.is_exceeded(rate, net::monotonic_ms()) {
             tokio::time::sleep(RETRY_BACKOFF).await;
             continue;
         }
@@ -93,7 +93,7 @@ async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> 
         match copied {
             Ok(Progress::Copied(bytes)) => {
                 reserve.record_write(bytes);
-                ctx.throttles.log_dirs.record(bytes, net::steady_ms());
+                ctx.throttles.log_dirs.record(bytes, net::monotonic_ms());
             }
             // Report the new directory before the logs are swapped, and only once the copy is complete.
             Ok(Progress::CaughtUp) if !moving.is_assigned.load(Ordering::Acquire) => {
@@ -123,14 +123,14 @@ async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> 
 
     // Abort the move, and delete the copy.
     let (ctx, moving) = (ctx.clone(), moving.clone());
-    blocking(move || ctx.replicas.give_up(&moving)).await;
+    blocking(move || ctx.replicas.abort_move(&moving)).await;
     Ok(())
 }
 
 /// Whether the move cannot complete: it was aborted, the replica was deleted, or one of the two directories has failed.
 fn must_abort(ctx: &Context, moving: &Move) -> bool {
     let partition = &moving.partition;
-    moving.is_given_up()
+    moving.is_aborted()
         || partition.is_deleted()
         || partition.is_offline()
         || ctx.replicas.dirs()[moving.to].is_offline()
@@ -176,6 +176,6 @@ fn failed(ctx: &Context, moving: &Move, error: &MoveError) -> Result<(), String>
         }
         _ => ctx.replicas.dir_failed(moving.to, error),
     }
-    ctx.replicas.give_up(moving);
+    ctx.replicas.abort_move(moving);
     Ok(())
 }

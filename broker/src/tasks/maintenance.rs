@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use parking_lot::MutexGuard;
 use protocol::ErrorCode;
-use storage::DoomedFiles;
+use storage::PendingDeletion;
 use storage::dirs::{Checkpoint, remove_dir};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
@@ -109,7 +109,7 @@ pub(crate) async fn run(
                 run_with_timeout(move || apply_retention(&replicas)).await;
             }
             _ = producers.tick() => {
-                ctx.sessions.expire(settings.connections_max_idle_ms, net::steady_ms());
+                ctx.sessions.expire(settings.connections_max_idle_ms, net::monotonic_ms());
                 run_with_timeout(move || forget_producers(&replicas)).await;
             }
             () = until(next_removal) => {
@@ -199,8 +199,8 @@ pub(crate) fn sync_log<Guard>(
 
     // Prepare the job under the partition's lock.
     let (log_dir, job) = {
-        let mut state = partition.enter()?;
-        state.flushed_at_ms = net::steady_ms();
+        let mut state = partition.lock_unless_offline()?;
+        state.flushed_at_ms = net::monotonic_ms();
         (partition.log_dir(), state.log.prepare_flush(up_to))
     };
     let failed = |error| replicas.storage_failed_in(log_dir, partition, &error);
@@ -213,15 +213,15 @@ pub(crate) fn sync_log<Guard>(
     partition.traffic.flushed(began);
 
     // Record the result. It has no effect if the replica has moved to another directory in the meantime.
-    let completed = partition.enter()?.log.complete_flush(job, result);
+    let completed = partition.lock_unless_offline()?.log.complete_flush(job, result);
     completed.map_err(failed)
 }
 
 fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
     let up_to = {
-        let Some(state) = partition.try_enter() else { return };
+        let Some(state) = partition.lock_unless_stalled() else { return };
         let log_end = state.log.log_end_offset();
-        let due = net::steady_ms().saturating_sub(state.flushed_at_ms) >= state.settings.log.flush_ms;
+        let due = net::monotonic_ms().saturating_sub(state.flushed_at_ms) >= state.settings.log.flush_ms;
         (due && state.log.recovery_point() < log_end).then_some(log_end)
     };
     if let Some(up_to) = up_to {
@@ -232,7 +232,7 @@ fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
 /// Removes the state of producers that have been idle for `producer.id.expiration.ms`.
 fn forget_producers(replicas: &ReplicaManager) {
     for partition in replicas.all().iter().filter(|p| !p.is_offline()) {
-        let Some(mut state) = partition.try_enter() else { continue };
+        let Some(mut state) = partition.lock_unless_stalled() else { continue };
         state.without_activating().log.expire_producers(clock::now_ms());
     }
 }
@@ -248,7 +248,7 @@ pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partitio
         return;
     }
     let files = partition.files.try_lock();
-    if let Some(state) = partition.try_enter() {
+    if let Some(state) = partition.lock_unless_stalled() {
         apply_retention_locked(replicas, partition, files, state);
     }
 }
@@ -276,7 +276,7 @@ pub(crate) fn apply_retention_locked(
             }
             log.apply_retention(clock::now_ms())
         }
-        None => Ok(DoomedFiles::default()),
+        None => Ok(PendingDeletion::default()),
     });
     if is_idle {
         // The retention check may have loaded the indexes, so release them again.
@@ -296,7 +296,7 @@ pub(crate) fn apply_retention_locked(
 
     // Schedule the removal of the files. Each segment has exactly one `.log.deleted` file.
     match removed {
-        Ok(DoomedFiles { paths, .. }) => {
+        Ok(PendingDeletion { paths, .. }) => {
             let segments = paths
                 .iter()
                 .filter(|path| path.as_os_str().as_encoded_bytes().ends_with(b".log.deleted"))

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordinator::transaction::Order;
+use coordinator::transaction::PendingMarkers;
 use coordinator::transaction::markers::{Markers, Piece, Route};
 use net::client::{ClientError, Connection};
 use protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
@@ -61,7 +61,7 @@ struct CompletedRequest {
 /// Writes the markers of the received transactions, until cancelled.
 pub(crate) async fn run(
     ctx: Arc<Context>,
-    mut transactions_rx: mpsc::UnboundedReceiver<Order>,
+    mut transactions_rx: mpsc::UnboundedReceiver<PendingMarkers>,
     cancel: CancellationToken,
 ) {
     let mut sender = Sender {
@@ -111,11 +111,11 @@ struct Sender {
     pools: HashMap<i32, ConnectionPool>,
     requests: JoinSet<CompletedRequest>,
     /// Transactions whose markers are all written, but whose completion record is not in the log yet.
-    unwritten: Vec<Order>,
+    unwritten: Vec<PendingMarkers>,
 }
 
 impl Sender {
-    fn add(&mut self, transaction: Order) {
+    fn add(&mut self, transaction: PendingMarkers) {
         self.markers.add(transaction, &|topic, partition| route(&self.ctx, topic, partition));
     }
 
@@ -166,7 +166,7 @@ impl Sender {
             }
         };
 
-        self.markers.answered(completed.pieces, response.as_ref());
+        self.markers.on_response(completed.pieces, response.as_ref());
     }
 
     /// Writes the completion record of each transaction whose markers are all written.
@@ -222,7 +222,7 @@ async fn write_markers(
     // Stop waiting if the broker leaves the cluster, so that the markers can go to the new leaders.
     tokio::select! {
         exchange = exchange => exchange,
-        () = ctx.metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),
+        () = ctx.metadata.wait_until_fenced(broker) => Err(ClientError::Disconnected),
     }
 }
 

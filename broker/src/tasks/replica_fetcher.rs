@@ -26,7 +26,7 @@ use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use crate::context::Context;
-use crate::replica::followed_leader::FollowOrder;
+use crate::replica::followed_leader::FollowRequest;
 use fetcher::Input;
 pub use high_watermarks::HIGH_WATERMARK_CLIENT;
 
@@ -36,9 +36,13 @@ type Key = (Uuid, i32);
 /// The identity of a fetcher: the leading broker and the log directory.
 type FetcherId = (i32, usize);
 
-/// Passes each [`FollowOrder`], which names the leader that a replica must follow, to the fetcher for that
+/// Passes each [`FollowRequest`], which names the leader that a replica must follow, to the fetcher for that
 /// leader. Starts fetchers as needed, and runs until cancelled.
-pub(crate) async fn run(ctx: Arc<Context>, mut commands: mpsc::UnboundedReceiver<FollowOrder>, tasks: Tasks) {
+pub(crate) async fn run(
+    ctx: Arc<Context>,
+    mut commands: mpsc::UnboundedReceiver<FollowRequest>,
+    tasks: Tasks,
+) {
     let cancelled = tasks.cancelled();
     let mut fetchers: HashMap<FetcherId, mpsc::UnboundedSender<Input>> = HashMap::new();
     let mut leaders: HashMap<Key, FetcherId> = HashMap::new();

@@ -71,7 +71,7 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
         // Take a directory offline if it has hung for too long.
         for (dir_index, dir) in replicas.dirs().iter().enumerate() {
             if !dir.is_offline() && stall_detector.hangs_for(dir_index) >= timeout {
-                replicas.give_up_dir(dir_index, timeout);
+                replicas.fail_hung_dir(dir_index, timeout);
             }
         }
 

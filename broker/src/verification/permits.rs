@@ -14,7 +14,7 @@ pub(crate) enum Permit {
     /// The batch may be appended, subject to this verification guard. `None` if no guard has to be checked.
     Append(Option<VerificationGuard>),
     /// The batch is rejected with this error, and optionally a custom error message.
-    Refused(ErrorCode, Option<String>),
+    Rejected(ErrorCode, Option<String>),
     /// The client is not authorized to write to the partition, or an error was injected. The error is returned
     /// without revealing whether the topic exists.
     Forbidden(ErrorCode),
@@ -24,14 +24,14 @@ pub(crate) enum Permit {
 #[derive(Debug)]
 pub(crate) struct Permits {
     pub(crate) each: Vec<Permit>,
-    pub(crate) asked: Option<Asked>,
+    pub(crate) pending: Option<PendingVerification>,
 }
 
 /// A verification that was sent to the coordinator for some of the request's partitions.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct PendingVerification {
     /// The positions of those partitions in the request.
-    pub(crate) places: Vec<usize>,
+    pub(crate) positions: Vec<usize>,
     pub(crate) protocol: Protocol,
     pub(crate) codes: Arc<OnceLock<Vec<ErrorCode>>>,
     pub(crate) retries: Retries,
@@ -39,20 +39,22 @@ pub(crate) struct Asked {
 
 impl Permits {
     /// Returns the retry schedule if the verification must be sent to the coordinator again.
-    pub(crate) fn unanswered(&self) -> Option<Retries> {
-        let Asked { codes, retries, .. } = self.asked.as_ref()?;
-        codes.get().is_some_and(|codes| retries.is_asking_again(codes)).then_some(*retries)
+    pub(crate) fn pending_retry(&self) -> Option<Retries> {
+        let PendingVerification { codes, retries, .. } = self.pending.as_ref()?;
+        codes.get().is_some_and(|codes| retries.should_retry(codes)).then_some(*retries)
     }
 
     /// Returns the final permits, with the coordinator's response applied.
     pub(crate) fn take(self) -> std::vec::IntoIter<Permit> {
-        let Self { mut each, asked } = self;
-        if let Some(Asked { places, protocol, codes, .. }) = asked {
+        let Self { mut each, pending } = self;
+        if let Some(PendingVerification { positions, protocol, codes, .. }) = pending {
             let codes = codes.get().map_or(&[][..], Vec::as_slice);
-            for (index, position) in places.into_iter().enumerate() {
+            for (index, position) in positions.into_iter().enumerate() {
                 let code = codes.get(index).copied().unwrap_or(ErrorCode::NETWORK_EXCEPTION);
                 match (code, &mut each[position]) {
-                    (ErrorCode::NONE, Permit::Append(guard)) => *guard = protocol.guard_after_answer(*guard),
+                    (ErrorCode::NONE, Permit::Append(guard)) => {
+                        *guard = protocol.guard_after_verification(*guard)
+                    }
                     (code, permit) => *permit = rejection(code, protocol),
                 }
             }
@@ -68,18 +70,18 @@ impl Permits {
 fn rejection(code: ErrorCode, protocol: Protocol) -> Permit {
     match code {
         ErrorCode::INVALID_TXN_STATE => {
-            Permit::Refused(code, Some("Partition was not added to the transaction".to_owned()))
+            Permit::Rejected(code, Some("Partition was not added to the transaction".to_owned()))
         }
-        ErrorCode::CONCURRENT_TRANSACTIONS if protocol == Protocol::Implicit => Permit::Refused(code, None),
+        ErrorCode::CONCURRENT_TRANSACTIONS if protocol == Protocol::Implicit => Permit::Rejected(code, None),
         ErrorCode::CONCURRENT_TRANSACTIONS
         | ErrorCode::NETWORK_EXCEPTION
         | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
         | ErrorCode::COORDINATOR_NOT_AVAILABLE
         | ErrorCode::NOT_COORDINATOR => {
             let reason = "Unable to verify the partition has been added to the transaction. Underlying error";
-            Permit::Refused(ErrorCode::NOT_ENOUGH_REPLICAS, Some(format!("{reason}: {}", code.name())))
+            Permit::Rejected(ErrorCode::NOT_ENOUGH_REPLICAS, Some(format!("{reason}: {}", code.name())))
         }
-        code => Permit::Refused(code, None),
+        code => Permit::Rejected(code, None),
     }
 }
 
@@ -90,7 +92,7 @@ mod tests {
     #[test]
     fn coordinator_errors_are_translated_so_that_producers_retry() {
         let told = |code, protocol| match rejection(code, protocol) {
-            Permit::Refused(code, _) => code,
+            Permit::Rejected(code, _) => code,
             Permit::Append(_) | Permit::Forbidden(_) => ErrorCode::NONE,
         };
         let concurrent = ErrorCode::CONCURRENT_TRANSACTIONS;

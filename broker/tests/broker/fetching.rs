@@ -254,16 +254,16 @@ async fn read_committed_finds_aborted_transactions_in_an_apache_kafka_log() {
     broker.create_topic("txn", 1).await;
     let broker = broker
         .restart_after(|data| {
-            let folder = data.join("txn-0");
+            let dir = data.join("txn-0");
             std::fs::remove_file(data.join(".kafka_cleanshutdown")).unwrap();
-            std::fs::remove_dir_all(&folder).unwrap();
-            std::fs::create_dir(&folder).unwrap();
+            std::fs::remove_dir_all(&dir).unwrap();
+            std::fs::create_dir(&dir).unwrap();
             let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/storage/testdata/txn");
             for entry in std::fs::read_dir(golden).unwrap() {
                 let name = entry.as_ref().unwrap().file_name().into_string().unwrap();
                 if let Some((offset, kind)) = name.strip_prefix("txn-0-").and_then(|n| n.split_once('.')) {
                     let to = format!("{:020}.{kind}", offset.parse::<u64>().unwrap());
-                    std::fs::copy(entry.unwrap().path(), folder.join(to)).unwrap();
+                    std::fs::copy(entry.unwrap().path(), dir.join(to)).unwrap();
                 }
             }
         })

@@ -142,8 +142,8 @@ async fn malformed_request_closes_only_its_own_connection() {
     }
     let mut client = Client::connect(broker.address()).await;
     client.send_raw(&[0, 18, 0, 99, 0, 0, 0, 7, 0xff, 0xff, 0, 2, 3]).await;
-    let answer = client.receive_raw().await;
-    assert_eq!(&answer[..6], [0, 0, 0, 7, 0, 35]);
+    let outcome = client.receive_raw().await;
+    assert_eq!(&outcome[..6], [0, 0, 0, 7, 0, 35]);
     broker.stop().await;
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use minikafka_broker::refusals::{self, Partitions, Subject};
 use minikafka_broker::{BrokerService, ConnectionState};
-use net::{ConnectionInfo, Outbox, Reception, RequestOutcome, Service};
+use net::{ConnectionInfo, ConnectionSetup, Outbox, RequestOutcome, Service};
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::*;
 use protocol::old_versions::{Translation, advertised, is_old};
@@ -42,15 +42,15 @@ impl Steered {
     ) -> Option<(Vec<u8>, ErrorCode)> {
         let mut out = Outbox::new();
         let (outcome, mut error) = refusals::with_first_error(|| match refusal {
-            Some((code, only)) => self.broker.refuse(&mut self.connection, frame, &mut out, code, only),
+            Some((code, only)) => self.broker.inject_error(&mut self.connection, frame, &mut out, code, only),
             None => self.broker.call(&mut self.connection, frame, &mut out),
         });
         match outcome {
-            RequestOutcome::Answered => {}
-            RequestOutcome::Pending(mut answer) | RequestOutcome::Exclusive(mut answer) => {
+            RequestOutcome::Responded => {}
+            RequestOutcome::Pending(mut response) | RequestOutcome::Exclusive(mut response) => {
                 let poll = poll_fn(|cx| {
                     let polled;
-                    (polled, error) = refusals::with_first_error(|| answer.as_mut().poll(cx));
+                    (polled, error) = refusals::with_first_error(|| response.as_mut().poll(cx));
                     polled
                 });
                 out = poll.await?;

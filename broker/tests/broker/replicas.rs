@@ -73,8 +73,8 @@ async fn recreated_topic_starts_empty() {
         let code = ErrorCode(response.responses[0].partitions[0].error_code);
         assert_eq!(code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "a fetch waited for the topic");
     }
-    let folders = std::fs::read_dir(broker.data()).unwrap();
-    let names = folders.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let dirs = std::fs::read_dir(broker.data()).unwrap();
+    let names = dirs.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let deleted: Vec<_> = names.filter(|name| name.starts_with("t-")).collect();
     assert!(deleted.len() == 6 && deleted.iter().all(|name| name.ends_with("-delete")), "{deleted:?}");
     broker.stop().await;
@@ -212,9 +212,9 @@ async fn retried_batch_is_deduplicated_after_a_log_dir_move() {
     // The copy has only the last record.
     delete_five(&mut client).await;
     let dirs = [broker.data(), broker.data().with_file_name("data2")];
-    let kept = dirs.map(|dir| std::fs::read_to_string(dir.join("log-start-offset-checkpoint")));
-    let kept: String = kept.into_iter().flatten().collect();
-    assert!(kept.contains("t 0 5\n"), "otherwise the records come back after a crash: {kept}");
+    let retained = dirs.map(|dir| std::fs::read_to_string(dir.join("log-start-offset-checkpoint")));
+    let retained: String = retained.into_iter().flatten().collect();
+    assert!(retained.contains("t 0 5\n"), "otherwise the records come back after a crash: {retained}");
 
     let (from, to) = match broker.data().join("t-0").exists() {
         true => (broker.data(), broker.data().with_file_name("data2")),

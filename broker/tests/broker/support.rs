@@ -186,8 +186,8 @@ impl ControllerChannel for Channel {
         if self.0.is_silent.load(Ordering::Relaxed) {
             return Box::pin(async { Err(ControllerUnavailable) });
         }
-        let answer = self.0.answer(&request);
-        Box::pin(async move { Ok(answer) })
+        let response = self.0.answer(&request);
+        Box::pin(async move { Ok(response) })
     }
 }
 

@@ -55,11 +55,11 @@ impl Producer {
             .with_producer_id(ProducerId(-1))
             .with_producer_epoch(-1);
         loop {
-            let answer: InitProducerIdResponse =
+            let response: InitProducerIdResponse =
                 self.client.call(ApiKey::INIT_PRODUCER_ID, version, &request).await;
-            match ErrorCode(answer.error_code) {
+            match ErrorCode(response.error_code) {
                 ErrorCode::NONE => {
-                    (self.producer_id, self.epoch) = (answer.producer_id, answer.producer_epoch);
+                    (self.producer_id, self.epoch) = (response.producer_id, response.producer_epoch);
                     self.sequence = 0;
                     return;
                 }
@@ -87,11 +87,11 @@ impl Producer {
                 .with_v3_and_below_topics(topics),
         };
         loop {
-            let answer: AddPartitionsToTxnResponse =
+            let response: AddPartitionsToTxnResponse =
                 self.client.call(ApiKey::ADD_PARTITIONS_TO_TXN, version, &request).await;
             let results = match version {
-                4.. => &answer.results_by_transaction[0].topic_results,
-                _ => &answer.results_by_topic_v3_and_below,
+                4.. => &response.results_by_transaction[0].topic_results,
+                _ => &response.results_by_topic_v3_and_below,
             };
             let error = ErrorCode(results[0].results_by_partition[0].partition_error_code);
             if error != ErrorCode::CONCURRENT_TRANSACTIONS {
@@ -108,9 +108,9 @@ impl Producer {
         batch.push_pair(since.as_millis() as i64, None, Some(b"record"));
         let request = produce(11, broker, topic, -1, batch.build().freeze())
             .with_transactional_id(Some(self.id.clone()));
-        let answer: ProduceResponse = self.client.call(ApiKey::PRODUCE, 11, &request).await;
+        let response: ProduceResponse = self.client.call(ApiKey::PRODUCE, 11, &request).await;
         self.sequence += 1;
-        ErrorCode(answer.responses[0].partition_responses[0].error_code)
+        ErrorCode(response.responses[0].partition_responses[0].error_code)
     }
 
     async fn end(&mut self, version: i16, commit: bool) -> ErrorCode {
@@ -119,12 +119,12 @@ impl Producer {
             .with_producer_id(self.producer_id)
             .with_producer_epoch(self.epoch)
             .with_committed(commit);
-        let answer: EndTxnResponse = self.client.call(ApiKey::END_TXN, version, &request).await;
-        if version >= 5 && answer.error_code == 0 {
-            (self.producer_id, self.epoch) = (answer.producer_id, answer.producer_epoch);
+        let response: EndTxnResponse = self.client.call(ApiKey::END_TXN, version, &request).await;
+        if version >= 5 && response.error_code == 0 {
+            (self.producer_id, self.epoch) = (response.producer_id, response.producer_epoch);
             self.sequence = 0;
         }
-        ErrorCode(answer.error_code)
+        ErrorCode(response.error_code)
     }
 }
 
@@ -144,8 +144,8 @@ async fn stable_at(broker: &TestBroker, offset: i64) -> usize {
     let mut is_stable = false;
     loop {
         let request = fetch(12, broker, "t", 0).with_isolation_level(1).with_max_wait_ms(10);
-        let answer: FetchResponse = client.call(ApiKey::FETCH, 12, &request).await;
-        let found = &answer.responses[0].partitions[0];
+        let response: FetchResponse = client.call(ApiKey::FETCH, 12, &request).await;
+        let found = &response.responses[0].partitions[0];
         // A response may have a newer offset than records, or no records while the disk is slow.
         if is_stable && found.records.as_ref().is_some_and(|records| !records.is_empty()) {
             return found.aborted_transactions.as_ref().map_or(0, Vec::len);
@@ -175,9 +175,9 @@ async fn transactions_commit_and_abort_in_every_api_version() {
                 .with_producer_id(producer.producer_id)
                 .with_producer_epoch(producer.epoch)
                 .with_group_id(GroupId("g".into()));
-            let answer: AddOffsetsToTxnResponse =
+            let response: AddOffsetsToTxnResponse =
                 producer.client.call(ApiKey::ADD_OFFSETS_TO_TXN, version, &request).await;
-            assert_eq!(answer.error_code, 0, "v{version}");
+            assert_eq!(response.error_code, 0, "v{version}");
             assert_eq!(producer.end(version, true).await, ErrorCode::NONE, "v{version}");
         }
     }
@@ -216,9 +216,9 @@ async fn transactions_are_found_described_and_listed() {
             4.. => FindCoordinatorRequest::default().with_coordinator_keys(vec![key]),
             _ => FindCoordinatorRequest::default().with_key(key),
         };
-        let answer: FindCoordinatorResponse =
+        let response: FindCoordinatorResponse =
             client.call(ApiKey::FIND_COORDINATOR, version, &request.with_key_type(1)).await;
-        let node = answer.coordinators.first().map_or(answer.node_id, |found| found.node_id);
+        let node = response.coordinators.first().map_or(response.node_id, |found| found.node_id);
         assert_eq!(node.0, 1, "v{version}");
     }
     let mut open = Producer::begin(&broker, "open", 5, 60_000).await;
@@ -227,8 +227,9 @@ async fn transactions_are_found_described_and_listed() {
 
     let ids = ["open", "idle", "none", ""].map(transactional_id).to_vec();
     let request = DescribeTransactionsRequest::default().with_transactional_ids(ids);
-    let answer: DescribeTransactionsResponse = client.call(ApiKey::DESCRIBE_TRANSACTIONS, 0, &request).await;
-    let states = &answer.transaction_states;
+    let response: DescribeTransactionsResponse =
+        client.call(ApiKey::DESCRIBE_TRANSACTIONS, 0, &request).await;
+    let states = &response.transaction_states;
     assert_eq!((states[0].transaction_state.as_str(), states[0].producer_id), ("Ongoing", open.producer_id));
     assert_eq!((states[0].topics[0].topic.as_str(), &states[0].topics[0].partitions), ("t", &vec![0]));
     assert_eq!((states[1].transaction_state.as_str(), states[1].transaction_start_time_ms), ("Empty", -1));
@@ -249,19 +250,19 @@ async fn transactions_are_found_described_and_listed() {
         (2, all().with_transactional_id_pattern(Some("pe".into())), &[]),
     ];
     for (version, request, expected) in cases {
-        let answer: ListTransactionsResponse =
+        let response: ListTransactionsResponse =
             client.call(ApiKey::LIST_TRANSACTIONS, version, &request).await;
         let found: Vec<_> =
-            answer.transaction_states.iter().map(|state| state.transactional_id.as_str()).collect();
+            response.transaction_states.iter().map(|state| state.transactional_id.as_str()).collect();
         assert_eq!(found, expected, "{request:?}");
         assert_eq!(
-            answer.unknown_state_filters.len(),
+            response.unknown_state_filters.len(),
             request.state_filters.iter().filter(|name| *name == "Odd").count()
         );
     }
     let bad = all().with_transactional_id_pattern(Some("(".into()));
-    let answer: ListTransactionsResponse = client.call(ApiKey::LIST_TRANSACTIONS, 2, &bad).await;
-    assert_eq!(ErrorCode(answer.error_code), ErrorCode::INVALID_REGULAR_EXPRESSION);
+    let response: ListTransactionsResponse = client.call(ApiKey::LIST_TRANSACTIONS, 2, &bad).await;
+    assert_eq!(ErrorCode(response.error_code), ErrorCode::INVALID_REGULAR_EXPRESSION);
     broker.stop().await;
 }
 

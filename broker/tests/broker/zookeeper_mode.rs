@@ -77,16 +77,16 @@ impl ControllerChannel for Channel {
         Some(self.epoch.load(Ordering::Relaxed))
     }
 
-    fn answer_here(&self, request: Bytes) -> ControllerCall {
+    fn call_local(&self, request: Bytes) -> ControllerCall {
         let header = RequestHeader::parse(&request).unwrap();
         self.here.lock().unwrap().push(header.api_key);
         let mut response = BytesMut::new();
         put_response_header(header.api_key, header.api_version, header.correlation_id, &mut response);
-        let answer = ControlledShutdownResponse {
+        let outcome = ControlledShutdownResponse {
             error_code: ErrorCode::STALE_CONTROLLER_EPOCH.code(),
             ..ControlledShutdownResponse::default()
         };
-        Encodable::encode(&answer, &mut response, header.api_version).unwrap();
+        Encodable::encode(&outcome, &mut response, header.api_version).unwrap();
         Box::pin(async move { Ok(ControllerResponse { response: response.freeze(), committed_offset: -1 }) })
     }
 }
@@ -364,9 +364,9 @@ async fn clients_wait_for_the_first_update_metadata() {
     assert!(versions.supported_features.is_empty());
     client.send(ApiKey::METADATA, 9, &MetadataRequest::default().with_topics(None)).await;
     let shutdown = ControlledShutdownRequest { broker_id: 1, broker_epoch: 1 };
-    let answer: ControlledShutdownResponse =
+    let response: ControlledShutdownResponse =
         starting.controller.call(ApiKey::CONTROLLED_SHUTDOWN, 3, &shutdown).await;
-    assert_eq!(answer.error_code, ErrorCode::STALE_CONTROLLER_EPOCH.code());
+    assert_eq!(response.error_code, ErrorCode::STALE_CONTROLLER_EPOCH.code());
     assert_eq!(*starting.channel.here.lock().unwrap(), [ApiKey::CONTROLLED_SHUTDOWN]);
     assert_eq!(starting.tell(&cluster()).await, ErrorCode::NONE);
     let metadata: MetadataResponse = client.receive(ApiKey::METADATA, 9).await;

@@ -121,11 +121,11 @@ impl Admin {
                 .with_permission_type(acl.permission.code())
         });
         let request = CreateAclsRequest::default().with_creations(creations.collect());
-        let answer = self.client.send(Target::Controller, &request).await?;
+        let response = self.client.send(Target::Controller, &request).await?;
 
-        let each = acls.iter().zip(&answer.body.results).map(|(acl, result)| {
+        let each = acls.iter().zip(&response.body.results).map(|(acl, result)| {
             let message = result.error_message.as_deref();
-            (acl.clone(), accepted("CreateAcls", &answer.node, result.error_code, message))
+            (acl.clone(), accepted("CreateAcls", &response.node, result.error_code, message))
         });
         Ok(each.collect())
     }
@@ -159,10 +159,15 @@ impl Admin {
             .with_host_filter(filter.host_filter)
             .with_operation(filter.operation)
             .with_permission_type(filter.permission_type);
-        let answer = self.client.send(Target::Any, &request).await?;
-        accepted("DescribeAcls", &answer.node, answer.body.error_code, answer.body.error_message.as_deref())?;
+        let response = self.client.send(Target::Any, &request).await?;
+        accepted(
+            "DescribeAcls",
+            &response.node,
+            response.body.error_code,
+            response.body.error_message.as_deref(),
+        )?;
 
-        let all = answer.body.resources.iter().flat_map(|r| r.acls.iter().map(move |acl| (r, acl)));
+        let all = response.body.resources.iter().flat_map(|r| r.acls.iter().map(move |acl| (r, acl)));
         let all = all.filter_map(|(r, acl)| {
             let resource = (r.resource_type, r.resource_name.as_str(), r.pattern_type);
             Acl::read(resource, &acl.principal, &acl.host, (acl.operation, acl.permission_type))
@@ -177,14 +182,14 @@ impl Admin {
     /// The cluster has no authorizer, rejects the request, or does not respond in time.
     pub async fn delete_acls(&self, filter: &AclFilter) -> Result<Each<Acl, ()>> {
         let request = DeleteAclsRequest::default().with_filters(vec![filter.in_message()]);
-        let answer = self.client.send(Target::Controller, &request).await?;
-        let found = answer.body.filter_results.into_iter().next().unwrap_or_default();
-        accepted("DeleteAcls", &answer.node, found.error_code, found.error_message.as_deref())?;
+        let response = self.client.send(Target::Controller, &request).await?;
+        let found = response.body.filter_results.into_iter().next().unwrap_or_default();
+        accepted("DeleteAcls", &response.node, found.error_code, found.error_message.as_deref())?;
 
         let each = found.matching_acls.iter().filter_map(|m| {
             let resource = (m.resource_type, m.resource_name.as_str(), m.pattern_type);
             let acl = Acl::read(resource, &m.principal, &m.host, (m.operation, m.permission_type))?;
-            Some((acl, accepted("DeleteAcls", &answer.node, m.error_code, m.error_message.as_deref())))
+            Some((acl, accepted("DeleteAcls", &response.node, m.error_code, m.error_message.as_deref())))
         });
         Ok(each.collect())
     }

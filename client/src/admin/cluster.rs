@@ -56,9 +56,9 @@ impl Admin {
             let request = request.clone().with_include_fenced_brokers(version >= 2);
             if version == 0 { request } else { request.with_endpoint_type(endpoint) }
         };
-        let answer = self.client.call_as(Target::Any, request).await?;
-        let body = answer.body;
-        accepted("DescribeCluster", &answer.node, body.error_code, body.error_message.as_deref())?;
+        let response = self.client.call_as(Target::Any, request).await?;
+        let body = response.body;
+        accepted("DescribeCluster", &response.node, body.error_code, body.error_message.as_deref())?;
 
         let (fenced, nodes) = body.brokers.iter().partition::<Vec<_>, _>(|broker| broker.is_fenced);
         let nodes_of =
@@ -91,8 +91,8 @@ impl Admin {
         let nodes = self.describe_cluster().await?.nodes;
         let requests = nodes.into_iter().map(|node| async {
             let shared = Arc::new(node.clone());
-            let answer = self.client.ask(&shared, &|_| versions_request()).await;
-            let versions = answer.map(|answer| NodeVersions { node: shared, versions: answer.body });
+            let response = self.client.send_once(&shared, &|_| versions_request()).await;
+            let versions = response.map(|response| NodeVersions { node: shared, versions: response.body });
             (node, versions)
         });
         Ok(join_all(requests).await)

@@ -138,8 +138,8 @@ impl Admin {
     ///
     /// The broker rejects the request, or does not respond in time.
     pub async fn list_config_resources(&self) -> Result<Vec<Resource>> {
-        let answer = self.client.call_checked(Target::Any, &ListConfigResourcesRequest::default()).await?;
-        let all = answer.config_resources.iter();
+        let response = self.client.call_checked(Target::Any, &ListConfigResourcesRequest::default()).await?;
+        let all = response.config_resources.iter();
         Ok(all
             .filter_map(|found| Resource::from_message(found.resource_type, &found.resource_name))
             .collect())
@@ -180,17 +180,17 @@ impl Admin {
             let request = DescribeConfigsRequest::default()
                 .with_resources(requested.collect())
                 .with_include_synonyms(true);
-            let answer = self.client.send(target, &request).await?;
+            let response = self.client.send(target, &request).await?;
 
             // Results are not in the order of the request: unauthorized resources come last.
-            let results = answer.body.results.iter();
+            let results = response.body.results.iter();
             let results = results
                 .map(|found| ((found.resource_type, found.resource_name.to_string()), found))
                 .collect();
             for (resource, ()) in resources {
                 let entries = result_for(resource, &results).and_then(|found| {
                     let message = found.error_message.as_deref();
-                    accepted("DescribeConfigs", &answer.node, found.error_code, message)?;
+                    accepted("DescribeConfigs", &response.node, found.error_code, message)?;
                     Ok(found.configs.iter().map(entry).collect())
                 });
                 each.push((resource.clone(), entries));
@@ -231,16 +231,16 @@ impl Admin {
                     .with_configs(changes.iter().map(alterable).collect())
             });
             let request = IncrementalAlterConfigsRequest::default().with_resources(changed.collect());
-            let answer = self.client.send(target, &request).await?;
+            let response = self.client.send(target, &request).await?;
 
-            let results = answer.body.responses.iter();
+            let results = response.body.responses.iter();
             let results = results
                 .map(|found| ((found.resource_type, found.resource_name.to_string()), found))
                 .collect();
             for (resource, _) in resources {
                 let result = result_for(resource, &results).and_then(|found| {
                     let message = found.error_message.as_deref();
-                    accepted("IncrementalAlterConfigs", &answer.node, found.error_code, message)
+                    accepted("IncrementalAlterConfigs", &response.node, found.error_code, message)
                 });
                 each.push((resource.clone(), result));
             }

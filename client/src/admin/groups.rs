@@ -119,10 +119,10 @@ impl Admin {
     ///
     /// The broker does not respond in time.
     pub async fn list_groups_of(&self, broker: i32) -> Result<Vec<GroupListing>> {
-        let answer = self.client.call_as(Target::Node(broker), |_| ListGroupsRequest::default()).await?;
-        accepted("ListGroups", &answer.node, answer.body.error_code, None)?;
+        let response = self.client.call_as(Target::Node(broker), |_| ListGroupsRequest::default()).await?;
+        accepted("ListGroups", &response.node, response.body.error_code, None)?;
 
-        let listings = answer.body.groups.into_iter().map(|group| GroupListing {
+        let listings = response.body.groups.into_iter().map(|group| GroupListing {
             id: group.group_id.to_string(),
             protocol: group.protocol_type.to_string(),
             state: group.group_state.to_string(),
@@ -152,12 +152,12 @@ impl Admin {
         });
         let request =
             LeaveGroupRequest::default().with_group_id(GroupId(text(group))).with_members(members.collect());
-        let answer = self.client.send(Target::Group(group), &request).await?;
-        accepted("LeaveGroup", &answer.node, answer.body.error_code, None)?;
+        let response = self.client.send(Target::Group(group), &request).await?;
+        accepted("LeaveGroup", &response.node, response.body.error_code, None)?;
 
-        let each = answer.body.members.iter();
+        let each = response.body.members.iter();
         Ok(each
-            .map(|m| (m.member_id.to_string(), accepted("LeaveGroup", &answer.node, m.error_code, None)))
+            .map(|m| (m.member_id.to_string(), accepted("LeaveGroup", &response.node, m.error_code, None)))
             .collect())
     }
 
@@ -187,15 +187,15 @@ impl Admin {
 
     async fn describe_classic_group(&self, group: &str) -> Result<GroupDescription> {
         let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text(group))]);
-        let answer = self.client.send(Target::Group(group), &request).await?;
-        let found = answer.body.groups.into_iter().next().unwrap_or_default();
-        accepted("DescribeGroups", &answer.node, found.error_code, found.error_message.as_deref())?;
+        let response = self.client.send(Target::Group(group), &request).await?;
+        let found = response.body.groups.into_iter().next().unwrap_or_default();
+        accepted("DescribeGroups", &response.node, found.error_code, found.error_message.as_deref())?;
         Ok(GroupDescription {
             id: group.to_owned(),
             state: found.group_state.to_string(),
             protocol: found.protocol_type.to_string(),
             assignor: found.protocol_data.to_string(),
-            coordinator: answer.node.id,
+            coordinator: response.node.id,
             epoch: None,
             target_epoch: None,
             members: found.members.into_iter().map(classic_member).collect(),
@@ -204,15 +204,15 @@ impl Admin {
 
     async fn describe_new_group(&self, group: &str) -> Result<GroupDescription> {
         let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(group))]);
-        let answer = self.client.send(Target::Group(group), &request).await?;
-        let found = answer.body.groups.into_iter().next().unwrap_or_default();
-        accepted("ConsumerGroupDescribe", &answer.node, found.error_code, found.error_message.as_deref())?;
+        let response = self.client.send(Target::Group(group), &request).await?;
+        let found = response.body.groups.into_iter().next().unwrap_or_default();
+        accepted("ConsumerGroupDescribe", &response.node, found.error_code, found.error_message.as_deref())?;
         Ok(GroupDescription {
             id: group.to_owned(),
             state: found.group_state.to_string(),
             protocol: "consumer".to_owned(),
             assignor: found.assignor_name.to_string(),
-            coordinator: answer.node.id,
+            coordinator: response.node.id,
             epoch: Some(found.group_epoch),
             target_epoch: Some(found.assignment_epoch),
             members: found.members.into_iter().map(new_member).collect(),
@@ -230,11 +230,11 @@ impl Admin {
     pub async fn delete_groups(&self, groups: &[&str]) -> Each<String, ()> {
         let each = stream::iter(owned(groups)).map(|group| async move {
             let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(&group))]);
-            let answer = self.client.send(Target::Group(&group), &request).await;
+            let response = self.client.send(Target::Group(&group), &request).await;
             let deleted =
-                answer.and_then(|answer| {
-                    answer.body.results.iter().try_for_each(|result| {
-                        accepted("DeleteGroups", &answer.node, result.error_code, None)
+                response.and_then(|response| {
+                    response.body.results.iter().try_for_each(|result| {
+                        accepted("DeleteGroups", &response.node, result.error_code, None)
                     })
                 });
             (group, deleted)

@@ -115,8 +115,8 @@ impl Admin {
                 .with_topics(topics.collect())
         };
 
-        let found = self.client.ask_leaders(questions, request, |answer| {
-            let topics = answer.topics.into_iter();
+        let found = self.client.send_to_leaders(questions, request, |response| {
+            let topics = response.topics.into_iter();
             let parts = topics.flat_map(|t| t.partitions.into_iter().map(move |p| (t.name.to_string(), p)));
             let parts = parts.map(|(topic, p)| {
                 let found = FoundOffset {
@@ -158,8 +158,8 @@ impl Admin {
             DeleteRecordsRequest::default().with_topics(topics.collect()).with_timeout_ms(timeout)
         };
 
-        let deleted = self.client.ask_leaders(before.into_iter().collect(), request, |answer| {
-            let topics = answer.topics.into_iter();
+        let deleted = self.client.send_to_leaders(before.into_iter().collect(), request, |response| {
+            let topics = response.topics.into_iter();
             let parts = topics.flat_map(|t| t.partitions.into_iter().map(move |p| (t.name.to_string(), p)));
             let parts = parts.map(|(topic, p)| {
                 (TopicPartition::new(topic, p.partition_index), ErrorCode(p.error_code), p.low_watermark)
@@ -212,8 +212,8 @@ impl Admin {
             let request = fetch_request(version, group, topics.as_deref());
             request.with_require_stable(require_stable && version >= WITH_STABLE)
         };
-        let answer = self.client.call_as(Target::Group(group), request).await?;
-        committed(answer)
+        let response = self.client.call_as(Target::Group(group), request).await?;
+        committed(response)
     }
 
     /// Sets the offsets of a group that has no members.
@@ -251,12 +251,12 @@ impl Admin {
             .with_group_id(GroupId(text(group)))
             .with_generation_id_or_member_epoch(-1)
             .with_topics(topics.collect());
-        let answer = self.client.send(Target::Group(group), &request).await?;
+        let response = self.client.send(Target::Group(group), &request).await?;
 
-        let each = answer.body.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
+        let each = response.body.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
         let each = each.map(|(topic, p)| {
             let partition = TopicPartition::new(topic.name.to_string(), p.partition_index);
-            (partition, accepted("OffsetCommit", &answer.node, p.error_code, None))
+            (partition, accepted("OffsetCommit", &response.node, p.error_code, None))
         });
         Ok(each.collect())
     }
@@ -286,13 +286,13 @@ impl Admin {
         });
         let request =
             OffsetDeleteRequest::default().with_group_id(GroupId(text(group))).with_topics(topics.collect());
-        let answer = self.client.send(Target::Group(group), &request).await?;
-        accepted("OffsetDelete", &answer.node, answer.body.error_code, None)?;
+        let response = self.client.send(Target::Group(group), &request).await?;
+        accepted("OffsetDelete", &response.node, response.body.error_code, None)?;
 
-        let each = answer.body.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
+        let each = response.body.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
         let each = each.map(|(topic, p)| {
             let partition = TopicPartition::new(topic.name.to_string(), p.partition_index);
-            (partition, accepted("OffsetDelete", &answer.node, p.error_code, None))
+            (partition, accepted("OffsetDelete", &response.node, p.error_code, None))
         });
         Ok(each.collect())
     }
@@ -327,9 +327,11 @@ pub(crate) fn fetch_request(
 
 /// Extracts the committed offsets from the response to a [`fetch_request`]. Partitions without a committed
 /// offset are omitted.
-pub(crate) fn committed(answer: Answer<OffsetFetchResponse>) -> Result<BTreeMap<TopicPartition, Committed>> {
+pub(crate) fn committed(
+    response: Answer<OffsetFetchResponse>,
+) -> Result<BTreeMap<TopicPartition, Committed>> {
     const API: &str = "OffsetFetch";
-    let (mut found, node) = (BTreeMap::new(), answer.node);
+    let (mut found, node) = (BTreeMap::new(), response.node);
     let mut add =
         |topic: &str, index: i32, code: i16, offset: i64, epoch: i32, metadata: Option<StrBytes>| {
             accepted(API, &node, code, None)?;
@@ -341,15 +343,15 @@ pub(crate) fn committed(answer: Answer<OffsetFetchResponse>) -> Result<BTreeMap<
             Result::Ok(())
         };
 
-    accepted(API, &node, answer.body.error_code, None)?;
-    for topic in answer.body.topics {
+    accepted(API, &node, response.body.error_code, None)?;
+    for topic in response.body.topics {
         for p in topic.partitions {
             let (offset, epoch) = (p.committed_offset, p.committed_leader_epoch);
             add(&topic.name, p.partition_index, p.error_code, offset, epoch, p.metadata)?;
         }
     }
 
-    for group in answer.body.groups {
+    for group in response.body.groups {
         accepted(API, &node, group.error_code, None)?;
         for topic in group.topics {
             for p in topic.partitions {

@@ -95,11 +95,11 @@ impl Admin {
         let topic = TopicData::default().with_topic_name(topic_name(METADATA));
         let topics = vec![topic.with_partitions(vec![PartitionData::default()])];
         let request = DescribeQuorumRequest::default().with_topics(topics);
-        let answer = self.client.send(Target::Controller, &request).await?;
-        let (api, body) = ("DescribeQuorum", answer.body);
-        accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
+        let response = self.client.send(Target::Controller, &request).await?;
+        let (api, body) = ("DescribeQuorum", response.body);
+        accepted(api, &response.node, body.error_code, body.error_message.as_deref())?;
         let found = body.topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
-        accepted(api, &answer.node, found.error_code, found.error_message.as_deref())?;
+        accepted(api, &response.node, found.error_code, found.error_message.as_deref())?;
 
         let replica = |state: &ReplicaState| {
             let nodes = body.nodes.iter().filter(|node| node.node_id == state.replica_id);
@@ -148,8 +148,13 @@ impl Admin {
             .with_voter_id(id)
             .with_voter_directory_id(directory)
             .with_listeners(listeners.collect());
-        let answer = self.client.send(Target::Controller, &request).await?;
-        accepted("AddRaftVoter", &answer.node, answer.body.error_code, answer.body.error_message.as_deref())
+        let response = self.client.send(Target::Controller, &request).await?;
+        accepted(
+            "AddRaftVoter",
+            &response.node,
+            response.body.error_code,
+            response.body.error_message.as_deref(),
+        )
     }
 
     /// Removes a controller from the set of voters.
@@ -162,12 +167,12 @@ impl Admin {
             .with_cluster_id(None)
             .with_voter_id(id)
             .with_voter_directory_id(directory);
-        let answer = self.client.send(Target::Controller, &request).await?;
+        let response = self.client.send(Target::Controller, &request).await?;
         accepted(
             "RemoveRaftVoter",
-            &answer.node,
-            answer.body.error_code,
-            answer.body.error_message.as_deref(),
+            &response.node,
+            response.body.error_code,
+            response.body.error_message.as_deref(),
         )
     }
 
@@ -185,12 +190,12 @@ impl Admin {
     /// The controller does not know the broker, or does not respond in time.
     pub async fn unregister_broker(&self, id: i32) -> Result<()> {
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-        let answer = self.client.send(Target::Controller, &request).await?;
+        let response = self.client.send(Target::Controller, &request).await?;
         accepted(
             "UnregisterBroker",
-            &answer.node,
-            answer.body.error_code,
-            answer.body.error_message.as_deref(),
+            &response.node,
+            response.body.error_code,
+            response.body.error_message.as_deref(),
         )
     }
 
@@ -211,9 +216,9 @@ impl Admin {
     ///
     /// No node responds in time.
     pub async fn describe_features(&self) -> Result<BTreeMap<String, Feature>> {
-        let answer = self.client.call_checked(Target::Any, &versions_request()).await?;
-        let features = answer.supported_features.iter().map(|feature| {
-            let agreed = answer.finalized_features.iter().find(|agreed| agreed.name == feature.name);
+        let response = self.client.call_checked(Target::Any, &versions_request()).await?;
+        let features = response.supported_features.iter().map(|feature| {
+            let agreed = response.finalized_features.iter().find(|agreed| agreed.name == feature.name);
             let level = agreed.map_or(0, |agreed| agreed.max_version_level);
             (
                 feature.name.to_string(),
@@ -241,8 +246,8 @@ impl Admin {
             UpdateFeaturesRequest::default().with_feature_updates(updates.collect())
         };
 
-        let answer = self.client.call_as(Target::Controller, request).await?;
-        let (api, node, body) = ("UpdateFeatures", answer.node, answer.body);
+        let response = self.client.call_as(Target::Controller, request).await?;
+        let (api, node, body) = ("UpdateFeatures", response.node, response.body);
         accepted(api, &node, body.error_code, body.error_message.as_deref())?;
         body.results.iter().try_for_each(|r| accepted(api, &node, r.error_code, r.error_message.as_deref()))
     }

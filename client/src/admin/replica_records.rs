@@ -70,16 +70,16 @@ impl Admin {
             .with_session_epoch(-1)
             .with_topics(topics.collect());
 
-        let answer = self.client.call_up_to(Target::Node(broker), WITH_NAMES, &request).await?;
-        accepted("Fetch", &answer.node, answer.body.error_code, None)?;
+        let response = self.client.call_up_to(Target::Node(broker), WITH_NAMES, &request).await?;
+        accepted("Fetch", &response.node, response.body.error_code, None)?;
 
-        let found = answer.body.responses.into_iter().flat_map(|topic| {
+        let found = response.body.responses.into_iter().flat_map(|topic| {
             let name = topic.topic.to_string();
             topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
         });
         let found = found.map(|(topic, partition)| {
             let records =
-                accepted("Fetch", &answer.node, partition.error_code, None).map(|()| ReplicaRecords {
+                accepted("Fetch", &response.node, partition.error_code, None).map(|()| ReplicaRecords {
                     high_watermark: partition.high_watermark,
                     batches: partition.records.unwrap_or_default(),
                 });

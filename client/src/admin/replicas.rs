@@ -93,10 +93,10 @@ impl Admin {
     /// The broker rejects the request, or does not respond in time.
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Each<String, LogDir>> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
-        let answer = self.client.send(Target::Node(broker), &request).await?;
-        accepted("DescribeLogDirs", &answer.node, answer.body.error_code, None)?;
+        let response = self.client.send(Target::Node(broker), &request).await?;
+        accepted("DescribeLogDirs", &response.node, response.body.error_code, None)?;
 
-        let each = answer.body.results.into_iter().map(|dir| {
+        let each = response.body.results.into_iter().map(|dir| {
             let replicas = dir.topics.iter().flat_map(|topic| {
                 topic.partitions.iter().map(|p| ReplicaInDir {
                     partition: TopicPartition::new(topic.name.to_string(), p.partition_index),
@@ -111,7 +111,7 @@ impl Admin {
                 usable_bytes: Some(dir.usable_bytes).filter(|bytes| *bytes >= 0),
                 replicas: replicas.collect(),
             };
-            let result = accepted("DescribeLogDirs", &answer.node, dir.error_code, None);
+            let result = accepted("DescribeLogDirs", &response.node, dir.error_code, None);
             (dir.log_dir.to_string(), result.map(|()| described))
         });
         Ok(each.collect())
@@ -157,15 +157,15 @@ impl Admin {
         let mut request = DescribeTopicPartitionsRequest::default().with_topics(topics);
         let mut found = BTreeMap::new();
         loop {
-            let answer = self.client.call_checked(Target::Any, &request).await?;
+            let response = self.client.call_checked(Target::Any, &request).await?;
             let before = found.len();
-            found.extend(answer.topics.iter().flat_map(|topic| &topic.partitions).map(|p| {
+            found.extend(response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| {
                 let eligible = metadata::ids(p.eligible_leader_replicas.as_deref().unwrap_or_default());
                 let last_known = metadata::ids(p.last_known_elr.as_deref().unwrap_or_default());
                 (p.partition_index, EligibleLeaders { eligible, last_known })
             }));
 
-            let Some(next) = answer.next_cursor.filter(|_| found.len() > before) else { return Ok(found) };
+            let Some(next) = response.next_cursor.filter(|_| found.len() > before) else { return Ok(found) };
             let cursor = Cursor::default().with_topic_name(next.topic_name);
             request.cursor = Some(cursor.with_partition_index(next.partition_index));
         }
@@ -202,13 +202,13 @@ impl Admin {
             .with_topic_partitions(topics)
             .with_timeout_ms(timeout);
 
-        let answer = self.client.send(Target::Controller, &request).await?;
-        accepted("ElectLeaders", &answer.node, answer.body.error_code, None)?;
+        let response = self.client.send(Target::Controller, &request).await?;
+        accepted("ElectLeaders", &response.node, response.body.error_code, None)?;
 
-        let topics = answer.body.replica_election_results.iter();
+        let topics = response.body.replica_election_results.iter();
         let each = topics.flat_map(|t| t.partition_result.iter().map(move |p| (t, p))).map(|(t, p)| {
             let partition = TopicPartition::new(t.topic.to_string(), p.partition_id);
-            (partition, accepted("ElectLeaders", &answer.node, p.error_code, p.error_message.as_deref()))
+            (partition, accepted("ElectLeaders", &response.node, p.error_code, p.error_message.as_deref()))
         });
         Ok(each.collect())
     }
@@ -242,14 +242,14 @@ impl Admin {
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout))
             .with_topics(topics.collect());
 
-        let answer = self.client.send(Target::Controller, &request).await?;
-        let (api, body) = ("AlterPartitionReassignments", answer.body);
-        accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
+        let response = self.client.send(Target::Controller, &request).await?;
+        let (api, body) = ("AlterPartitionReassignments", response.body);
+        accepted(api, &response.node, body.error_code, body.error_message.as_deref())?;
 
         let each = body.responses.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
         let each = each.map(|(t, p)| {
             let partition = TopicPartition::new(t.name.to_string(), p.partition_index);
-            (partition, accepted(api, &answer.node, p.error_code, p.error_message.as_deref()))
+            (partition, accepted(api, &response.node, p.error_code, p.error_message.as_deref()))
         });
         Ok(each.collect())
     }
@@ -284,9 +284,9 @@ impl Admin {
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout))
             .with_topics(topics);
 
-        let answer = self.client.send(Target::Controller, &request).await?;
-        let (api, body) = ("ListPartitionReassignments", answer.body);
-        accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
+        let response = self.client.send(Target::Controller, &request).await?;
+        let (api, body) = ("ListPartitionReassignments", response.body);
+        accepted(api, &response.node, body.error_code, body.error_message.as_deref())?;
 
         let moving = body.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
         let moving = moving.map(|(topic, p)| {

@@ -53,15 +53,15 @@ impl Admin {
 
     async fn describe_share_group(&self, group: &str) -> Result<GroupDescription> {
         let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(group))]);
-        let answer = self.client.send(Target::Group(group), &request).await?;
-        let found = answer.body.groups.into_iter().next().unwrap_or_default();
-        accepted("ShareGroupDescribe", &answer.node, found.error_code, found.error_message.as_deref())?;
+        let response = self.client.send(Target::Group(group), &request).await?;
+        let found = response.body.groups.into_iter().next().unwrap_or_default();
+        accepted("ShareGroupDescribe", &response.node, found.error_code, found.error_message.as_deref())?;
         Ok(GroupDescription {
             id: group.to_owned(),
             state: found.group_state.to_string(),
             protocol: "share".to_owned(),
             assignor: found.assignor_name.to_string(),
-            coordinator: answer.node.id,
+            coordinator: response.node.id,
             epoch: Some(found.group_epoch),
             target_epoch: Some(found.assignment_epoch),
             members: found.members.into_iter().map(member).collect(),
@@ -85,10 +85,10 @@ impl Admin {
     pub async fn share_starts(&self, group: &str) -> Result<BTreeMap<TopicPartition, Option<ShareStart>>> {
         let all = DescribeShareGroupOffsetsRequestGroup { group_id: group.to_owned(), topics: None };
         let request = DescribeShareGroupOffsetsRequest { groups: vec![all] };
-        let answer = self.client.send(Target::Group(group), &request).await?;
-        let found = answer.body.groups.into_iter().next().unwrap_or_default();
+        let response = self.client.send(Target::Group(group), &request).await?;
+        let found = response.body.groups.into_iter().next().unwrap_or_default();
         let message = found.error_message.as_deref().map(text);
-        accepted("DescribeShareGroupOffsets", &answer.node, found.error_code, message.as_deref())?;
+        accepted("DescribeShareGroupOffsets", &response.node, found.error_code, message.as_deref())?;
 
         let mut starts = BTreeMap::new();
         for topic in &found.topics {
@@ -137,14 +137,14 @@ impl Admin {
             .with_group_id(GroupId(text(group)))
             .with_topics(topics.collect());
 
-        let answer = self.client.send(Target::Group(group), &request).await?;
+        let response = self.client.send(Target::Group(group), &request).await?;
         let api = "AlterShareGroupOffsets";
-        accepted(api, &answer.node, answer.body.error_code, answer.body.error_message.as_deref())?;
+        accepted(api, &response.node, response.body.error_code, response.body.error_message.as_deref())?;
 
-        let each = answer.body.responses.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
+        let each = response.body.responses.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
         let each = each.map(|(topic, p)| {
             let partition = TopicPartition::new(topic.topic_name.to_string(), p.partition_index);
-            (partition, accepted(api, &answer.node, p.error_code, p.error_message.as_deref()))
+            (partition, accepted(api, &response.node, p.error_code, p.error_message.as_deref()))
         });
         Ok(each.collect())
     }
@@ -168,12 +168,12 @@ impl Admin {
         let request = DeleteShareGroupOffsetsRequest::default()
             .with_group_id(GroupId(text(group)))
             .with_topics(topics.collect());
-        let answer = self.client.send(Target::Group(group), &request).await?;
+        let response = self.client.send(Target::Group(group), &request).await?;
         let name = "DeleteShareGroupOffsets";
-        accepted(name, &answer.node, answer.body.error_code, answer.body.error_message.as_deref())?;
+        accepted(name, &response.node, response.body.error_code, response.body.error_message.as_deref())?;
 
-        let each = answer.body.responses.iter().map(|topic| {
-            let done = accepted(name, &answer.node, topic.error_code, topic.error_message.as_deref());
+        let each = response.body.responses.iter().map(|topic| {
+            let done = accepted(name, &response.node, topic.error_code, topic.error_message.as_deref());
             (topic.topic_name.to_string(), done)
         });
         Ok(each.collect())

@@ -99,16 +99,16 @@ impl Admin {
 
     async fn describe_streams_group(&self, group: &str) -> Result<StreamsGroupDescription> {
         let request = StreamsGroupDescribeRequest { group_ids: vec![group.to_owned()], ..Default::default() };
-        let answer = self.client.send(Target::Group(group), &request).await?;
-        let found = answer.body.groups.into_iter().next().unwrap_or_default();
+        let response = self.client.send(Target::Group(group), &request).await?;
+        let found = response.body.groups.into_iter().next().unwrap_or_default();
         let message = found.error_message.as_deref().map(text);
-        accepted("StreamsGroupDescribe", &answer.node, found.error_code, message.as_deref())?;
+        accepted("StreamsGroupDescribe", &response.node, found.error_code, message.as_deref())?;
 
         let topology = found.topology.unwrap_or_default();
         Ok(StreamsGroupDescription {
             id: group.to_owned(),
             state: found.group_state,
-            coordinator: answer.node.id,
+            coordinator: response.node.id,
             epoch: found.group_epoch,
             target_epoch: found.assignment_epoch,
             topology_epoch: topology.epoch,

@@ -83,8 +83,8 @@ impl Admin {
             }
         };
 
-        let answer = self.client.call_as(Target::Any, request).await?;
-        let (node, made) = (answer.node, answer.body);
+        let response = self.client.call_as(Target::Any, request).await?;
+        let (node, made) = (response.node, response.body);
         accepted("CreateDelegationToken", &node, made.error_code, None)?;
 
         Ok(DelegationToken {
@@ -117,9 +117,9 @@ impl Admin {
         let request = RenewDelegationTokenRequest::default()
             .with_hmac(Bytes::copy_from_slice(hmac))
             .with_renew_period_ms(period_ms.unwrap_or(-1));
-        let answer = self.client.send(Target::Any, &request).await?;
-        accepted("RenewDelegationToken", &answer.node, answer.body.error_code, None)?;
-        Ok(answer.body.expiry_timestamp_ms)
+        let response = self.client.send(Target::Any, &request).await?;
+        accepted("RenewDelegationToken", &response.node, response.body.error_code, None)?;
+        Ok(response.body.expiry_timestamp_ms)
     }
 
     /// Expires a token after `period_ms`, or immediately with `None`. Returns the new expiry time.
@@ -140,9 +140,9 @@ impl Admin {
         let request = ExpireDelegationTokenRequest::default()
             .with_hmac(Bytes::copy_from_slice(hmac))
             .with_expiry_time_period_ms(period_ms.unwrap_or(-1));
-        let answer = self.client.send(Target::Any, &request).await?;
-        accepted("ExpireDelegationToken", &answer.node, answer.body.error_code, None)?;
-        Ok(answer.body.expiry_timestamp_ms)
+        let response = self.client.send(Target::Any, &request).await?;
+        accepted("ExpireDelegationToken", &response.node, response.body.error_code, None)?;
+        Ok(response.body.expiry_timestamp_ms)
     }
 
     /// Describes the tokens of these owners. `None` selects all tokens that this client's principal may see.
@@ -163,10 +163,10 @@ impl Admin {
             owners.collect()
         });
         let request = DescribeDelegationTokenRequest::default().with_owners(owners);
-        let answer = self.client.send(Target::Any, &request).await?;
-        accepted("DescribeDelegationToken", &answer.node, answer.body.error_code, None)?;
+        let response = self.client.send(Target::Any, &request).await?;
+        accepted("DescribeDelegationToken", &response.node, response.body.error_code, None)?;
 
-        let tokens = answer.body.tokens.into_iter().map(|found| DelegationToken {
+        let tokens = response.body.tokens.into_iter().map(|found| DelegationToken {
             id: found.token_id.to_string(),
             hmac: found.hmac,
             owner: principal(&found.principal_type, &found.principal_name),

@@ -98,9 +98,9 @@ impl Admin {
     ///
     /// No broker responds in time.
     pub async fn list_topics(&self) -> Result<Vec<Topic>> {
-        let answer = self.client.call_as(Target::Any, |version| about(version, None)).await?;
-        accepted("Metadata", &answer.node, answer.body.error_code, None)?;
-        let mut topics: Vec<Topic> = answer.body.topics.iter().map(topic).collect();
+        let response = self.client.call_as(Target::Any, |version| about(version, None)).await?;
+        accepted("Metadata", &response.node, response.body.error_code, None)?;
+        let mut topics: Vec<Topic> = response.body.topics.iter().map(topic).collect();
         topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
@@ -119,9 +119,9 @@ impl Admin {
     ///
     /// No broker responds in time.
     pub async fn describe_topics(&self, names: &[&str]) -> Result<Each<String, Topic>> {
-        let answer = self.client.call_as(Target::Any, |version| about(version, Some(names))).await?;
-        let each = answer.body.topics.iter().map(|found| {
-            let result = accepted("Metadata", &answer.node, found.error_code, None);
+        let response = self.client.call_as(Target::Any, |version| about(version, Some(names))).await?;
+        let each = response.body.topics.iter().map(|found| {
+            let result = accepted("Metadata", &response.node, found.error_code, None);
             let topic = topic(found);
             (topic.name.clone(), result.map(|()| topic))
         });
@@ -147,9 +147,9 @@ impl Admin {
         let request = CreateTopicsRequest::default()
             .with_topics(topics.iter().map(NewTopic::to_message).collect())
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout));
-        let answer = self.client.send(Target::Controller, &request).await?;
-        let each = answer.body.topics.into_iter().map(|t| {
-            let result = accepted("CreateTopics", &answer.node, t.error_code, t.error_message.as_deref());
+        let response = self.client.send(Target::Controller, &request).await?;
+        let each = response.body.topics.into_iter().map(|t| {
+            let result = accepted("CreateTopics", &response.node, t.error_code, t.error_message.as_deref());
             (t.name.to_string(), result.map(|()| t.topic_id))
         });
         Ok(each.collect())
@@ -179,9 +179,9 @@ impl Admin {
             }
         };
 
-        let answer = self.client.call_as(Target::Controller, request).await?;
-        let each = answer.body.responses.into_iter().map(|t| {
-            let result = accepted("DeleteTopics", &answer.node, t.error_code, t.error_message.as_deref());
+        let response = self.client.call_as(Target::Controller, request).await?;
+        let each = response.body.responses.into_iter().map(|t| {
+            let result = accepted("DeleteTopics", &response.node, t.error_code, t.error_message.as_deref());
             (t.name.map(|name| name.to_string()).unwrap_or_default(), result)
         });
         Ok(each.collect())
@@ -216,9 +216,9 @@ impl Admin {
             .with_topics(vec![topic])
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout));
 
-        let answer = self.client.send(Target::Controller, &request).await?;
-        answer.body.results.iter().try_for_each(|t| {
-            accepted("CreatePartitions", &answer.node, t.error_code, t.error_message.as_deref())
+        let response = self.client.send(Target::Controller, &request).await?;
+        response.body.results.iter().try_for_each(|t| {
+            accepted("CreatePartitions", &response.node, t.error_code, t.error_message.as_deref())
         })
     }
 }

@@ -81,8 +81,8 @@ impl Admin {
     pub async fn list_transactions(&self) -> Result<Vec<TransactionListing>> {
         let (request, mut all) = (ListTransactionsRequest::default(), Vec::new());
         for node in self.describe_cluster().await?.nodes {
-            let answer = self.client.call_until_accepted(Target::Node(node.id), i16::MAX, &request).await?;
-            all.extend(answer.body.transaction_states.iter().map(|listed| TransactionListing {
+            let response = self.client.call_until_accepted(Target::Node(node.id), i16::MAX, &request).await?;
+            all.extend(response.body.transaction_states.iter().map(|listed| TransactionListing {
                 id: listed.transactional_id.to_string(),
                 producer_id: listed.producer_id.0,
                 state: listed.transaction_state.to_string(),
@@ -100,15 +100,15 @@ impl Admin {
     pub async fn describe_transaction(&self, id: &str) -> Result<TransactionDescription> {
         let request =
             DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
-        let answer = self.client.call_until_accepted(Target::Transaction(id), i16::MAX, &request).await?;
-        let found = answer.body.transaction_states.into_iter().next().unwrap_or_default();
+        let response = self.client.call_until_accepted(Target::Transaction(id), i16::MAX, &request).await?;
+        let found = response.body.transaction_states.into_iter().next().unwrap_or_default();
 
         Ok(TransactionDescription {
             listing: TransactionListing {
                 id: id.to_owned(),
                 producer_id: found.producer_id.0,
                 state: found.transaction_state.to_string(),
-                coordinator: answer.node.id,
+                coordinator: response.node.id,
             },
             producer_epoch: found.producer_epoch,
             timeout_ms: found.transaction_timeout_ms,
@@ -164,8 +164,8 @@ impl Admin {
         };
 
         let questions = partitions.iter().map(|partition| (partition.clone(), 0)).collect();
-        let found = self.client.ask_leaders(questions, request, |answer| {
-            let parts = answer.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
+        let found = self.client.send_to_leaders(questions, request, |response| {
+            let parts = response.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
             let parts = parts.map(|(topic, p)| {
                 let partition = TopicPartition::new(topic.name.to_string(), p.partition_index);
                 (partition, ErrorCode(p.error_code), p.active_producers.iter().map(producer).collect())

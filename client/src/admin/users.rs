@@ -66,9 +66,9 @@ impl Admin {
         let entry = EntryData::default().with_entity(entity.collect()).with_ops(changes.collect());
         let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
 
-        let answer = self.client.send(Target::Controller, &request).await?;
-        answer.body.entries.iter().try_for_each(|entry| {
-            accepted("AlterClientQuotas", &answer.node, entry.error_code, entry.error_message.as_deref())
+        let response = self.client.send(Target::Controller, &request).await?;
+        response.body.entries.iter().try_for_each(|entry| {
+            accepted("AlterClientQuotas", &response.node, entry.error_code, entry.error_message.as_deref())
         })
     }
 
@@ -89,9 +89,9 @@ impl Admin {
                 .with_match(name.as_deref().map(text))
         });
         let request = DescribeClientQuotasRequest::default().with_components(components.collect());
-        let answer = self.client.send(Target::Any, &request).await?;
-        let body = answer.body;
-        accepted("DescribeClientQuotas", &answer.node, body.error_code, body.error_message.as_deref())?;
+        let response = self.client.send(Target::Any, &request).await?;
+        let body = response.body;
+        accepted("DescribeClientQuotas", &response.node, body.error_code, body.error_message.as_deref())?;
 
         let entries = body.entries.into_iter().flatten().map(|entry| {
             let entity = entry.entity.iter();
@@ -162,11 +162,11 @@ impl Admin {
     }
 
     async fn alter_scram(&self, request: AlterUserScramCredentialsRequest) -> Result<()> {
-        let answer = self.client.send(Target::Controller, &request).await?;
-        answer.body.results.iter().try_for_each(|user| {
+        let response = self.client.send(Target::Controller, &request).await?;
+        response.body.results.iter().try_for_each(|user| {
             accepted(
                 "AlterUserScramCredentials",
-                &answer.node,
+                &response.node,
                 user.error_code,
                 user.error_message.as_deref(),
             )
@@ -194,16 +194,16 @@ impl Admin {
         let users =
             users.map(|all| all.iter().map(|user| UserName::default().with_name(text(user))).collect());
         let request = DescribeUserScramCredentialsRequest::default().with_users(users);
-        let answer = self.client.send(Target::Any, &request).await?;
-        let (api, body) = ("DescribeUserScramCredentials", answer.body);
-        accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
+        let response = self.client.send(Target::Any, &request).await?;
+        let (api, body) = ("DescribeUserScramCredentials", response.body);
+        accepted(api, &response.node, body.error_code, body.error_message.as_deref())?;
 
         let each = body.results.iter().map(|found| {
             let credentials = found.credential_infos.iter().filter_map(|info| {
                 let mechanism = ScramMechanism::from_code(info.mechanism)?;
                 Some(ScramCredential { mechanism, iterations: info.iterations })
             });
-            let result = accepted(api, &answer.node, found.error_code, found.error_message.as_deref());
+            let result = accepted(api, &response.node, found.error_code, found.error_message.as_deref());
             (found.user.to_string(), result.map(|()| credentials.collect()))
         });
         Ok(each.collect())

@@ -15,7 +15,7 @@ use net::client::{ClientError, Connection, Outgoing};
 use protocol::versions::{self, ApiKey, Listener};
 use protocol::{ErrorCode, guard};
 
-use super::{Answer, Client, Endpoint, Shared, api_name, refused, within};
+use super::{Answer, Client, Endpoint, Shared, api_name, rejection, within};
 use crate::answers::Ask;
 use crate::connections::mismatch;
 use crate::error::{Error, Result};
@@ -55,7 +55,7 @@ impl Client {
     }
 
     /// Sends a request to the given node, without retries.
-    pub(crate) async fn ask<Q: Ask>(
+    pub(crate) async fn send_once<Q: Ask>(
         &self,
         node: &Arc<Node>,
         request: &impl Fn(i16) -> Q,
@@ -205,5 +205,5 @@ fn misdirected<Q: Ask>(target: Target<'_>, response: &Answer<Q::Response>) -> Op
     Q::each_error(&response.body, &mut |code| {
         first = first.or(target.is_missed(ErrorCode(code)).then_some(code));
     });
-    Some(refused(api_name::<Q>(), &response.node, first?, None))
+    Some(rejection(api_name::<Q>(), &response.node, first?, None))
 }

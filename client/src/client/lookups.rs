@@ -155,13 +155,13 @@ impl Client {
 
     async fn fetch_metadata(&self, topics: &[&str], absent: Absent) -> Result<Answer<MetadataResponse>> {
         if self.shared.endpoint == Endpoint::Brokers || !topics.is_empty() {
-            let answer = self.ask_any(&|version| absent.about(version, topics)).await?;
-            self.metadata().learn(&answer.body, Instant::now());
-            return Ok(answer);
+            let response = self.send_to_any(&|version| absent.about(version, topics)).await?;
+            self.metadata().learn(&response.body, Instant::now());
+            return Ok(response);
         }
 
         let request = DescribeClusterRequest::default().with_endpoint_type(Endpoint::Controllers as i8);
-        let Answer { node, version, body } = self.ask_any(&|_| request.clone()).await?;
+        let Answer { node, version, body } = self.send_to_any(&|_| request.clone()).await?;
         accepted("DescribeCluster", &node, body.error_code, body.error_message.as_deref())?;
         self.metadata().learn_cluster(&body, Instant::now());
         Ok(Answer { node, version, body: MetadataResponse::default() })
@@ -169,7 +169,7 @@ impl Client {
 
     /// Sends a request that is safe to repeat to any node, and to further ones while all are silent. Returns the first
     /// response.
-    pub(super) async fn ask_any<Q: Ask>(
+    pub(super) async fn send_to_any<Q: Ask>(
         &self,
         request: &(impl Fn(i16) -> Q + Sync),
     ) -> Result<Answer<Q::Response>> {
@@ -177,14 +177,14 @@ impl Client {
         loop {
             if let Some(node) = self.any(&tried) {
                 tried.push(node.clone());
-                pending.push(async move { (self.ask(&node, request).await, node) });
+                pending.push(async move { (self.send_once(&node, request).await, node) });
             }
 
             match timeout(HEDGE_DELAY, pending.next()).await {
                 Ok(Some((Err(error), node))) if error.is_retriable() && !pending.is_empty() => {
                     failed.push(node)
                 }
-                Ok(answer) => return answer.map_or(Err(Error::Closed), |(answer, _)| answer),
+                Ok(response) => return response.map_or(Err(Error::Closed), |(response, _)| response),
                 Err(_) => {
                     // A node that has refused may be back before a silent one times out.
                     tried.retain(|node| !failed.contains(node));

@@ -5,7 +5,7 @@
 //! rejects any other value. In a properties file, an unsupported value is an error only if ignoring it would
 //! weaken security.
 
-use self::Rule::{Refused, Unread, Warned};
+use self::Rule::{Rejected, Unread, Warned};
 use crate::config::error::ConfigError;
 
 /// The kind of client that uses a property.
@@ -27,7 +27,7 @@ enum Rule {
     /// The value is ignored with a warning.
     Warned,
     /// The value is an error, because ignoring it would weaken security.
-    Refused(Scope),
+    Rejected(Scope),
 }
 
 /// Properties with their accepted values, the rule for other values, and the reason to report. Accepted
@@ -58,7 +58,7 @@ const TABLE: &[Group] = &[
         Warned,
         NO_CLASSES,
     ),
-    (&[("ssl.engine.factory.class", "DefaultSslEngineFactory")], Refused(Scope::Tls), NO_CLASSES),
+    (&[("ssl.engine.factory.class", "DefaultSslEngineFactory")], Rejected(Scope::Tls), NO_CLASSES),
     (
         &[("transaction.two.phase.commit.enable", "false")],
         Warned,
@@ -205,15 +205,15 @@ pub(crate) fn placeholders(pairs: &[(&str, &str)], is_read: impl Fn(&str) -> boo
 
 /// The errors that `Config::set_all` deferred, each with the kind of client that must report it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Refusals(Vec<(Scope, ConfigError)>);
+pub(crate) struct DeferredErrors(Vec<(Scope, ConfigError)>);
 
-impl Refusals {
+impl DeferredErrors {
     pub(crate) fn add(&mut self, scope: Scope, error: ConfigError) {
         self.0.push((scope, error));
     }
 
     /// Replaces the errors of one scope with those in `other`.
-    pub(crate) fn replace_scope(&mut self, scope: Scope, other: &Refusals) {
+    pub(crate) fn replace_scope(&mut self, scope: Scope, other: &DeferredErrors) {
         self.0.retain(|(of, _)| *of != scope);
         self.0.extend(other.0.iter().filter(|(of, _)| *of == scope).cloned());
     }
@@ -227,7 +227,7 @@ impl Refusals {
         let error = ConfigError::Value { key, value: value.trim().to_owned(), reason: reason.to_owned() };
         match rule {
             Warned => return Some(error),
-            Refused(scope) => self.add(scope, error),
+            Rejected(scope) => self.add(scope, error),
             Unread => {}
         }
         None

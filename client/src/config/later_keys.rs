@@ -4,7 +4,7 @@
 //! settings are therefore stored inside `Config::security`, the only field with private contents. Assigning
 //! that field replaces them, while `Config::set_security` preserves them.
 
-use crate::config::java_keys::Refusals;
+use crate::config::java_keys::DeferredErrors;
 
 /// The values of the newer properties. The table in `config.rs` describes each of them.
 #[derive(Clone, Debug)]
@@ -14,7 +14,7 @@ pub(crate) struct LaterKeys {
     pub(crate) allow_auto_create_topics: bool,
     pub(crate) exclude_internal_topics: bool,
     /// The errors that `Config::set_all` deferred.
-    pub(crate) refusals: Refusals,
+    pub(crate) deferred_errors: DeferredErrors,
 }
 
 impl Default for LaterKeys {
@@ -24,7 +24,7 @@ impl Default for LaterKeys {
             partitioner_ignore_keys: false,
             allow_auto_create_topics: false,
             exclude_internal_topics: true,
-            refusals: Refusals::default(),
+            deferred_errors: DeferredErrors::default(),
         }
     }
 }

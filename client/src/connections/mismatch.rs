@@ -41,7 +41,7 @@ pub(crate) async fn find(config: &Config, security: &ClientSecurity, node: &Arc<
 /// mechanism. Returns `None` if the listener does not use SASL or the probe fails.
 async fn mechanisms(connections: &Connections, node: &Arc<Node>) -> Option<String> {
     let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str("NONE"));
-    let (_, answer) = connections.to(node).await.ok()?.request(1..=1, |_| request).await.ok()?;
-    let names: Vec<&str> = answer.mechanisms.iter().map(|name| &**name).collect();
-    (answer.error_code == ErrorCode::UNSUPPORTED_SASL_MECHANISM.code()).then(|| names.join(" or "))
+    let (_, response) = connections.to(node).await.ok()?.request(1..=1, |_| request).await.ok()?;
+    let names: Vec<&str> = response.mechanisms.iter().map(|name| &**name).collect();
+    (response.error_code == ErrorCode::UNSUPPORTED_SASL_MECHANISM.code()).then(|| names.join(" or "))
 }

@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::positions::{Asked, Positions};
+use super::positions::{Positions, RequestedPartition};
 use crate::records::{Chunk, Received, RecordError};
 
 /// One partition's records from one response.
 #[derive(Debug)]
 pub(super) struct Buffered {
-    pub(super) asked: Asked,
+    pub(super) requested: RequestedPartition,
     pub(super) chunk: Chunk,
     /// The offsets that were returned since the state last saw this chunk.
     pub(super) returned: Option<Range<i64>>,
@@ -18,8 +18,8 @@ pub(super) struct Buffered {
 }
 
 impl Buffered {
-    pub(super) fn new(asked: Asked, chunk: Chunk) -> Self {
-        Self { asked, chunk, returned: None, end: None }
+    pub(super) fn new(requested: RequestedPartition, chunk: Chunk) -> Self {
+        Self { requested, chunk, returned: None, end: None }
     }
 
     pub(super) fn next(&mut self) -> Option<Received> {
@@ -49,7 +49,7 @@ pub(super) struct Buffer {
 impl Buffer {
     pub(super) fn push(&mut self, buffered: Buffered, positions: &Positions) {
         self.sort(positions);
-        if positions.is_held(&buffered.asked) {
+        if positions.is_held(&buffered.requested) {
             self.held.push(buffered)
         } else {
             self.ready.push_back(buffered)
@@ -73,8 +73,8 @@ impl Buffer {
         }
 
         let all = std::mem::take(&mut self.ready).into_iter().chain(std::mem::take(&mut self.held));
-        for buffered in all.filter(|buffered| positions.is_current(&buffered.asked)) {
-            if positions.is_held(&buffered.asked) {
+        for buffered in all.filter(|buffered| positions.is_current(&buffered.requested)) {
+            if positions.is_held(&buffered.requested) {
                 self.held.push(buffered)
             } else {
                 self.ready.push_back(buffered)

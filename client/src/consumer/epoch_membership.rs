@@ -295,7 +295,7 @@ impl EpochMembership {
     }
 
     /// Handles a heartbeat error. A fenced or unknown member rejoins, and any other error is returned.
-    pub(super) fn refused(&mut self, code: ErrorCode) -> Result<(), ErrorCode> {
+    pub(super) fn rejected(&mut self, code: ErrorCode) -> Result<(), ErrorCode> {
         match code {
             ErrorCode::FENCED_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID => {
                 self.left();

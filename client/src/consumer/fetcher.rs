@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::positions::{NO_EPOCH, Order, Wanted};
+use super::positions::{FetchJob, FetchTarget, NO_EPOCH};
 use super::session::{Changes, Session};
 use super::shared::Shared;
 use crate::client::timeout_ms;
@@ -65,7 +65,7 @@ impl Fetcher {
 
     pub(super) async fn run(
         mut self,
-        mut requests: mpsc::UnboundedReceiver<Order>,
+        mut requests: mpsc::UnboundedReceiver<FetchJob>,
         ended: CancellationToken,
     ) {
         let work = async {
@@ -92,13 +92,13 @@ impl Fetcher {
     }
 
     /// Sends one request, and puts the response into `parts`.
-    async fn fetch(&mut self, node: &Arc<Node>, targets: &[Wanted]) -> Result<()> {
+    async fn fetch(&mut self, node: &Arc<Node>, targets: &[FetchTarget]) -> Result<()> {
         self.parts.clear();
         self.parts.resize_with(targets.len(), || None);
 
         let response = self.exchange(node, targets).await.inspect_err(|_| self.session.failed())?;
         match ErrorCode(response.error_code) {
-            ErrorCode::NONE => self.session.answered(response.session_id),
+            ErrorCode::NONE => self.session.on_response(response.session_id),
             // The session was evicted or is out of sync. The next request starts a new one.
             ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH => {
                 self.session.is_gone()
@@ -112,13 +112,15 @@ impl Fetcher {
         for topic in response.responses {
             let Some(name) = name_of(targets, topic.topic_id, &topic.topic) else { continue };
             for part in topic.partitions {
-                let found = targets
-                    .binary_search_by_key(&(name, part.partition_index), |Wanted { asked, .. }| {
-                        (&asked.partition.topic, asked.partition.partition)
-                    });
+                let found = targets.binary_search_by_key(
+                    &(name, part.partition_index),
+                    |FetchTarget { requested, .. }| {
+                        (&requested.partition.topic, requested.partition.partition)
+                    },
+                );
                 let Ok(at) = found else { continue };
                 if part.records.as_ref().is_some_and(|records| !records.is_empty()) {
-                    self.last_served = Some(targets[at].asked.partition.clone());
+                    self.last_served = Some(targets[at].requested.partition.clone());
                 }
                 self.parts[at] = Some(part);
             }
@@ -126,7 +128,7 @@ impl Fetcher {
         Ok(())
     }
 
-    async fn exchange(&mut self, node: &Arc<Node>, targets: &[Wanted]) -> Result<FetchResponse> {
+    async fn exchange(&mut self, node: &Arc<Node>, targets: &[FetchTarget]) -> Result<FetchResponse> {
         let open = self.connection.take().filter(|(to, connection)| to == node && connection.is_open());
         let open = match open {
             Some(open) => open,
@@ -138,7 +140,7 @@ impl Fetcher {
         let mut changes = self.session.next(targets);
         let served = changes
             .updated
-            .partition_point(|at| Some(&targets[*at].asked.partition) <= self.last_served.as_ref());
+            .partition_point(|at| Some(&targets[*at].requested.partition) <= self.last_served.as_ref());
         changes.updated.rotate_left(served);
 
         let Some((_, connection)) = &self.connection else { return Err(Error::Closed) };
@@ -148,13 +150,13 @@ impl Fetcher {
         response.inspect_err(|error| self.shared.client.health().request_failed(error, Instant::now()))
     }
 
-    fn request(&self, targets: &[Wanted], changes: &Changes, version: i16) -> FetchRequest {
+    fn request(&self, targets: &[FetchTarget], changes: &Changes, version: i16) -> FetchRequest {
         let config = self.shared.client.config();
         let name = |topic: &str| topic_name(if version < FIRST_VERSION_WITH_IDS { topic } else { "" });
         let partition = |at: &usize| {
-            let Wanted { asked, leader_epoch, offset, last_epoch, .. } = &targets[*at];
+            let FetchTarget { requested, leader_epoch, offset, last_epoch, .. } = &targets[*at];
             FetchPartition::default()
-                .with_partition(asked.partition.partition)
+                .with_partition(requested.partition.partition)
                 .with_current_leader_epoch(*leader_epoch)
                 .with_fetch_offset(*offset)
                 .with_last_fetched_epoch(if version < FIRST_VERSION_WITH_LAST_EPOCH {
@@ -164,7 +166,7 @@ impl Fetcher {
                 })
                 .with_partition_max_bytes(config.max_partition_fetch_bytes)
         };
-        let topic_of = |at: &usize| &targets[*at].asked.partition.topic;
+        let topic_of = |at: &usize| &targets[*at].requested.partition.topic;
         let topics = changes.updated.chunk_by(|a, b| topic_of(a) == topic_of(b)).map(|run| {
             FetchTopic::default()
                 .with_topic(name(topic_of(&run[0])))
@@ -195,9 +197,9 @@ impl Fetcher {
 }
 
 /// The name of a response's topic. From version 13 on, the response has only its id.
-fn name_of<'a>(targets: &'a [Wanted], id: Uuid, name: &str) -> Option<&'a String> {
-    let is_meant = |target: &&Wanted| {
-        if id.is_nil() { target.asked.partition.topic == name } else { target.topic == id }
+fn name_of<'a>(targets: &'a [FetchTarget], id: Uuid, name: &str) -> Option<&'a String> {
+    let is_meant = |target: &&FetchTarget| {
+        if id.is_nil() { target.requested.partition.topic == name } else { target.topic == id }
     };
-    targets.iter().find(is_meant).map(|target| &target.asked.partition.topic)
+    targets.iter().find(is_meant).map(|target| &target.requested.partition.topic)
 }

@@ -26,8 +26,8 @@ struct Earlier {
     offsets: Range<i64>,
     stage: Stage,
     /// The partition's offset in the latest transaction that was refused.
-    refused: Option<i64>,
-    /// The value of `refused` when the application last asked for records.
+    rejected: Option<i64>,
+    /// The value of `rejected` when the application last asked for records.
     acknowledged: Option<i64>,
 }
 
@@ -102,7 +102,8 @@ impl Ledger {
             }
             _ => (open, if is_lost { Stage::Ended } else { Stage::Revoking }),
         };
-        self.earlier.insert(partition.clone(), Earlier { offsets, stage, refused: None, acknowledged: None });
+        self.earlier
+            .insert(partition.clone(), Earlier { offsets, stage, rejected: None, acknowledged: None });
     }
 
     pub(super) fn released(&mut self, partition: &TopicPartition) {
@@ -129,7 +130,7 @@ impl Ledger {
     /// Returns a partition because of which a transaction with these offsets must be refused.
     ///
     /// The offsets do not show all that a transaction contains, so any record that has not been given up is a reason.
-    pub(super) fn refuse(
+    pub(super) fn reject(
         &mut self,
         offsets: &BTreeMap<TopicPartition, i64>,
         position: impl Fn(&TopicPartition) -> Option<i64>,
@@ -143,7 +144,7 @@ impl Ledger {
         let reason = self.earlier.iter().find(is_reason)?.0.clone();
 
         for (partition, earlier) in &mut self.earlier {
-            earlier.refused = offsets.get(partition).copied();
+            earlier.rejected = offsets.get(partition).copied();
             if earlier.stage == Stage::Ended {
                 earlier.stage = Stage::Dismissed;
             }
@@ -175,7 +176,7 @@ impl Ledger {
     /// Records that the application asks for more records.
     pub(super) fn receives(&mut self) {
         for earlier in self.earlier.values_mut() {
-            earlier.acknowledged = earlier.refused;
+            earlier.acknowledged = earlier.rejected;
             if earlier.stage == Stage::Dismissed {
                 earlier.stage = Stage::GivenUp;
             }
@@ -201,7 +202,7 @@ mod tests {
     }
 
     fn is_rejected(ledger: &mut Ledger) -> bool {
-        ledger.refuse(&[(name(), 10)].into(), |_| Some(10)).is_some()
+        ledger.reject(&[(name(), 10)].into(), |_| Some(10)).is_some()
     }
 
     #[test]
@@ -241,21 +242,21 @@ mod tests {
     #[test]
     fn transaction_that_leaves_out_the_lost_partition_is_refused_too() {
         let other = [(TopicPartition::new("orders", 1), 5)].into();
-        assert_eq!(after_a_loss().refuse(&other, |_| None), Some(name()));
+        assert_eq!(after_a_loss().reject(&other, |_| None), Some(name()));
     }
 
     #[test]
     fn offset_of_a_record_that_was_given_up_stays_void() {
         let mut ledger = after_a_loss();
         ledger.found(&name(), Some(10));
-        assert!(ledger.refuse(&[(name(), 6)].into(), |_| Some(10)).is_some());
+        assert!(ledger.reject(&[(name(), 6)].into(), |_| Some(10)).is_some());
         ledger.receives();
 
         // This may be a second batch of the old assignment, or the position after another member's commit.
         assert!(is_rejected(&mut ledger) && is_rejected(&mut ledger));
         ledger.receives();
         assert!(!is_rejected(&mut ledger));
-        assert!(ledger.refuse(&[(name(), 6)].into(), |_| Some(10)).is_some());
+        assert!(ledger.reject(&[(name(), 6)].into(), |_| Some(10)).is_some());
     }
 
     #[test]

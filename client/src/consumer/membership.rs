@@ -275,7 +275,7 @@ impl Membership {
                 self.credentials.member_id = credentials.member_id;
                 return Ok(());
             }
-            code => return self.refused(code),
+            code => return self.rejected(code),
         }
 
         self.credentials = credentials;
@@ -322,7 +322,7 @@ impl Membership {
         now: Instant,
     ) -> Result<(), ErrorCode> {
         if code != ErrorCode::NONE {
-            return self.refused(code);
+            return self.rejected(code);
         }
 
         self.heartbeat_at = now + self.settings.heartbeat_interval;
@@ -348,7 +348,7 @@ impl Membership {
                 self.rebalance();
                 Ok(())
             }
-            code => self.refused(code),
+            code => self.rejected(code),
         }
     }
 
@@ -399,7 +399,7 @@ impl Membership {
     }
 
     /// Handles an error from the coordinator by rejoining, or returns it if that does not help.
-    fn refused(&mut self, code: ErrorCode) -> Result<(), ErrorCode> {
+    fn rejected(&mut self, code: ErrorCode) -> Result<(), ErrorCode> {
         match code {
             ErrorCode::REBALANCE_IN_PROGRESS => {
                 self.state = State::Joining;

@@ -26,15 +26,15 @@ pub(super) const NO_EPOCH: i32 = -1;
 
 /// A partition in a request, with the round in which the request was made.
 #[derive(Debug, Clone)]
-pub(super) struct Asked {
+pub(super) struct RequestedPartition {
     pub(super) partition: Arc<TopicPartition>,
     pub(super) round: u64,
 }
 
 /// A partition in a fetch.
 #[derive(Debug, Clone)]
-pub(super) struct Wanted {
-    pub(super) asked: Asked,
+pub(super) struct FetchTarget {
+    pub(super) requested: RequestedPartition,
     /// The id of the topic that the offset belongs to; zero if the brokers do not support topic ids.
     pub(super) topic: Uuid,
     pub(super) offset: i64,
@@ -44,21 +44,21 @@ pub(super) struct Wanted {
 }
 
 /// A broker's present address, and the partitions to fetch from it in sorted order.
-pub(super) type Order = (Arc<Node>, Vec<Wanted>);
+pub(super) type FetchJob = (Arc<Node>, Vec<FetchTarget>);
 
 /// The requests that are due.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     /// Partitions that need their committed offset.
-    pub(super) committed: Vec<Asked>,
+    pub(super) committed: Vec<RequestedPartition>,
     /// Partitions that need a ListOffsets lookup.
-    pub(super) list_offsets: Vec<(Asked, OffsetAt)>,
+    pub(super) list_offsets: Vec<(RequestedPartition, OffsetAt)>,
     /// The partitions to fetch from each broker, keyed by broker id. Each list is sorted by partition.
-    pub(super) records: BTreeMap<i32, (Arc<Node>, Vec<Wanted>)>,
+    pub(super) records: BTreeMap<i32, (Arc<Node>, Vec<FetchTarget>)>,
     /// Topics whose metadata is stale, or has a partition without a leader.
     pub(super) lost: BTreeSet<String>,
     /// Partitions whose topic was recreated, so that their positions must be reset.
-    pub(super) replaced: Vec<Asked>,
+    pub(super) replaced: Vec<RequestedPartition>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -212,9 +212,9 @@ impl Positions {
 
     /// Handles log truncation, where `epoch` ends at `offset` on the leader. Fetching resumes at that offset
     /// or at the current position, whichever is lower.
-    pub(super) fn truncate(&mut self, asked: &Asked, offset: i64, epoch: i32) {
-        if self.is_current(asked) {
-            self.restart(&asked.partition, |tracked| {
+    pub(super) fn truncate(&mut self, requested: &RequestedPartition, offset: i64, epoch: i32) {
+        if self.is_current(requested) {
+            self.restart(&requested.partition, |tracked| {
                 if let FetchState::At { position, .. } = &mut tracked.fetch_state {
                     *position =
                         Mark { offset: position.offset.min(offset), epoch: position.epoch.min(epoch) };
@@ -240,8 +240,8 @@ impl Positions {
     }
 
     /// Whether the records of this request must wait in the buffer.
-    pub(super) fn is_held(&self, asked: &Asked) -> bool {
-        self.partitions.get(&*asked.partition).is_some_and(PartitionState::is_held)
+    pub(super) fn is_held(&self, requested: &RequestedPartition) -> bool {
+        self.partitions.get(&*requested.partition).is_some_and(PartitionState::is_held)
     }
 
     /// Applies `change` and starts a new round, which invalidates buffered and in-flight responses.
@@ -259,7 +259,7 @@ impl Positions {
 
     /// Returns the requests that are due, and marks them as in flight. `leader` returns the broker to fetch a
     /// partition from, given the id of its preferred read replica, if any.
-    pub(super) fn ask(
+    pub(super) fn due_requests(
         &mut self,
         now: Instant,
         max_bytes: usize,
@@ -299,15 +299,15 @@ impl Positions {
                 continue;
             }
 
-            let asked = Asked { partition: tracked.name.clone(), round: tracked.round };
+            let requested = RequestedPartition { partition: tracked.name.clone(), round: tracked.round };
             match tracked.fetch_state {
-                FetchState::Unknown => requests.committed.push(asked),
+                FetchState::Unknown => requests.committed.push(requested),
                 // Offsets are looked up together, so a leaderless partition would delay the others.
                 FetchState::Find(_) if leader(tracked).is_none_or(|leader| leader.is_stale) => {
                     requests.lost.insert(tracked.name.topic.clone());
                     continue;
                 }
-                FetchState::Find(at) => requests.list_offsets.push((asked, at)),
+                FetchState::Find(at) => requests.list_offsets.push((requested, at)),
                 FetchState::At { mut position, mut fetch_from, topic: known } => {
                     // A new position needs the current topic id. Any other goes on while the metadata is refreshed.
                     let leader = leader(tracked);
@@ -321,7 +321,7 @@ impl Positions {
                     };
                     if !known.is_nil() && !topic.is_nil() && known != topic {
                         // Let the application read the old topic's buffered records first.
-                        requests.replaced.extend(Some(asked).filter(|_| tracked.buffered.is_empty()));
+                        requests.replaced.extend(Some(requested).filter(|_| tracked.buffered.is_empty()));
                         continue;
                     }
                     if self.busy.contains(&node.id) || full.contains(&node.id) {
@@ -337,7 +337,7 @@ impl Positions {
 
                     tracked.fetch_state = FetchState::At { position, fetch_from, topic };
                     let Mark { offset, epoch: last_epoch } = fetch_from;
-                    let target = Wanted { asked, topic, offset, leader_epoch: epoch, last_epoch };
+                    let target = FetchTarget { requested, topic, offset, leader_epoch: epoch, last_epoch };
                     requests.records.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(target);
                 }
             }
@@ -358,7 +358,7 @@ impl Positions {
     }
 
     /// Records that this broker's fetch is no longer in flight.
-    pub(super) fn answered(&mut self, node: i32) {
+    pub(super) fn on_response(&mut self, node: i32) {
         self.busy.retain(|busy| *busy != node);
     }
 
@@ -368,39 +368,43 @@ impl Positions {
         self.partitions.values_mut().for_each(|tracked| tracked.is_in_flight = false);
     }
 
-    fn current(&mut self, asked: &Asked) -> Option<&mut PartitionState> {
-        self.partitions.get_mut(&*asked.partition).filter(|tracked| tracked.round == asked.round)
+    fn current(&mut self, requested: &RequestedPartition) -> Option<&mut PartitionState> {
+        self.partitions.get_mut(&*requested.partition).filter(|tracked| tracked.round == requested.round)
     }
 
     /// Whether the request belongs to the partition's current round.
-    pub(super) fn is_current(&self, asked: &Asked) -> bool {
-        self.partitions.get(&*asked.partition).is_some_and(|tracked| tracked.round == asked.round)
+    pub(super) fn is_current(&self, requested: &RequestedPartition) -> bool {
+        self.partitions.get(&*requested.partition).is_some_and(|tracked| tracked.round == requested.round)
     }
 
     /// Sets the position to an offset (`Ok`), or to one that must be looked up (`Err`).
-    pub(super) fn found(&mut self, asked: &Asked, at: Result<i64, OffsetAt>) {
-        if let Some(tracked) = self.current(asked) {
+    pub(super) fn found(&mut self, requested: &RequestedPartition, at: Result<i64, OffsetAt>) {
+        if let Some(tracked) = self.current(requested) {
             tracked.is_in_flight = false;
             tracked.fetch_state = FetchState::of(at);
         }
     }
 
     /// Sets the position to the group's committed offset.
-    pub(super) fn resume(&mut self, asked: &Asked, committed: Mark) {
-        if let Some(tracked) = self.current(asked) {
+    pub(super) fn resume(&mut self, requested: &RequestedPartition, committed: Mark) {
+        if let Some(tracked) = self.current(requested) {
             (tracked.is_in_flight, tracked.fetch_state) = (false, FetchState::at(committed));
         }
     }
 
     /// Whether the application has read all records before this request's fetch offset.
-    pub(super) fn is_reached(&mut self, asked: &Asked) -> bool {
-        self.current(asked).is_some_and(|tracked| tracked.buffered.is_empty())
+    pub(super) fn is_reached(&mut self, requested: &RequestedPartition) -> bool {
+        self.current(requested).is_some_and(|tracked| tracked.buffered.is_empty())
     }
 
     /// Records a completed fetch. If it returned records, `end` holds the next fetch offset with the last
     /// batch's leader epoch, and their size. Returns false if the response is stale.
-    pub(super) fn fetched(&mut self, asked: &Asked, end: Option<((i64, Option<i32>), usize)>) -> bool {
-        let Some(tracked) = self.current(asked) else { return false };
+    pub(super) fn fetched(
+        &mut self,
+        requested: &RequestedPartition,
+        end: Option<((i64, Option<i32>), usize)>,
+    ) -> bool {
+        let Some(tracked) = self.current(requested) else { return false };
         tracked.is_in_flight = false;
         if let (Some((end, size)), FetchState::At { fetch_from, .. }) = (end, &mut tracked.fetch_state) {
             fetch_from.advance(end);
@@ -410,25 +414,25 @@ impl Positions {
     }
 
     /// Records a failed request, which is retried after `pause`. Also clears the preferred read replica.
-    pub(super) fn failed(&mut self, asked: &Asked, now: Instant, pause: Duration) {
-        if let Some(tracked) = self.current(asked) {
+    pub(super) fn failed(&mut self, requested: &RequestedPartition, now: Instant, pause: Duration) {
+        if let Some(tracked) = self.current(requested) {
             (tracked.is_in_flight, tracked.not_before, tracked.preferred_replica) =
                 (false, Some(now + pause), None);
         }
     }
 
     /// Records the preferred read replica that the leader returned.
-    pub(super) fn prefer(&mut self, asked: &Asked, node: i32, until: Instant) {
-        if let Some(tracked) = self.current(asked) {
+    pub(super) fn prefer(&mut self, requested: &RequestedPartition, node: i32, until: Instant) {
+        if let Some(tracked) = self.current(requested) {
             (tracked.is_in_flight, tracked.preferred_replica) = (false, Some((node, until)));
         }
     }
 
-    /// Clears the preferred read replica after the fetch `asked` has failed, so that the next fetch goes to
+    /// Clears the preferred read replica after the fetch `requested` has failed, so that the next fetch goes to
     /// the leader. Returns true if the caller can ignore the failure, because the fetch is stale or went to
     /// that replica.
-    pub(super) fn return_to_leader(&mut self, asked: &Asked) -> bool {
-        let Some(tracked) = self.current(asked) else { return true };
+    pub(super) fn return_to_leader(&mut self, requested: &RequestedPartition) -> bool {
+        let Some(tracked) = self.current(requested) else { return true };
         let had_one = tracked.preferred_replica.take().is_some();
         if had_one {
             tracked.is_in_flight = false;
@@ -438,8 +442,13 @@ impl Positions {
 
     /// Advances the position to `next`. `is_end` means that a buffered response has been fully read. Returns
     /// whether a request may have been waiting for that.
-    pub(super) fn passed(&mut self, asked: &Asked, next: (i64, Option<i32>), is_end: bool) -> bool {
-        let Some(tracked) = self.current(asked) else { return false };
+    pub(super) fn passed(
+        &mut self,
+        requested: &RequestedPartition,
+        next: (i64, Option<i32>),
+        is_end: bool,
+    ) -> bool {
+        let Some(tracked) = self.current(requested) else { return false };
         if let FetchState::At { position, .. } = &mut tracked.fetch_state {
             position.advance(next);
         }
@@ -458,15 +467,15 @@ mod tests {
         TopicPartition::new("orders", 0)
     }
 
-    fn ask(positions: &mut Positions, now: Instant) -> Requests {
-        positions.ask(now, 1000, |_, preferred_replica| {
+    fn due_requests(positions: &mut Positions, now: Instant) -> Requests {
+        positions.due_requests(now, 1000, |_, preferred_replica| {
             let node = Node { id: preferred_replica.unwrap_or(1), host: String::new(), port: 1, rack: None };
             Some(Leader { node: Arc::new(node), epoch: 3, topic: Uuid::from_u128(1), is_stale: false })
         })
     }
 
-    fn fetching(positions: &mut Positions, now: Instant) -> Wanted {
-        let mut requests = ask(positions, now);
+    fn fetching(positions: &mut Positions, now: Instant) -> FetchTarget {
+        let mut requests = due_requests(positions, now);
         requests.records.pop_first().unwrap().1.1.remove(0)
     }
 
@@ -474,12 +483,12 @@ mod tests {
     fn newly_assigned_partition_looks_up_its_offset_before_fetching() {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
-        let asked = ask(&mut positions, now).committed.remove(0);
-        assert!(ask(&mut positions, now).committed.is_empty(), "it is asked once");
-        positions.found(&asked, Err(OffsetAt::Earliest));
-        let (asked, at) = ask(&mut positions, now).list_offsets.remove(0);
+        let requested = due_requests(&mut positions, now).committed.remove(0);
+        assert!(due_requests(&mut positions, now).committed.is_empty(), "it is asked once");
+        positions.found(&requested, Err(OffsetAt::Earliest));
+        let (requested, at) = due_requests(&mut positions, now).list_offsets.remove(0);
         assert_eq!(at, OffsetAt::Earliest);
-        positions.found(&asked, Ok(5));
+        positions.found(&requested, Ok(5));
         assert_eq!(fetching(&mut positions, now).offset, 5);
         assert_eq!(positions.position(&name()), Some(5));
     }
@@ -489,12 +498,12 @@ mod tests {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name(), TopicPartition::new("orders", 1)]);
         (0..2).for_each(|index| _ = positions.seek(&TopicPartition::new("orders", index), Ok(0)));
-        let targets = ask(&mut positions, now).records.pop_first().unwrap().1.1;
-        positions.answered(1);
-        targets.iter().for_each(|target| _ = positions.fetched(&target.asked, Some(((10, None), 500))));
-        assert!(ask(&mut positions, now).records.is_empty());
+        let targets = due_requests(&mut positions, now).records.pop_first().unwrap().1.1;
+        positions.on_response(1);
+        targets.iter().for_each(|target| _ = positions.fetched(&target.requested, Some(((10, None), 500))));
+        assert!(due_requests(&mut positions, now).records.is_empty());
 
-        positions.passed(&targets[0].asked, (10, None), true);
+        positions.passed(&targets[0].requested, (10, None), true);
         assert_eq!(fetching(&mut positions, now).offset, 10);
     }
 
@@ -504,14 +513,14 @@ mod tests {
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
         let first = fetching(&mut positions, now);
-        positions.answered(1);
-        assert!(positions.fetched(&first.asked, Some(((10, None), 100))));
+        positions.on_response(1);
+        assert!(positions.fetched(&first.requested, Some(((10, None), 100))));
         let second = fetching(&mut positions, now);
-        positions.answered(1);
+        positions.on_response(1);
         assert_eq!((second.offset, positions.position(&name())), (10, Some(0)));
-        assert!(positions.fetched(&second.asked, Some(((20, None), 100))));
-        assert!(ask(&mut positions, now).records.is_empty(), "two answers wait");
-        positions.passed(&first.asked, (10, None), true);
+        assert!(positions.fetched(&second.requested, Some(((20, None), 100))));
+        assert!(due_requests(&mut positions, now).records.is_empty(), "two answers wait");
+        positions.passed(&first.requested, (10, None), true);
         assert_eq!((fetching(&mut positions, now).offset, positions.position(&name())), (20, Some(10)));
     }
 
@@ -522,12 +531,12 @@ mod tests {
         positions.seek(&name(), Ok(0));
         let old = fetching(&mut positions, now);
         positions.seek(&name(), Ok(100));
-        positions.answered(1);
-        assert!(!positions.fetched(&old.asked, Some(((10, None), 100))));
+        positions.on_response(1);
+        assert!(!positions.fetched(&old.requested, Some(((10, None), 100))));
         assert_eq!(fetching(&mut positions, now).offset, 100);
         positions.assign([]);
         positions.assign([name()]);
-        assert!(!positions.is_current(&old.asked));
+        assert!(!positions.is_current(&old.requested));
     }
 
     #[test]
@@ -536,12 +545,12 @@ mod tests {
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
         let target = fetching(&mut positions, now);
-        positions.answered(1);
-        positions.prefer(&target.asked, 2, now + Duration::from_secs(1));
-        assert_eq!(ask(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [2]);
-        positions.answered(2);
-        positions.failed(&target.asked, now, Duration::ZERO);
-        assert_eq!(ask(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [1]);
+        positions.on_response(1);
+        positions.prefer(&target.requested, 2, now + Duration::from_secs(1));
+        assert_eq!(due_requests(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [2]);
+        positions.on_response(2);
+        positions.failed(&target.requested, now, Duration::ZERO);
+        assert_eq!(due_requests(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [1]);
     }
 
     #[test]
@@ -550,10 +559,10 @@ mod tests {
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
         let target = fetching(&mut positions, now);
-        positions.failed(&target.asked, now, pause);
+        positions.failed(&target.requested, now, pause);
         assert_eq!(positions.next_retry_at(), Some(now + pause));
         positions.pause(&name(), true);
-        ask(&mut positions, now + pause);
+        due_requests(&mut positions, now + pause);
         assert_eq!(positions.next_retry_at(), None);
     }
 
@@ -564,9 +573,9 @@ mod tests {
         positions.seek(&name(), Ok(0));
         let first = fetching(&mut positions, now);
         assert_eq!(first.last_epoch, NO_EPOCH);
-        positions.answered(1);
-        positions.fetched(&first.asked, Some(((10, Some(2)), 100)));
-        positions.passed(&first.asked, (10, Some(2)), true);
+        positions.on_response(1);
+        positions.fetched(&first.requested, Some(((10, Some(2)), 100)));
+        positions.passed(&first.requested, (10, Some(2)), true);
         positions
     }
 
@@ -577,8 +586,8 @@ mod tests {
             let mut positions = at_ten(now);
             let target = fetching(&mut positions, now);
             assert_eq!((target.offset, target.last_epoch), (10, 2));
-            positions.answered(1);
-            positions.truncate(&target.asked, end, 1);
+            positions.on_response(1);
+            positions.truncate(&target.requested, end, 1);
             let target = fetching(&mut positions, now);
             assert_eq!(
                 (target.offset, target.last_epoch, positions.position(&name())),
@@ -592,8 +601,8 @@ mod tests {
         for (epoch, sent_epoch) in [(2, 2), (3, 3), (4, NO_EPOCH)] {
             let (mut positions, now) = (Positions::default(), Instant::now());
             positions.assign([name()]);
-            let asked = ask(&mut positions, now).committed.remove(0);
-            positions.resume(&asked, Mark { offset: 10, epoch });
+            let requested = due_requests(&mut positions, now).committed.remove(0);
+            positions.resume(&requested, Mark { offset: 10, epoch });
             let target = fetching(&mut positions, now);
             assert_eq!((target.offset, target.last_epoch), (10, sent_epoch));
         }
@@ -606,7 +615,7 @@ mod tests {
         let new = |_: &TopicPartition, _| {
             Some(Leader { node: node.clone(), epoch: 0, topic: Uuid::from_u128(2), is_stale: false })
         };
-        let requests = at_ten(now).ask(now, 1000, new);
+        let requests = at_ten(now).due_requests(now, 1000, new);
         assert_eq!((requests.replaced.len(), requests.records.len()), (1, 0));
     }
 
@@ -615,8 +624,8 @@ mod tests {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         positions.seek(&name(), Err(OffsetAt::Earliest));
-        let requests = positions.ask(now, 1000, |_, _| None);
+        let requests = positions.due_requests(now, 1000, |_, _| None);
         assert_eq!((requests.list_offsets.len(), requests.lost.len()), (0, 1));
-        assert_eq!(ask(&mut positions, now).list_offsets.len(), 1);
+        assert_eq!(due_requests(&mut positions, now).list_offsets.len(), 1);
     }
 }

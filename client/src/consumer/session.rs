@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::positions::Wanted;
+use super::positions::FetchTarget;
 use crate::partition::TopicPartition;
 
 /// The state of a partition that was last sent to the broker, and that its session therefore remembers.
@@ -21,9 +21,9 @@ struct SentPartition {
 }
 
 impl SentPartition {
-    fn new(target: &Wanted) -> Self {
+    fn new(target: &FetchTarget) -> Self {
         Self {
-            partition: target.asked.partition.clone(),
+            partition: target.requested.partition.clone(),
             topic_id: target.topic,
             fetch_offset: target.offset,
             leader_epoch: target.leader_epoch,
@@ -36,7 +36,7 @@ impl SentPartition {
         Arc::ptr_eq(&self.partition, partition) || self.partition == *partition
     }
 
-    fn has_position_of(&self, target: &Wanted) -> bool {
+    fn has_position_of(&self, target: &FetchTarget) -> bool {
         self.fetch_offset == target.offset
             && self.leader_epoch == target.leader_epoch
             && self.last_fetched_epoch == target.last_epoch
@@ -74,7 +74,7 @@ impl Session {
     }
 
     /// Computes what the next request must contain to fetch all of `targets`, which is sorted by partition.
-    pub(super) fn next(&mut self, targets: &[Wanted]) -> Changes {
+    pub(super) fn next(&mut self, targets: &[FetchTarget]) -> Changes {
         // Switching between topic names and topic ids requires a new session.
         let has_ids = targets.iter().all(|target| !target.topic.is_nil());
         if has_ids != self.sent.iter().all(|sent| !sent.topic_id.is_nil()) {
@@ -89,7 +89,7 @@ impl Session {
         // Both lists are sorted, so one pass finds the removed, new and changed partitions.
         let mut changes = Changes { id: self.id, epoch: self.epoch, has_ids, ..Changes::default() };
         for (at, target) in targets.iter().enumerate() {
-            let name = &target.asked.partition;
+            let name = &target.requested.partition;
             while let Some(old) = before.next_if(|old| !old.is_for(name) && old.partition < *name) {
                 changes.forgotten.push((old.partition, old.topic_id));
             }
@@ -111,7 +111,7 @@ impl Session {
     }
 
     /// Records a response without a top-level error. `id` is the session id in that response.
-    pub(super) fn answered(&mut self, id: i32) {
+    pub(super) fn on_response(&mut self, id: i32) {
         self.epoch = match id {
             // The broker did not create a session, for example because its session cache is full.
             0 => 0,
@@ -134,14 +134,14 @@ impl Session {
 
 #[cfg(test)]
 mod tests {
-    use super::super::positions::Asked;
+    use super::super::positions::RequestedPartition;
     use super::*;
 
-    fn wanted(positions: &[(i32, i64)]) -> Vec<Wanted> {
+    fn wanted(positions: &[(i32, i64)]) -> Vec<FetchTarget> {
         let target = |(index, offset): &(i32, i64)| {
             let partition = Arc::new(TopicPartition::new("orders", *index));
-            let (asked, topic) = (Asked { partition, round: 1 }, Uuid::from_u128(1));
-            Wanted { asked, topic, offset: *offset, leader_epoch: 3, last_epoch: 3 }
+            let (requested, topic) = (RequestedPartition { partition, round: 1 }, Uuid::from_u128(1));
+            FetchTarget { requested, topic, offset: *offset, leader_epoch: 3, last_epoch: 3 }
         };
         positions.iter().map(target).collect()
     }
@@ -150,7 +150,7 @@ mod tests {
     fn next(session: &mut Session, positions: &[(i32, i64)]) -> (i32, Vec<i32>, Vec<i32>) {
         let wanted = wanted(positions);
         let changes = session.next(&wanted);
-        let updated = changes.updated.iter().map(|at| wanted[*at].asked.partition.partition).collect();
+        let updated = changes.updated.iter().map(|at| wanted[*at].requested.partition.partition).collect();
         (changes.epoch, updated, changes.forgotten.iter().map(|(name, _)| name.partition).collect())
     }
 
@@ -158,11 +158,11 @@ mod tests {
     fn incremental_fetch_lists_only_changed_partitions() {
         let mut session = Session::default();
         assert_eq!(next(&mut session, &[(0, 5), (1, 7)]), (0, vec![0, 1], vec![]));
-        session.answered(42);
+        session.on_response(42);
         assert_eq!(next(&mut session, &[(0, 5), (1, 9), (2, 0)]), (1, vec![1, 2], vec![]));
-        session.answered(42);
+        session.on_response(42);
         assert_eq!(next(&mut session, &[(0, 5), (2, 0)]), (2, vec![], vec![1]));
-        session.answered(42);
+        session.on_response(42);
         assert_eq!(next(&mut session, &[(0, 5), (1, 9), (2, 0)]), (3, vec![1], vec![]));
     }
 
@@ -171,7 +171,7 @@ mod tests {
         for (id, has_ids) in [(2, true), (0, false)] {
             let mut session = Session::default();
             next(&mut session, &[(0, 5), (1, 7), (2, 0)]);
-            session.answered(42);
+            session.on_response(42);
             let mut wanted = wanted(&[(1, 7), (2, 0)]);
             wanted.iter_mut().for_each(|wanted| wanted.topic = Uuid::from_u128(id));
             let all = Changes { id: 42, epoch: 0, updated: vec![0, 1], forgotten: Vec::new(), has_ids };
@@ -183,14 +183,14 @@ mod tests {
     fn failed_fetch_is_followed_by_a_full_fetch() {
         let mut session = Session::default();
         next(&mut session, &[(0, 5), (1, 7)]);
-        session.answered(42);
+        session.on_response(42);
         next(&mut session, &[(0, 6)]);
         session.failed();
         assert_eq!(session.next(&wanted(&[(0, 6)])).id, 42, "the node can drop the old session");
         session.is_gone();
         assert_eq!(next(&mut session, &[(0, 6)]), (0, vec![0], vec![]));
         assert_eq!(session.next(&wanted(&[(0, 6)])).id, 0);
-        session.answered(0);
+        session.on_response(0);
         assert_eq!(
             next(&mut session, &[(0, 6)]),
             (0, vec![0], vec![]),

@@ -9,12 +9,12 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::offsets::Offsets;
-use super::positions::Order;
+use super::positions::FetchJob;
 use super::pulse::Pulse;
 use super::state::{Command, Commit, Effect, Job, State};
 use crate::client::Client;
 use crate::error::{Error, Result};
-use crate::retry::closed_without_answer;
+use crate::retry::closed_without_response;
 
 #[derive(Debug)]
 pub(super) struct Shared {
@@ -36,8 +36,8 @@ pub(super) struct Shared {
 #[derive(Debug)]
 struct Outboxes {
     jobs: mpsc::UnboundedSender<Job>,
-    fetchers: HashMap<i32, mpsc::UnboundedSender<Order>>,
-    new_fetchers: mpsc::UnboundedSender<mpsc::UnboundedReceiver<Order>>,
+    fetchers: HashMap<i32, mpsc::UnboundedSender<FetchJob>>,
+    new_fetchers: mpsc::UnboundedSender<mpsc::UnboundedReceiver<FetchJob>>,
     commits: mpsc::UnboundedSender<Commit>,
     commands: mpsc::UnboundedSender<Command>,
 }
@@ -46,7 +46,7 @@ struct Outboxes {
 #[derive(Debug)]
 pub(super) struct Inboxes {
     pub(super) jobs: mpsc::UnboundedReceiver<Job>,
-    pub(super) new_fetchers: mpsc::UnboundedReceiver<mpsc::UnboundedReceiver<Order>>,
+    pub(super) new_fetchers: mpsc::UnboundedReceiver<mpsc::UnboundedReceiver<FetchJob>>,
     pub(super) commits: mpsc::UnboundedReceiver<Commit>,
 }
 
@@ -113,7 +113,7 @@ impl Shared {
             match effect {
                 Effect::Wake => must_wake = true,
                 Effect::Commit(commit) => drop(commits.send(commit)),
-                Effect::Tell(command) => drop(commands.send(command)),
+                Effect::SendCommand(command) => drop(commands.send(command)),
                 Effect::Run(job) => drop(jobs.send(job)),
                 Effect::Fetch(node, targets) => {
                     let fetcher = fetchers.entry(node.id).or_insert_with(|| {
@@ -166,7 +166,7 @@ impl Shared {
         self.update(|state| state.commit(offsets, tenure, Some(reply)));
         match self.close_timed_out.run_until_cancelled(result).await {
             Some(result) => result.unwrap_or(Err(Error::Closed)),
-            None => Err(closed_without_answer(self.client.config())),
+            None => Err(closed_without_response(self.client.config())),
         }
     }
 }

@@ -24,7 +24,7 @@ use self::rebalances::Member;
 pub(super) use self::rebalances::{Callback, GroupEvent, RebalanceEvent};
 use super::buffer::{Buffer, Buffered};
 use super::ledger::Ledger;
-use super::positions::{Asked, Leader, Positions, Requests, Wanted};
+use super::positions::{FetchTarget, Leader, Positions, RequestedPartition, Requests};
 use super::subscription::Subscription;
 use crate::admin::OffsetAt;
 use crate::client::{Absent, Client};
@@ -38,9 +38,9 @@ use crate::partition::TopicPartition;
 pub(super) enum Effect {
     /// The application has something to receive, or must come [between two records](State::between_records).
     Wake,
-    Fetch(Arc<Node>, Vec<Wanted>),
+    Fetch(Arc<Node>, Vec<FetchTarget>),
     Commit(Commit),
-    Tell(Command),
+    SendCommand(Command),
     Run(Job),
 }
 
@@ -56,8 +56,8 @@ pub(super) enum Command {
 /// Work for the consumer's task.
 #[derive(Debug)]
 pub(super) enum Job {
-    FetchCommitted(Vec<Asked>),
-    ListOffsets(Vec<(Asked, OffsetAt)>),
+    FetchCommitted(Vec<RequestedPartition>),
+    ListOffsets(Vec<(RequestedPartition, OffsetAt)>),
     FindLeaders(Vec<String>, Absent),
     CreateTopics(BTreeSet<String>),
     Rebalance(Callback),
@@ -78,9 +78,9 @@ pub(super) struct State {
     /// Newly subscribed topics for which auto-creation has not been requested yet.
     to_create: BTreeSet<String>,
     /// Where the leader's log ends before a fetch offset: the offset and its epoch.
-    truncations: Vec<(Asked, i64, i32)>,
+    truncations: Vec<(RequestedPartition, i64, i32)>,
     /// Errors for the application. One about a position is dropped if the application has moved that position.
-    failures: VecDeque<(Option<Asked>, Error)>,
+    failures: VecDeque<(Option<RequestedPartition>, Error)>,
     /// A panic of the listener, for the application to resume.
     panic: Option<Box<dyn Any + Send>>,
     /// False from an `assign` or a seek until the application receives, because further seeks may follow.
@@ -165,10 +165,10 @@ impl State {
 
     /// Takes back the chunk that the application has been reading, and advances its partition's position.
     pub(super) fn put_back(&mut self, mut buffered: Buffered) {
-        let Buffered { asked, chunk, returned, end } = &mut buffered;
-        self.needs_plan |= self.positions.passed(asked, chunk.reached(), end.is_some());
+        let Buffered { requested, chunk, returned, end } = &mut buffered;
+        self.needs_plan |= self.positions.passed(requested, chunk.reached(), end.is_some());
         if let Some(returned) = returned.take().filter(|_| self.subscription.is_some()) {
-            self.ledger.returned(&asked.partition, returned);
+            self.ledger.returned(&requested.partition, returned);
         }
 
         match end.take() {
@@ -176,7 +176,7 @@ impl State {
             Some(Ok(())) => {}
             Some(Err(source)) => {
                 // Stay at the unreadable record, so that only the application can decide to skip it.
-                let (partition, offset) = ((*asked.partition).clone(), chunk.position());
+                let (partition, offset) = ((*requested.partition).clone(), chunk.position());
                 self.positions.seek(&partition, Ok(offset));
                 self.is_reading = false;
                 self.report(None, Error::Unreadable { partition, offset, source });
@@ -189,16 +189,16 @@ impl State {
     pub(super) fn between_records(&mut self) -> Result<Option<Buffered>> {
         self.resume_panic();
         self.ledger.receives();
-        for (asked, offset, epoch) in std::mem::take(&mut self.truncations) {
-            self.positions.truncate(&asked, offset, epoch);
-            self.ledger.moved(&asked.partition, self.positions.position(&asked.partition));
+        for (requested, offset, epoch) in std::mem::take(&mut self.truncations) {
+            self.positions.truncate(&requested, offset, epoch);
+            self.ledger.moved(&requested.partition, self.positions.position(&requested.partition));
             self.needs_plan = true;
         }
         self.apply_group_events();
         self.commit_if_due();
 
-        while let Some((asked, error)) = self.failures.pop_front() {
-            if asked.is_none_or(|asked| self.positions.is_current(&asked)) {
+        while let Some((requested, error)) = self.failures.pop_front() {
+            if requested.is_none_or(|requested| self.positions.is_current(&requested)) {
                 return Err(error);
             }
         }
@@ -217,12 +217,13 @@ impl State {
     }
 
     /// Queues an error for the application, unless the same one is already waiting.
-    pub(super) fn report(&mut self, asked: Option<&Asked>, error: Error) {
-        self.failures
-            .retain(|(asked, _)| asked.as_ref().is_none_or(|asked| self.positions.is_current(asked)));
+    pub(super) fn report(&mut self, requested: Option<&RequestedPartition>, error: Error) {
+        self.failures.retain(|(requested, _)| {
+            requested.as_ref().is_none_or(|requested| self.positions.is_current(requested))
+        });
         let text = error.to_string();
         if self.failures.iter().all(|(_, queued)| queued.to_string() != text) {
-            self.failures.push_back((asked.cloned(), error));
+            self.failures.push_back((requested.cloned(), error));
             self.effects.push(Effect::Wake);
         }
     }
@@ -259,7 +260,7 @@ impl State {
 
         let metadata = self.client.metadata();
         let max_bytes = usize::try_from(self.client.config().fetch_max_bytes).unwrap_or_default();
-        let requests = self.positions.ask(now, max_bytes, |partition, preferred_replica| {
+        let requests = self.positions.due_requests(now, max_bytes, |partition, preferred_replica| {
             let (topic, is_stale) = metadata.last_known(&partition.topic, now)?;
             let known = topic.partition(partition.partition)?;
             let leader = metadata.node(known.leader?)?;
@@ -284,9 +285,9 @@ impl State {
         }
 
         // The offsets of a deleted topic mean nothing in a new one with the same name.
-        for asked in &replaced {
-            self.commits.forget(&asked.partition);
-            self.reset(asked, "the topic was deleted and recreated", now);
+        for requested in &replaced {
+            self.commits.forget(&requested.partition);
+            self.reset(requested, "the topic was deleted and recreated", now);
         }
         if !replaced.is_empty() {
             self.recount();
@@ -312,7 +313,7 @@ impl State {
     /// Tells the membership that a topic's partition count may have changed.
     pub(super) fn recount(&mut self) {
         if self.subscription.is_some() {
-            self.effects.push(Effect::Tell(Command::Recount));
+            self.effects.push(Effect::SendCommand(Command::Recount));
         }
     }
 
@@ -323,26 +324,26 @@ impl State {
     }
 
     /// Resets a partition's position according to `auto.offset.reset`.
-    fn reset(&mut self, asked: &Asked, why: &str, now: Instant) {
+    fn reset(&mut self, requested: &RequestedPartition, why: &str, now: Instant) {
         // The application first reads the records that were fetched before.
         let config = self.client.config();
-        if !self.positions.is_reached(asked) {
-            return self.positions.failed(asked, now, config.retry_backoff);
+        if !self.positions.is_reached(requested) {
+            return self.positions.failed(requested, now, config.retry_backoff);
         }
 
-        self.invalidate_topic(&asked.partition);
+        self.invalidate_topic(&requested.partition);
         let (at, name) = match config.auto_offset_reset {
             OffsetReset::Earliest => (OffsetAt::Earliest, "earliest"),
             OffsetReset::Latest => (OffsetAt::Latest, "latest"),
             OffsetReset::None => {
-                self.positions.failed(asked, now, config.retry_backoff_max);
-                let what = format!("{}: {why}, and auto.offset.reset is none", asked.partition);
-                return self.report(Some(asked), Error::missing(ErrorCode::OFFSET_OUT_OF_RANGE, what));
+                self.positions.failed(requested, now, config.retry_backoff_max);
+                let what = format!("{}: {why}, and auto.offset.reset is none", requested.partition);
+                return self.report(Some(requested), Error::missing(ErrorCode::OFFSET_OUT_OF_RANGE, what));
             }
         };
 
-        tracing::info!("{}: resetting the position to the {name} offset, because {why}", asked.partition);
-        self.positions.found(asked, Err(at));
-        self.ledger.moved(&asked.partition, None);
+        tracing::info!("{}: resetting the position to the {name} offset, because {why}", requested.partition);
+        self.positions.found(requested, Err(at));
+        self.ledger.moved(&requested.partition, None);
     }
 }

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::fetcher::Fetcher;
 use super::listener::{ListenerSlot, Rebalance};
 use super::offsets::{is_outdated, store};
-use super::positions::Order;
+use super::positions::FetchJob;
 use super::shared::{Inboxes, Shared};
 use super::state::{Commit, Job, State};
 use crate::client::Absent;
@@ -65,7 +65,7 @@ pub(super) fn run(
 async fn start_fetchers(
     shared: &Arc<Shared>,
     ended: &CancellationToken,
-    mut new: mpsc::UnboundedReceiver<mpsc::UnboundedReceiver<Order>>,
+    mut new: mpsc::UnboundedReceiver<mpsc::UnboundedReceiver<FetchJob>>,
 ) {
     while let Some(requests) = new.recv().await {
         tokio::spawn(Fetcher::new(shared.clone()).run(requests, ended.clone()));
@@ -103,19 +103,20 @@ async fn run_jobs(shared: &Arc<Shared>, mut jobs: mpsc::UnboundedReceiver<Job>, 
 async fn look_up(shared: &Shared, job: Job) {
     let client = &shared.client;
     match job {
-        Job::FetchCommitted(asked) => {
-            let partitions: Vec<_> = asked.iter().map(|asked| (*asked.partition).clone()).collect();
+        Job::FetchCommitted(requested) => {
+            let partitions: Vec<_> =
+                requested.iter().map(|requested| (*requested.partition).clone()).collect();
             let committed = match &*client.config().group_id {
                 "" => Ok(BTreeMap::new()),
                 group => client.admin().stable_offsets(group, &partitions).await,
             };
-            shared.update(|state| state.committed_found(&asked, &committed, Instant::now()));
+            shared.update(|state| state.committed_found(&requested, &committed, Instant::now()));
         }
-        Job::ListOffsets(asked) => {
+        Job::ListOffsets(requested) => {
             let questions: Vec<_> =
-                asked.iter().map(|(asked, at)| ((*asked.partition).clone(), *at)).collect();
+                requested.iter().map(|(requested, at)| ((*requested.partition).clone(), *at)).collect();
             let found = client.admin().list_offsets(questions).await.into_iter().collect();
-            shared.update(|state| state.offsets_found(&asked, found, Instant::now()));
+            shared.update(|state| state.offsets_found(&requested, found, Instant::now()));
         }
         Job::FindLeaders(topics, absent) => {
             let refreshed = client.find_leaders(&topics, absent).await.and_then(|()| {

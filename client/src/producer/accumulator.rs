@@ -3,7 +3,7 @@
 //!
 //! The caller supplies the time, the leaders and the random numbers. Nothing here waits, compresses or sends.
 //!
-//! Invariant: a batch is either in its [`Lane`], or held by the caller as a [`Taken`] until
+//! Invariant: a batch is either in its [`PartitionQueue`], or held by the caller as a [`Taken`] until
 //! [`Accumulator::complete_batch`].
 
 mod turns;
@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use protocol::batch::{HEADER_SIZE, RecordData};
 
-use self::turns::Turns;
+use self::turns::WaitingSends;
 use super::delivery::{Delivery, Outcome, Position, Receiver};
-use super::lane::{Batch, Identity, Lane, Pace, Verdict};
+use super::lane::{Batch, BatchResult, Identity, Pace, PartitionQueue};
 use crate::metadata::Partition;
 use crate::partitioner::{Chooser, Partitioner, partition_for_key};
 
@@ -40,23 +40,23 @@ pub(super) struct Rules {
     pub(super) ignores_keys: bool,
 }
 
-/// An index into [`Accumulator::lanes`].
-type LaneId = usize;
+/// An index into [`Accumulator::queues`].
+type QueueId = usize;
 
 #[derive(Debug)]
 struct Topic {
     name: Arc<str>,
     partitions: usize,
     /// Indexed by partition. Longer than `partitions` if the topic was recreated with fewer partitions.
-    lanes: Vec<LaneId>,
+    queues: Vec<QueueId>,
     chooser: Chooser,
 }
 
 #[derive(Debug)]
-struct PartitionLane {
+struct QueueEntry {
     topic: Arc<str>,
     partition: i32,
-    lane: Lane,
+    queue: PartitionQueue,
 }
 
 /// The batch queues of all partitions that the producer knows.
@@ -64,7 +64,7 @@ struct PartitionLane {
 pub(super) struct Accumulator {
     rules: Rules,
     topics: HashMap<Arc<str>, Topic, foldhash::fast::RandomState>,
-    lanes: Vec<PartitionLane>,
+    queues: Vec<QueueEntry>,
     /// The number of in-flight requests, by broker id.
     in_flight: HashMap<i32, usize>,
     identity: Option<Identity>,
@@ -72,7 +72,7 @@ pub(super) struct Accumulator {
     planned: Option<Instant>,
     /// The number of callers, such as `flush`, that need batches to be sent without waiting for `linger.ms`.
     pub(super) skip_linger_count: usize,
-    pub(super) turns: Turns,
+    pub(super) waiting_sends: WaitingSends,
 }
 
 /// A record with its destination and timestamp.
@@ -104,7 +104,7 @@ pub(super) enum NotTaken {
 /// A batch that was removed from its queue, to be sent or expired.
 #[derive(Debug)]
 pub(super) struct Taken {
-    lane: LaneId,
+    queue: QueueId,
     pub(super) topic: Arc<str>,
     pub(super) partition: i32,
     pub(super) batch: Batch,
@@ -137,12 +137,12 @@ impl Accumulator {
         Self {
             rules,
             topics: HashMap::default(),
-            lanes: Vec::new(),
+            queues: Vec::new(),
             in_flight: HashMap::new(),
             identity: None,
             planned: None,
             skip_linger_count: 0,
-            turns: Turns::default(),
+            waiting_sends: WaitingSends::default(),
         }
     }
 
@@ -153,16 +153,16 @@ impl Accumulator {
         let topic = self.topics.entry(name.clone()).or_insert_with(|| Topic {
             name: name.clone(),
             partitions,
-            lanes: Vec::new(),
+            queues: Vec::new(),
             chooser: Chooser::new(random),
         });
         topic.partitions = partitions;
-        for partition in topic.lanes.len()..partitions {
-            topic.lanes.push(self.lanes.len());
-            self.lanes.push(PartitionLane {
+        for partition in topic.queues.len()..partitions {
+            topic.queues.push(self.queues.len());
+            self.queues.push(QueueEntry {
                 topic: name.clone(),
                 partition: partition as i32,
-                lane: Lane::default(),
+                queue: PartitionQueue::default(),
             });
         }
     }
@@ -193,8 +193,9 @@ impl Accumulator {
             return (false, Err(NotTaken::UnknownTopic));
         }
 
-        let (mut turns, mut wake, mut taken) = (std::mem::take(&mut self.turns), false, Ok(()));
-        turns.serve(topic, last, |record| match self.append(record, now) {
+        let (mut waiting_sends, mut wake, mut taken) =
+            (std::mem::take(&mut self.waiting_sends), false, Ok(()));
+        waiting_sends.serve(topic, last, |record| match self.append(record, now) {
             Ok(appended) => {
                 (wake, taken) = (wake || appended.wake, Ok(()));
                 Some(appended.delivery)
@@ -204,7 +205,7 @@ impl Accumulator {
                 None
             }
         });
-        self.turns = turns;
+        self.waiting_sends = waiting_sends;
         (wake, taken)
     }
 
@@ -213,13 +214,13 @@ impl Accumulator {
         let topic = self.topics.get_mut(record.topic).ok_or(NotTaken::UnknownTopic)?;
         let size = memory_of(&record.data);
         let partition = record.partition.unwrap_or_else(|| choose(&self.rules, topic, &record.data, size));
-        let lane = usize::try_from(partition).ok().and_then(|at| topic.lanes[..topic.partitions].get(at));
-        let lane = *lane.ok_or(NotTaken::UnknownPartition(topic.partitions as i32))?;
+        let queue = usize::try_from(partition).ok().and_then(|at| topic.queues[..topic.partitions].get(at));
+        let queue = *queue.ok_or(NotTaken::UnknownPartition(topic.partitions as i32))?;
 
         let pace = &self.rules.pace;
-        let lane = &mut self.lanes[lane].lane;
-        let full_size = lane.full_size(pace);
-        let (batch, is_new) = lane.open(size, pace, now);
+        let queue = &mut self.queues[queue].queue;
+        let full_size = queue.full_size(pace);
+        let (batch, is_new) = queue.open(size, pace, now);
         let outcome = batch.outcome.clone();
         let index = batch.count;
         batch.count += 1;
@@ -231,7 +232,8 @@ impl Accumulator {
 
         // A new or full batch may be ready before the sender's next wakeup. Starting a new batch also makes
         // the previous one ready.
-        let ready_at = (is_new || is_full).then(|| lane.ready_at(pace, self.skip_linger_count > 0)).flatten();
+        let ready_at =
+            (is_new || is_full).then(|| queue.ready_at(pace, self.skip_linger_count > 0)).flatten();
         let wake = ready_at.is_some_and(|at| self.planned.is_none_or(|planned| at < planned));
         if wake {
             // The next records need not wake the sender again.
@@ -258,24 +260,24 @@ impl Accumulator {
         let mut next = None::<Instant>;
         let mut wake_at = |at: Instant| next = Some(next.map_or(at, |next| next.min(at)));
 
-        for (id, PartitionLane { topic, partition, lane }) in self.lanes.iter_mut().enumerate() {
-            let taken = |batch| Taken { lane: id, topic: topic.clone(), partition: *partition, batch };
-            let Some(oldest) = lane.oldest() else { continue };
+        for (id, QueueEntry { topic, partition, queue }) in self.queues.iter_mut().enumerate() {
+            let taken = |batch| Taken { queue: id, topic: topic.clone(), partition: *partition, batch };
+            let Some(oldest) = queue.oldest() else { continue };
             if let Some(limit) = now.checked_sub(self.rules.delivery_timeout).filter(|limit| oldest <= *limit)
             {
-                plan.expired.extend(lane.expire(limit).into_iter().map(taken));
+                plan.expired.extend(queue.expire(limit).into_iter().map(taken));
             }
-            if let Some(oldest) = lane.oldest() {
+            if let Some(oldest) = queue.oldest() {
                 wake_at(oldest + self.rules.delivery_timeout);
             }
 
-            let Some(ready_at) = lane.ready_at(&self.rules.pace, skip_linger) else { continue };
+            let Some(ready_at) = queue.ready_at(&self.rules.pace, skip_linger) else { continue };
             if ready_at > now {
                 wake_at(ready_at);
                 continue;
             }
 
-            if self.rules.is_idempotent && lane.needs_identity() && self.identity.is_none() {
+            if self.rules.is_idempotent && queue.needs_identity() && self.identity.is_none() {
                 plan.needs_identity = true;
                 continue;
             }
@@ -294,7 +296,7 @@ impl Accumulator {
             // A request's first batch is exempt from the size limit, or a large batch would never be sent.
             let (size, in_flight) =
                 (sizes.entry(node).or_default(), self.in_flight.get(&node).copied().unwrap_or(0));
-            let batch_size = lane.next_size();
+            let batch_size = queue.next_size();
             let is_request_full = *size > 0 && *size + batch_size > self.rules.max_request_size;
             if in_flight >= self.rules.max_in_flight || is_request_full {
                 plan.again |= is_request_full;
@@ -302,8 +304,8 @@ impl Accumulator {
             }
 
             *size += batch_size;
-            plan.requests.entry(node).or_default().extend(lane.take(self.identity).map(taken));
-            plan.again |= lane.ready_at(&self.rules.pace, skip_linger).is_some_and(|at| at <= now);
+            plan.requests.entry(node).or_default().extend(queue.take(self.identity).map(taken));
+            plan.again |= queue.ready_at(&self.rules.pace, skip_linger).is_some_and(|at| at <= now);
         }
 
         for node in plan.requests.keys() {
@@ -319,22 +321,22 @@ impl Accumulator {
     }
 
     /// Records that a request to this broker has completed or failed.
-    pub(super) fn answered(&mut self, node: i32) {
+    pub(super) fn on_response(&mut self, node: i32) {
         if let Some(in_flight) = self.in_flight.get_mut(&node) {
             *in_flight = in_flight.saturating_sub(1);
         }
     }
 
-    /// Adjusts a verdict for the state of the batch and its partition. See [`Lane::explain`].
-    pub(super) fn explain(&self, taken: &Taken, batch_result: Verdict) -> Verdict {
-        self.lanes[taken.lane].lane.explain(&taken.batch, batch_result, &self.rules.pace)
+    /// Adjusts a verdict for the state of the batch and its partition. See [`PartitionQueue::explain`].
+    pub(super) fn explain(&self, taken: &Taken, batch_result: BatchResult) -> BatchResult {
+        self.queues[taken.queue].queue.explain(&taken.batch, batch_result, &self.rules.pace)
     }
 
     /// Completes a sent batch, or keeps it for a retry. Returns the bytes of `buffer.memory` that this frees.
-    pub(super) fn complete_batch(&mut self, taken: Taken, batch_result: Verdict, now: Instant) -> usize {
-        let lane = &mut self.lanes[taken.lane].lane;
-        let finished = lane.complete_batch(taken.batch, batch_result, &self.rules.pace, now);
-        if lane.needs_identity() {
+    pub(super) fn complete_batch(&mut self, taken: Taken, batch_result: BatchResult, now: Instant) -> usize {
+        let queue = &mut self.queues[taken.queue].queue;
+        let finished = queue.complete_batch(taken.batch, batch_result, &self.rules.pace, now);
+        if queue.needs_identity() {
             // The partition has exhausted its epochs, so a new producer id is needed.
             self.identity = None;
         }
@@ -352,23 +354,23 @@ impl Accumulator {
 
     /// Sets a new producer id and epoch, and resets all sequence numbers. No batches may be pending.
     pub(super) fn renew(&mut self, identity: Identity) {
-        self.lanes.iter_mut().for_each(|slot| slot.lane.renew());
+        self.queues.iter_mut().for_each(|slot| slot.queue.renew());
         self.identity = Some(identity);
     }
 
     /// Removes all batches that are not in flight.
     pub(super) fn abandon(&mut self) -> Vec<Batch> {
-        self.lanes.iter_mut().flat_map(|slot| slot.lane.abandon()).collect()
+        self.queues.iter_mut().flat_map(|slot| slot.queue.abandon()).collect()
     }
 
     /// Returns a receiver for the result of each incomplete batch.
     pub(super) fn unfinished(&self) -> Vec<Receiver> {
-        self.lanes.iter().flat_map(|slot| slot.lane.unfinished()).collect()
+        self.queues.iter().flat_map(|slot| slot.queue.unfinished()).collect()
     }
 
     /// Whether no batch is queued or in flight.
     pub(super) fn is_idle(&self) -> bool {
-        self.lanes.iter().all(|slot| slot.lane.is_idle())
+        self.queues.iter().all(|slot| slot.queue.is_idle())
     }
 }
 

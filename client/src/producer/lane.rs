@@ -189,7 +189,7 @@ impl Batch {
 
 /// The result of one attempt to send a batch.
 #[derive(Debug)]
-pub(super) enum Verdict {
+pub(super) enum BatchResult {
     /// The broker wrote the batch.
     Written(super::delivery::Written),
     /// A retriable error. The batch may have been written.
@@ -199,12 +199,12 @@ pub(super) enum Verdict {
     /// The broker rejected the batch because it expects a different sequence number or producer epoch.
     OutOfOrder(Error),
     /// A permanent failure.
-    Refused(Error),
+    Rejected(Error),
 }
 
 /// The batches of one partition.
 #[derive(Debug, Default)]
-pub(super) struct Lane {
+pub(super) struct PartitionQueue {
     queue: VecDeque<Batch>,
     /// The number of batches awaiting a response.
     in_flight: usize,
@@ -263,7 +263,7 @@ impl Pace {
     }
 }
 
-impl Lane {
+impl PartitionQueue {
     /// The size of a full batch.
     pub(super) fn full_size(&self, pace: &Pace) -> usize {
         self.limit.map_or(pace.batch_size, |limit| limit.min(pace.batch_size))
@@ -380,11 +380,11 @@ impl Lane {
     /// Adjusts a verdict for the state of the lane. An out-of-order error is retriable if an earlier batch is
     /// awaiting a retry. A batch fails permanently if it has no retries left, or is too large and cannot be
     /// split.
-    pub(super) fn explain(&self, batch: &Batch, batch_result: Verdict, pace: &Pace) -> Verdict {
+    pub(super) fn explain(&self, batch: &Batch, batch_result: BatchResult, pace: &Pace) -> BatchResult {
         match batch_result {
-            Verdict::Again(error) if batch.failures >= pace.retries => Verdict::Refused(error),
-            Verdict::OutOfOrder(error) if !self.to_retry.is_empty() => Verdict::Again(error),
-            Verdict::TooLarge(error) if !batch.can_split() => Verdict::Refused(error),
+            BatchResult::Again(error) if batch.failures >= pace.retries => BatchResult::Rejected(error),
+            BatchResult::OutOfOrder(error) if !self.to_retry.is_empty() => BatchResult::Again(error),
+            BatchResult::TooLarge(error) if !batch.can_split() => BatchResult::Rejected(error),
             batch_result => batch_result,
         }
     }
@@ -394,7 +394,7 @@ impl Lane {
     pub(super) fn complete_batch(
         &mut self,
         mut batch: Batch,
-        batch_result: Verdict,
+        batch_result: BatchResult,
         pace: &Pace,
         now: Instant,
     ) -> Option<(Batch, Result<Written>)> {
@@ -402,14 +402,14 @@ impl Lane {
         self.retries_in_flight -= usize::from(batch.last_error.is_some());
 
         let finished = match batch_result {
-            Verdict::Written(written) => {
+            BatchResult::Written(written) => {
                 self.is_known_to_broker = true;
                 Some((batch, Ok(written)))
             }
             // An earlier attempt may have been written, so later batches keep their sequence numbers. The
             // broker rejects them if there is a gap.
-            Verdict::Refused(error) => Some((batch, Err(error))),
-            Verdict::Again(error) => {
+            BatchResult::Rejected(error) => Some((batch, Err(error))),
+            BatchResult::Again(error) => {
                 let follows_failed_batch = error.code() == Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
                 self.needs_backoff |= !follows_failed_batch;
                 batch.failures += u32::from(!follows_failed_batch);
@@ -418,7 +418,7 @@ impl Lane {
                 self.to_retry.push(batch);
                 None
             }
-            Verdict::TooLarge(error) => match batch.cut() {
+            BatchResult::TooLarge(error) => match batch.cut() {
                 Some(parts) => {
                     let halves = batch.split(parts, &error);
                     self.replace(&halves);
@@ -427,7 +427,7 @@ impl Lane {
                 }
                 None => Some((batch, Err(error))),
             },
-            Verdict::OutOfOrder(error) => {
+            BatchResult::OutOfOrder(error) => {
                 // If an earlier batch is awaiting a retry, that retry will fill the gap.
                 if self.to_retry.is_empty() {
                     self.gap.get_or_insert(batch.sort_key);

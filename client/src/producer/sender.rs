@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::accumulator::{Accumulator, Plan, Taken};
 use super::delivery::{Outcome, Written};
-use super::lane::{Batch, Identity, Verdict};
+use super::lane::{Batch, BatchResult, Identity};
 use super::memory::Memory;
 use super::request::{ProduceOptions, VERSIONS, put_produce};
 use super::transaction::{self, Transactions};
@@ -339,7 +339,7 @@ impl Sender {
         let broker = self.node(node);
         let response = match acks {
             Acks::None => {
-                let queued = connection.tell(request).await;
+                let queued = connection.send_one_way(request).await;
                 queued.map(|sent| sent.map_ok(|()| ProduceResponse::default()).boxed())
             }
             _ => {
@@ -427,13 +427,13 @@ impl Sender {
         }
 
         let mut accumulator = self.shared.accumulator.lock();
-        accumulator.answered(node);
+        accumulator.on_response(node);
         for taken in batches {
             let batch_result = match &response {
-                Ok(_) if self.config().acks == Acks::None => Verdict::Written(Written::default()),
+                Ok(_) if self.config().acks == Acks::None => BatchResult::Written(Written::default()),
                 Ok(response) => classify_response(&broker, part(response, &taken)),
-                Err(error) if error.is_retriable() => Verdict::Again(error.clone()),
-                Err(error) => Verdict::Refused(error.clone()),
+                Err(error) if error.is_retriable() => BatchResult::Again(error.clone()),
+                Err(error) => BatchResult::Rejected(error.clone()),
             };
             let batch_result = accumulator.explain(&taken, batch_result);
             let batch_result = match &self.shared.transactions {
@@ -441,7 +441,7 @@ impl Sender {
                 None => batch_result,
             };
 
-            if !matches!(batch_result, Verdict::Written(_) | Verdict::TooLarge(_)) {
+            if !matches!(batch_result, BatchResult::Written(_) | BatchResult::TooLarge(_)) {
                 moved.push((taken.topic.clone(), taken.partition));
             }
             free += accumulator.complete_batch(taken, batch_result, now);
@@ -541,11 +541,11 @@ fn part<'a>(response: &'a ProduceResponse, taken: &Taken) -> Option<&'a Partitio
 }
 
 /// Classifies a partition's response to a batch.
-fn classify_response(node: &Arc<Node>, part: Option<&PartitionProduceResponse>) -> Verdict {
+fn classify_response(node: &Arc<Node>, part: Option<&PartitionProduceResponse>) -> BatchResult {
     let Some(part) = part else {
         let reason = "a partition is missing from the response".to_owned();
         let error = Error::connection(node, ClientError::Malformed { key: ApiKey::PRODUCE, reason });
-        return Verdict::Refused(error);
+        return BatchResult::Rejected(error);
     };
 
     let known = |value: i64| Some(value).filter(|value| *value >= 0);
@@ -556,18 +556,18 @@ fn classify_response(node: &Arc<Node>, part: Option<&PartitionProduceResponse>) 
         message: part.error_message.as_ref().map(StrBytes::to_string),
     };
     match ErrorCode(part.error_code) {
-        ErrorCode::NONE => Verdict::Written(Written {
+        ErrorCode::NONE => BatchResult::Written(Written {
             base_offset: known(part.base_offset),
             append_time: known(part.log_append_time_ms),
         }),
         // An earlier attempt was written, but the broker no longer knows its offset.
-        ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Verdict::Written(Written::default()),
-        code @ ErrorCode::MESSAGE_TOO_LARGE => Verdict::TooLarge(rejection(code)),
+        ErrorCode::DUPLICATE_SEQUENCE_NUMBER => BatchResult::Written(Written::default()),
+        code @ ErrorCode::MESSAGE_TOO_LARGE => BatchResult::TooLarge(rejection(code)),
         code @ (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
         | ErrorCode::UNKNOWN_PRODUCER_ID
-        | ErrorCode::INVALID_PRODUCER_EPOCH) => Verdict::OutOfOrder(rejection(code)),
-        code if code.is_retriable() => Verdict::Again(rejection(code)),
-        code => Verdict::Refused(rejection(code)),
+        | ErrorCode::INVALID_PRODUCER_EPOCH) => BatchResult::OutOfOrder(rejection(code)),
+        code if code.is_retriable() => BatchResult::Again(rejection(code)),
+        code => BatchResult::Rejected(rejection(code)),
     }
 }
 

@@ -12,7 +12,7 @@ use protocol::compress::Codec;
 
 use super::accumulator::{Accumulator, Addressed, Rules, Taken};
 use super::delivery::{Delivery, Outcome, Written};
-use super::lane::{Identity, Pace, Verdict};
+use super::lane::{BatchResult, Identity, Pace};
 use crate::error::Error;
 use crate::partitioner::Partitioner;
 
@@ -53,17 +53,17 @@ struct Partition {
 }
 
 impl Partition {
-    fn append(&mut self, batch: &[u8]) -> Verdict {
+    fn append(&mut self, batch: &[u8]) -> BatchResult {
         let header = BatchHeader::parse(batch).unwrap();
         protocol::batch::verify_crc(batch).unwrap();
         if self.limit > 0 && batch.len() > self.limit {
             self.rejections += 1;
-            return Verdict::TooLarge(rejection(ErrorCode::MESSAGE_TOO_LARGE));
+            return BatchResult::TooLarge(rejection(ErrorCode::MESSAGE_TOO_LARGE));
         }
         if header.has_producer_id() {
             let producer = (header.producer_id, header.producer_epoch);
             if self.producer.is_some_and(|known| known.0 == producer.0 && known.1 > producer.1) {
-                return Verdict::OutOfOrder(rejection(ErrorCode::INVALID_PRODUCER_EPOCH));
+                return BatchResult::OutOfOrder(rejection(ErrorCode::INVALID_PRODUCER_EPOCH));
             }
             if self.producer != Some(producer) {
                 // A broker that knows nothing of the producer takes any number.
@@ -71,10 +71,10 @@ impl Partition {
                 (self.next, self.last) = (expected, VecDeque::new());
             }
             if let Some((_, offset)) = self.last.iter().find(|(first, _)| *first == header.base_sequence) {
-                return Verdict::Written(Written { base_offset: Some(*offset), append_time: None });
+                return BatchResult::Written(Written { base_offset: Some(*offset), append_time: None });
             }
             if header.base_sequence != self.next {
-                return Verdict::OutOfOrder(rejection(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+                return BatchResult::OutOfOrder(rejection(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
             }
             self.producer = Some(producer);
             self.next = increment_sequence(self.next, header.records_count);
@@ -90,7 +90,7 @@ impl Partition {
                 self.log.push(u64::from_be_bytes(value[..8].try_into().unwrap()));
             }
         }
-        Verdict::Written(Written { base_offset: Some(offset), append_time: None })
+        BatchResult::Written(Written { base_offset: Some(offset), append_time: None })
     }
 }
 
@@ -186,18 +186,18 @@ impl World {
 
     fn answer(&mut self, fate: Fate) {
         let Some(request) = self.on_the_way.pop_front() else { return };
-        self.accumulator.answered(NODE);
+        self.accumulator.on_response(NODE);
         for (at, (taken, bytes)) in request.into_iter().enumerate() {
             let partition = &mut self.partitions[taken.partition as usize];
             let batch_result = match fate {
                 Fate::Fine => partition.append(&bytes),
                 Fate::Invalid if at > 0 => partition.append(&bytes),
-                Fate::Invalid => Verdict::Refused(rejection(ErrorCode::INVALID_RECORD)),
-                Fate::Lost => Verdict::Again(rejection(ErrorCode::NETWORK_EXCEPTION)),
-                Fate::NotLeader => Verdict::Again(rejection(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
+                Fate::Invalid => BatchResult::Rejected(rejection(ErrorCode::INVALID_RECORD)),
+                Fate::Lost => BatchResult::Again(rejection(ErrorCode::NETWORK_EXCEPTION)),
+                Fate::NotLeader => BatchResult::Again(rejection(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
                 Fate::Unanswered => {
                     partition.append(&bytes);
-                    Verdict::Again(rejection(ErrorCode::NETWORK_EXCEPTION))
+                    BatchResult::Again(rejection(ErrorCode::NETWORK_EXCEPTION))
                 }
             };
             let batch_result = self.accumulator.explain(&taken, batch_result);

@@ -22,7 +22,7 @@ use protocol::messages::{
 };
 use protocol::{ErrorCode, StrBytes};
 
-use super::lane::{Identity, Verdict};
+use super::lane::{BatchResult, Identity};
 use super::{Producer, SkipLingerGuard};
 use crate::client::{Client, timeout_ms};
 use crate::consumer::{GroupCredentials, Member};
@@ -172,18 +172,18 @@ impl Transactions {
 
     /// Applies a batch's verdict to the transaction. A batch that fails permanently fails the transaction,
     /// and after that no batch is retried.
-    pub(super) fn judge(&mut self, batch_result: Verdict) -> Verdict {
+    pub(super) fn judge(&mut self, batch_result: BatchResult) -> BatchResult {
         match batch_result {
-            Verdict::Again(error) if self.failure.is_none() => Verdict::Again(error),
-            Verdict::TooLarge(error) if self.failure.is_none() => Verdict::TooLarge(error),
-            Verdict::Again(error)
-            | Verdict::TooLarge(error)
-            | Verdict::OutOfOrder(error)
-            | Verdict::Refused(error) => {
+            BatchResult::Again(error) if self.failure.is_none() => BatchResult::Again(error),
+            BatchResult::TooLarge(error) if self.failure.is_none() => BatchResult::TooLarge(error),
+            BatchResult::Again(error)
+            | BatchResult::TooLarge(error)
+            | BatchResult::OutOfOrder(error)
+            | BatchResult::Rejected(error) => {
                 self.fail(&error);
-                Verdict::Refused(error)
+                BatchResult::Rejected(error)
             }
-            written @ Verdict::Written(_) => written,
+            written @ BatchResult::Written(_) => written,
         }
     }
 
@@ -591,11 +591,11 @@ mod tests {
     #[test]
     fn out_of_order_sequence_error_forces_the_transaction_to_abort() {
         let mut transactions = open(Protocol::Implicit);
-        let again = || Verdict::Again(rejection(ErrorCode::NOT_ENOUGH_REPLICAS));
-        assert!(matches!(transactions.judge(again()), Verdict::Again(_)));
-        let gap = Verdict::OutOfOrder(rejection(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
-        assert!(matches!(transactions.judge(gap), Verdict::Refused(_)));
-        assert!(matches!(transactions.judge(again()), Verdict::Refused(_)));
+        let again = || BatchResult::Again(rejection(ErrorCode::NOT_ENOUGH_REPLICAS));
+        assert!(matches!(transactions.judge(again()), BatchResult::Again(_)));
+        let gap = BatchResult::OutOfOrder(rejection(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+        assert!(matches!(transactions.judge(gap), BatchResult::Rejected(_)));
+        assert!(matches!(transactions.judge(again()), BatchResult::Rejected(_)));
         assert!(matches!(transactions.check_open(), Err(Error::MustAbort(_))));
         transactions.ended(None);
         transactions.begin().unwrap();

@@ -68,7 +68,7 @@ impl Leader {
 
     /// Asks the task to fetch these partitions. The task reports the result with one [`Event::Fetched`].
     pub(super) fn fetch(&self, node: Arc<Node>, partitions: BTreeSet<Partition>) {
-        self.session.lock().wanted = Some(partitions);
+        self.session.lock().pending_fetch = Some(partitions);
         self.node.send_replace(node);
     }
 
@@ -116,7 +116,7 @@ impl Task {
                 None => {
                     // An error means that the consumer is closing, which the next loop iteration detects.
                     let _ = updates.changed().await;
-                    if self.session.lock().wanted.is_none() {
+                    if self.session.lock().pending_fetch.is_none() {
                         let _ = tokio::time::timeout(ACKNOWLEDGE_LINGER, updates.changed()).await;
                     }
                 }

@@ -47,7 +47,7 @@ pub(super) struct Session {
     epoch: i32,
     partitions: BTreeSet<Partition>,
     /// The partitions of a fetch that the consumer has requested, but that has not been sent yet.
-    pub(super) wanted: Option<BTreeSet<Partition>>,
+    pub(super) pending_fetch: Option<BTreeSet<Partition>>,
     pub(super) locks: Locks,
     /// The first permanent acknowledgement failure since the consumer last ran out of records.
     pub(super) failure: Option<Error>,
@@ -58,7 +58,7 @@ impl Session {
     /// this again.
     pub(super) fn next(&mut self, is_closing: bool, now: Instant) -> Option<Request> {
         if is_closing {
-            self.wanted = None;
+            self.pending_fetch = None;
         }
 
         // Acknowledgements need an open session, so open one first without acquiring records.
@@ -79,7 +79,7 @@ impl Session {
         let covers = |partitions: &mut BTreeSet<_>| {
             request.acknowledgements.keys().all(|key| partitions.contains(key))
         };
-        if let Some(partitions) = self.wanted.take_if(covers) {
+        if let Some(partitions) = self.pending_fetch.take_if(covers) {
             let max_wait = if self.locks.holds_any(now) { WAIT_WHILE_HOLDING } else { Duration::MAX };
             request.fetch = Some(self.fetch(partitions, Some(max_wait)));
         } else if request.acknowledgements.is_empty() {
@@ -171,7 +171,7 @@ mod tests {
             |indexes: &[i32]| BTreeSet::from_iter(indexes.iter().map(|index| (Uuid::nil(), *index)));
         let now = Instant::now();
         let fetch = |session: &mut Session, selected: &[i32]| {
-            session.wanted = Some(partitions(selected));
+            session.pending_fetch = Some(partitions(selected));
             let mut request = session.next(false, now).unwrap();
             let (epoch, fetch) = (request.epoch, request.fetch.take().unwrap());
             session.succeeded(request, |_| Ok(()), now);

@@ -10,7 +10,7 @@ use protocol::request::RequestHeader;
 use super::{decode, encode};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) fn answer(
+pub(super) fn handle(
     controller: &ControllerHandle,
     access: &Access,
     header: &RequestHeader,

@@ -20,7 +20,7 @@ use protocol::versions::{ApiKey, Listener, is_taken};
 use super::{decode, invalid, is_served};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) fn answer(
+pub(super) fn handle(
     controller: &ControllerHandle,
     header: &RequestHeader,
     body: &Bytes,
@@ -42,7 +42,7 @@ pub(super) fn answer(
         let has = |key| is_served(key) || [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE].contains(&key);
         put_api_versions(Listener::Controller, version, correlation_id, has, &features, &mut out);
     }
-    Ok(EncodedResponse { bytes: out.freeze(), committed_offset: -1, is_refused: false })
+    Ok(EncodedResponse { bytes: out.freeze(), committed_offset: -1, is_rejected: false })
 }
 
 /// Whether the request's fields are valid. Fails if it cannot be decoded.

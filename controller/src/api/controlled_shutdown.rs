@@ -25,7 +25,7 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// liveness of all other brokers.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5);
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     controller: &ControllerHandle,
     header: &RequestHeader,
     body: Bytes,
@@ -51,7 +51,7 @@ pub(super) async fn answer(
         let Response::BrokerHeartbeat(response) = decided.response else {
             return encode(header, &error_response(ErrorCode::UNKNOWN_SERVER_ERROR));
         };
-        if decided.is_refused {
+        if decided.is_rejected {
             return encode(header, &error_response(ErrorCode::STALE_CONTROLLER_EPOCH));
         }
         if response.error_code != 0 {

@@ -6,7 +6,9 @@
 
 use bytes::Bytes;
 use metadata::authorizer::Access;
-use metadata::tokens::{TokenLogins, TokenRequest, describe as answer, may_ask, may_create, owner};
+use metadata::tokens::{
+    TokenLogins, TokenRequest, describe as answer, may_create, may_use_token_apis, owner,
+};
 use net::wall_ms;
 use protocol::messages::{
     CreateDelegationTokenRequest, DescribeDelegationTokenRequest, ExpireDelegationTokenRequest,
@@ -16,7 +18,7 @@ use protocol::request::RequestHeader;
 use protocol::{ErrorCode, Principal};
 
 use super::{decode, encode, invalid};
-use crate::event::{Asked, DecidedResponse, Request, Response};
+use crate::event::{Attributed, DecidedResponse, Request, Response};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
 /// A request that changes a token.
@@ -41,15 +43,19 @@ impl Change for ExpireDelegationTokenRequest {}
 ///
 /// # Errors
 /// The error response for an unauthorized request.
-pub(crate) fn asked<Q: Change>(access: &Access, version: i16, request: Q) -> Result<Asked<Q>, Q::Response> {
+pub(crate) fn attribute<Q: Change>(
+    access: &Access,
+    version: i16,
+    request: Q,
+) -> Result<Attributed<Q>, Q::Response> {
     let by = access.requester().map_or_else(Principal::anonymous, |client| (*client.principal).clone());
-    if !may_ask(&by) {
-        return Err(request.refused(version, &by, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED));
+    if !may_use_token_apis(&by) {
+        return Err(request.rejection(version, &by, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED));
     }
     if !request.is_allowed(access, &by) {
-        return Err(request.refused(version, &by, ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED));
+        return Err(request.rejection(version, &by, ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED));
     }
-    Ok(Asked { request, by, at_ms: wall_ms() })
+    Ok(Attributed { request, by, at_ms: wall_ms() })
 }
 
 /// Passes a token change to the controller's loop.
@@ -61,19 +67,19 @@ pub(super) async fn change<Q>(
 ) -> Result<EncodedResponse, InvalidRequest>
 where
     Q: Change,
-    Asked<Q>: Into<Request>,
+    Attributed<Q>: Into<Request>,
     Q::Response: TryFrom<Response>,
 {
     let version = header.api_version;
-    let attributed = match asked::<Q>(access, version, decode(header, body)?) {
+    let attributed = match attribute::<Q>(access, version, decode(header, body)?) {
         Ok(attributed) => attributed,
         Err(response) => return encode(header, &response),
     };
-    let DecidedResponse { response, committed_offset, is_refused } =
+    let DecidedResponse { response, committed_offset, is_rejected } =
         controller.decide(version, attributed.into()).await;
     let response = Q::Response::try_from(response)
         .map_err(|_| invalid(header, "the response belongs to a different API"))?;
-    Ok(EncodedResponse { committed_offset, is_refused, ..encode(header, &response)? })
+    Ok(EncodedResponse { committed_offset, is_rejected, ..encode(header, &response)? })
 }
 
 /// Describes the tokens that the client may see.

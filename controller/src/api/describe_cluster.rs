@@ -18,7 +18,7 @@ use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-pub(super) fn answer(
+pub(super) fn handle(
     controller: &ControllerHandle,
     access: &Access,
     header: &RequestHeader,

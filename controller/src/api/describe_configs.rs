@@ -10,7 +10,7 @@ use protocol::request::RequestHeader;
 use super::{decode, encode};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) fn answer(
+pub(super) fn handle(
     controller: &ControllerHandle,
     access: &Access,
     header: &RequestHeader,
@@ -18,8 +18,8 @@ pub(super) fn answer(
 ) -> Result<EncodedResponse, InvalidRequest> {
     let mut request: DescribeConfigsRequest = decode(header, body)?;
     let shared = controller.shared();
-    let response = access.describe_configs(&mut request).answer_with(|| {
-        response::answer(
+    let response = access.describe_configs(&mut request).respond_with(|| {
+        response::build(
             &controller.image(),
             shared.node_id,
             &shared.properties,

@@ -16,7 +16,7 @@ use super::raft::{TOPIC, topic_name};
 use super::{decode, encode};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     controller: &ControllerHandle,
     header: &RequestHeader,
     body: Bytes,
@@ -46,7 +46,7 @@ pub(super) async fn answer(
         }
         Some(mut quorum) => {
             // Clients measure the other replicas against these times, and Raft's clock stands still while it is idle.
-            let now_ms = net::steady_ms();
+            let now_ms = net::monotonic_ms();
             for leader in quorum.voters.iter_mut().filter(|voter| voter.key.id == quorum.leader_id) {
                 (leader.last_fetch_timestamp_ms, leader.last_caught_up_timestamp_ms) = (now_ms, now_ms);
             }
@@ -57,7 +57,7 @@ pub(super) async fn answer(
                 response.nodes = nodes(controller, &quorum.voters);
                 response.error_message = no_message.clone();
             }
-            let clock_step_ms = net::wall_ms() - net::steady_ms();
+            let clock_step_ms = net::wall_ms() - net::monotonic_ms();
             let states = |replicas: &[ReplicaDescription]| {
                 replicas.iter().map(|replica| replica_state(version, replica, clock_step_ms)).collect()
             };

@@ -20,7 +20,7 @@ use protocol::{ErrorCode, Principal, guard, versions};
 use super::{Incoming, decode, encode, is_enveloped};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     controller: &ControllerHandle,
     listener: &str,
     header: &RequestHeader,
@@ -61,19 +61,19 @@ pub(super) async fn answer(
     let client = Requester { principal: Arc::new(principal), host };
     let access = &controller.access(client, key);
     let incoming = Incoming { listener, access, header: &inner, body: inner_body };
-    let answer = Box::pin(super::answer(controller, incoming)).await;
-    let Ok(answer) = answer else { return reject(ErrorCode::UNSUPPORTED_VERSION) };
-    if answer.is_refused {
+    let outcome = Box::pin(super::answer(controller, incoming)).await;
+    let Ok(outcome) = outcome else { return reject(ErrorCode::UNSUPPORTED_VERSION) };
+    if outcome.is_rejected {
         return reject(ErrorCode::NOT_CONTROLLER);
     }
 
-    let bytes = match translation.map(|translation| translation.response(&answer.bytes)) {
-        None => answer.bytes,
+    let bytes = match translation.map(|translation| translation.response(&outcome.bytes)) {
+        None => outcome.bytes,
         Some(Ok(translated)) => translated.freeze(),
         Some(Err(_)) => return reject(ErrorCode::UNSUPPORTED_VERSION),
     };
     let response = EnvelopeResponse::default().with_response_data(Some(bytes));
-    Ok(EncodedResponse { committed_offset: answer.committed_offset, ..encode(header, &response)? })
+    Ok(EncodedResponse { committed_offset: outcome.committed_offset, ..encode(header, &response)? })
 }
 
 /// Parses an IPv4 or IPv6 address.

@@ -21,11 +21,11 @@ use protocol::request::RequestHeader;
 use raft::message::{self, Request, Response};
 use raft::{OffsetAndEpoch, ReplicaKey};
 
-use super::raft::{ask, cluster_id, current_leader, leader_id, node_endpoints, text};
+use super::raft::{cluster_id, current_leader, leader_id, node_endpoints, send_to_raft, text};
 use super::{decode, encode};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     controller: &ControllerHandle,
     listener: &str,
     header: &RequestHeader,
@@ -36,7 +36,7 @@ pub(super) async fn answer(
     let Some(raft_request) = read_request(version, &decode(header, body)?) else {
         return reject(ErrorCode::INVALID_REQUEST);
     };
-    match ask(controller, listener, Request::Fetch(raft_request)).await {
+    match send_to_raft(controller, listener, Request::Fetch(raft_request)).await {
         Ok(Response::Fetch(fetched)) => encode(header, &response(version, &fetched)),
         Ok(_) => reject(ErrorCode::UNKNOWN_SERVER_ERROR),
         Err(code) => reject(code),
@@ -137,8 +137,8 @@ pub(crate) fn request(version: i16, raft_request: &message::FetchRequest) -> Fet
 }
 
 /// Decodes a response; `None` if it is not about the metadata partition.
-pub(crate) fn read_response(listener: &str, answer: &FetchResponse) -> Option<message::FetchResponse> {
-    let top_level_error = ErrorCode(answer.error_code);
+pub(crate) fn read_response(listener: &str, response: &FetchResponse) -> Option<message::FetchResponse> {
+    let top_level_error = ErrorCode(response.error_code);
     let mut fetched = message::FetchResponse {
         top_level_error,
         error: ErrorCode::NONE,
@@ -153,7 +153,7 @@ pub(crate) fn read_response(listener: &str, answer: &FetchResponse) -> Option<me
         return Some(fetched);
     }
 
-    let partition = match answer.responses.as_slice() {
+    let partition = match response.responses.as_slice() {
         [topic] if topic.topic_id == METADATA_TOPIC_ID => match topic.partitions.as_slice() {
             [partition] if partition.partition_index == 0 => partition,
             _ => return None,
@@ -163,7 +163,8 @@ pub(crate) fn read_response(listener: &str, answer: &FetchResponse) -> Option<me
 
     let leader = &partition.current_leader;
     fetched.error = ErrorCode(partition.error_code);
-    fetched.leader = current_leader!(listener, leader.leader_id, leader.leader_epoch, answer.node_endpoints);
+    fetched.leader =
+        current_leader!(listener, leader.leader_id, leader.leader_epoch, response.node_endpoints);
     fetched.high_watermark = partition.high_watermark;
     fetched.log_start_offset = partition.log_start_offset;
     let diverging = &partition.diverging_epoch;

@@ -16,12 +16,12 @@ use raft::message::{self, Request, Response};
 use raft::{OffsetAndEpoch, ReplicaKey};
 
 use super::raft::{
-    ask, cluster_id, current_leader, leader_id, node_endpoints, only_partition, text, topic_name,
+    cluster_id, current_leader, leader_id, node_endpoints, only_partition, send_to_raft, text, topic_name,
 };
 use super::{decode, encode};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     controller: &ControllerHandle,
     listener: &str,
     header: &RequestHeader,
@@ -33,7 +33,7 @@ pub(super) async fn answer(
     let Some(raft_request) = read_request(&decode(header, body)?) else {
         return reject(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     };
-    match ask(controller, listener, Request::FetchSnapshot(raft_request)).await {
+    match send_to_raft(controller, listener, Request::FetchSnapshot(raft_request)).await {
         Ok(Response::FetchSnapshot(chunk)) => encode(header, &response(version, &chunk)),
         Ok(_) => reject(ErrorCode::UNKNOWN_SERVER_ERROR),
         Err(code) => reject(code),
@@ -103,9 +103,9 @@ pub(crate) fn request(version: i16, raft_request: &message::FetchSnapshotRequest
 /// Decodes a response; `None` if it is not about the metadata partition.
 pub(crate) fn read_response(
     listener: &str,
-    answer: &FetchSnapshotResponse,
+    response: &FetchSnapshotResponse,
 ) -> Option<message::FetchSnapshotResponse> {
-    let top_level_error = ErrorCode(answer.error_code);
+    let top_level_error = ErrorCode(response.error_code);
     let mut chunk = message::FetchSnapshotResponse {
         top_level_error,
         error: ErrorCode::NONE,
@@ -119,11 +119,11 @@ pub(crate) fn read_response(
         return Some(chunk);
     }
 
-    let partition = only_partition!(answer, name, index)?;
+    let partition = only_partition!(response, name, index)?;
     let leader = &partition.current_leader;
     let id = &partition.snapshot_id;
     chunk.error = ErrorCode(partition.error_code);
-    chunk.leader = current_leader!(listener, leader.leader_id, leader.leader_epoch, answer.node_endpoints);
+    chunk.leader = current_leader!(listener, leader.leader_id, leader.leader_epoch, response.node_endpoints);
     chunk.snapshot_id = OffsetAndEpoch { offset: id.end_offset, epoch: id.epoch };
     chunk.size = partition.size;
     chunk.position = partition.position;

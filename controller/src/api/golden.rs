@@ -88,8 +88,8 @@ fn raft_messages_recorded_from_kafka_decode_and_encode_to_the_same_bytes() {
                     begin_quorum_epoch::request(version, &raft_request)
                 },
                 |read| {
-                    let answer = begin_quorum_epoch::read_response(LISTENER, read).unwrap();
-                    begin_quorum_epoch::response(version, &answer)
+                    let response = begin_quorum_epoch::read_response(LISTENER, read).unwrap();
+                    begin_quorum_epoch::response(version, &response)
                 },
             ),
             ApiKey::END_QUORUM_EPOCH => check::<EndQuorumEpochRequest>(
@@ -99,8 +99,8 @@ fn raft_messages_recorded_from_kafka_decode_and_encode_to_the_same_bytes() {
                     end_quorum_epoch::request(version, &raft_request)
                 },
                 |read| {
-                    let answer = end_quorum_epoch::read_response(LISTENER, read).unwrap();
-                    end_quorum_epoch::response(version, &answer)
+                    let response = end_quorum_epoch::read_response(LISTENER, read).unwrap();
+                    end_quorum_epoch::response(version, &response)
                 },
             ),
             ApiKey::FETCH => check::<FetchRequest>(

@@ -15,13 +15,13 @@ macro_rules! quorum_epoch {
             use protocol::ErrorCode;
             use raft::message::{Request, Response};
 
-            use $crate::api::{decode, encode, raft::ask};
+            use $crate::api::{decode, encode, raft::send_to_raft};
             let version = header.api_version;
             let reject = |code: ErrorCode| encode(header, &$response::default().with_error_code(code.code()));
             let Some(raft_request) = read_request(version, &decode(header, body)?) else {
                 return reject(ErrorCode::INVALID_REQUEST);
             };
-            match ask(controller, listener, Request::$api(raft_request)).await {
+            match send_to_raft(controller, listener, Request::$api(raft_request)).await {
                 Ok(Response::$api(answer)) => encode(header, &response(version, &answer)),
                 Ok(_) => reject(ErrorCode::UNKNOWN_SERVER_ERROR),
                 Err(code) => reject(code),

@@ -108,7 +108,7 @@ pub(super) fn cluster_id(id: &Option<String>) -> Option<StrBytes> {
 }
 
 /// Sends a request to the Raft node. `Err` if the node has stopped.
-pub(super) async fn ask(
+pub(super) async fn send_to_raft(
     controller: &ControllerHandle,
     listener: &str,
     request: Request,

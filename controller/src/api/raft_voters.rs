@@ -20,7 +20,7 @@ use raft::message::{
     VoterChangeResponse,
 };
 
-use super::raft::{ask, cluster_id, endpoint as raft_endpoint, endpoints, listeners, text};
+use super::raft::{cluster_id, endpoint as raft_endpoint, endpoints, listeners, send_to_raft, text};
 use super::{decode, encode};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
@@ -38,14 +38,14 @@ pub(super) async fn add(
         endpoints: endpoints!(request.listeners),
         ack_when_committed: request.ack_when_committed,
     };
-    let answer = match ask(controller, listener, Request::AddVoter(raft_request)).await {
-        Ok(Response::AddVoter(answer)) => answer,
+    let outcome = match send_to_raft(controller, listener, Request::AddVoter(raft_request)).await {
+        Ok(Response::AddVoter(outcome)) => outcome,
         Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(code) => code.into(),
     };
     let response = AddRaftVoterResponse::default()
-        .with_error_code(answer.error.code())
-        .with_error_message(error_message(answer));
+        .with_error_code(outcome.error.code())
+        .with_error_message(error_message(outcome));
     encode(header, &response)
 }
 
@@ -60,14 +60,14 @@ pub(super) async fn remove(
         cluster_id: text(&request.cluster_id),
         voter: ReplicaKey::new(request.voter_id, request.voter_directory_id),
     };
-    let answer = match ask(controller, listener, Request::RemoveVoter(raft_request)).await {
-        Ok(Response::RemoveVoter(answer)) => answer,
+    let outcome = match send_to_raft(controller, listener, Request::RemoveVoter(raft_request)).await {
+        Ok(Response::RemoveVoter(outcome)) => outcome,
         Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(code) => code.into(),
     };
     let response = RemoveRaftVoterResponse::default()
-        .with_error_code(answer.error.code())
-        .with_error_message(error_message(answer));
+        .with_error_code(outcome.error.code())
+        .with_error_message(error_message(outcome));
     encode(header, &response)
 }
 
@@ -78,8 +78,8 @@ pub(super) async fn update(
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
     let raft_request = read_update(&decode(header, body)?);
-    let response = match ask(controller, listener, Request::UpdateVoter(raft_request)).await {
-        Ok(Response::UpdateVoter(answer)) => updated(&answer),
+    let response = match send_to_raft(controller, listener, Request::UpdateVoter(raft_request)).await {
+        Ok(Response::UpdateVoter(outcome)) => updated(&outcome),
         Ok(_) => UpdateRaftVoterResponse::default().with_error_code(ErrorCode::UNKNOWN_SERVER_ERROR.code()),
         Err(code) => UpdateRaftVoterResponse::default().with_error_code(code.code()),
     };
@@ -112,28 +112,32 @@ pub(crate) fn update_request(raft_request: &UpdateVoterRequest) -> UpdateRaftVot
 }
 
 /// Decodes a response to UpdateRaftVoter.
-pub(crate) fn read_updated(listener: &str, answer: &UpdateRaftVoterResponse) -> UpdateVoterResponse {
-    let leader = &answer.current_leader;
+pub(crate) fn read_updated(listener: &str, response: &UpdateRaftVoterResponse) -> UpdateVoterResponse {
+    let leader = &response.current_leader;
     let id = Some(leader.leader_id.0).filter(|id| *id >= 0);
     let endpoint = id.filter(|_| !leader.host.is_empty());
     let endpoint = endpoint.and_then(|_| raft_endpoint(listener, &leader.host, leader.port));
     UpdateVoterResponse {
-        error: ErrorCode(answer.error_code),
+        error: ErrorCode(response.error_code),
         leader: message::CurrentLeader { id, epoch: leader.leader_epoch, endpoint },
     }
 }
 
-pub(super) fn updated(answer: &UpdateVoterResponse) -> UpdateRaftVoterResponse {
-    let mut leader = CurrentLeader::default().with_leader_epoch(answer.leader.epoch);
-    if let Some((id, endpoint)) = answer.leader.id.zip(answer.leader.endpoint.as_ref()) {
+pub(super) fn updated(response: &UpdateVoterResponse) -> UpdateRaftVoterResponse {
+    let mut leader = CurrentLeader::default().with_leader_epoch(response.leader.epoch);
+    if let Some((id, endpoint)) = response.leader.id.zip(response.leader.endpoint.as_ref()) {
         leader.leader_id = BrokerId(id);
         leader.host = StrBytes::from_string(endpoint.host.clone());
         leader.port = endpoint.port.into();
     }
-    UpdateRaftVoterResponse::default().with_error_code(answer.error.code()).with_current_leader(leader)
+    UpdateRaftVoterResponse::default().with_error_code(response.error.code()).with_current_leader(leader)
 }
 
-fn error_message(answer: VoterChangeResponse) -> Option<StrBytes> {
+fn error_message(response: VoterChangeResponse) -> Option<StrBytes> {
     let text = |error: ErrorCode| if error.is_error() { error.message() } else { "NONE" };
-    Some(answer.message.map_or_else(|| StrBytes::from_static_str(text(answer.error)), StrBytes::from_string))
+    Some(
+        response
+            .message
+            .map_or_else(|| StrBytes::from_static_str(text(response.error)), StrBytes::from_string),
+    )
 }

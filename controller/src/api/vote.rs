@@ -12,12 +12,12 @@ use raft::ReplicaKey;
 use raft::message::{self, Request, Response};
 
 use super::raft::{
-    ask, cluster_id, current_leader, leader_id, node_endpoints, only_partition, text, topic_name,
+    cluster_id, current_leader, leader_id, node_endpoints, only_partition, send_to_raft, text, topic_name,
 };
 use super::{decode, encode};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     controller: &ControllerHandle,
     listener: &str,
     header: &RequestHeader,
@@ -28,7 +28,7 @@ pub(super) async fn answer(
     let Some(raft_request) = read_request(version, &decode(header, body)?) else {
         return reject(ErrorCode::INVALID_REQUEST);
     };
-    match ask(controller, listener, Request::Vote(raft_request)).await {
+    match send_to_raft(controller, listener, Request::Vote(raft_request)).await {
         Ok(Response::Vote(vote)) => encode(header, &response(version, &vote)),
         Ok(_) => reject(ErrorCode::UNKNOWN_SERVER_ERROR),
         Err(code) => reject(code),
@@ -92,16 +92,16 @@ pub(crate) fn request(version: i16, vote: &message::VoteRequest) -> VoteRequest 
 }
 
 /// Decodes a response; `None` if it is not about the metadata partition.
-pub(crate) fn read_response(listener: &str, answer: &VoteResponse) -> Option<message::VoteResponse> {
-    let top_level_error = ErrorCode(answer.error_code);
+pub(crate) fn read_response(listener: &str, response: &VoteResponse) -> Option<message::VoteResponse> {
+    let top_level_error = ErrorCode(response.error_code);
     if top_level_error.is_error() {
         let leader = message::CurrentLeader::default();
         let error = ErrorCode::NONE;
         return Some(message::VoteResponse { top_level_error, error, leader, vote_granted: false });
     }
-    let partition = only_partition!(answer, topic_name, partition_index)?;
+    let partition = only_partition!(response, topic_name, partition_index)?;
     let leader =
-        current_leader!(listener, partition.leader_id, partition.leader_epoch, answer.node_endpoints);
+        current_leader!(listener, partition.leader_id, partition.leader_epoch, response.node_endpoints);
     let error = ErrorCode(partition.error_code);
     Some(message::VoteResponse { top_level_error, error, leader, vote_granted: partition.vote_granted })
 }

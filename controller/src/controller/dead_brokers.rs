@@ -20,7 +20,7 @@ impl<S: MetadataStore> Controller<S> {
     /// Renews the session of every broker with an open connection, as if it had sent a heartbeat. This happens only
     /// while the cluster is configured to tolerate slow nodes instead of fencing them.
     pub(super) fn renew_connected_sessions(&mut self) {
-        let Some(until_ms) = self.setup.leniency.silence_excused_until(net::steady_ms()) else { return };
+        let Some(until_ms) = self.setup.leniency.silence_excused_until(net::monotonic_ms()) else { return };
         let own_id = self.setup.rules.node_id;
         let connections = &self.setup.brokers;
         if let Some(active) = &mut self.active {

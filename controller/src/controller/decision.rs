@@ -8,10 +8,10 @@ use protocol::records::Record;
 use tokio::sync::oneshot;
 
 use super::dead_brokers::log_expiry;
-use super::{Controller, Pending, refusal, send};
+use super::{Controller, Pending, rejection, send};
 use crate::api_error::ApiError;
 use crate::decide::{View, decide, last_changed};
-use crate::error_response::refuse;
+use crate::error_response::reject;
 use crate::event::{DecidedResponse, Decision, Event};
 use crate::liveness::LivenessUpdate;
 use crate::store::{AppendError, MAX_RECORDS_PER_BATCH, MetadataStore, UpgradeError};
@@ -28,7 +28,7 @@ impl<S: MetadataStore> Controller<S> {
             // Compute the decision from the latest metadata image. First advance that image past any control records,
             // so that it ends at the log end offset.
             self.skip_control_records();
-            let now_ms = net::steady_ms();
+            let now_ms = net::monotonic_ms();
             let Some(active) = &self.active else { return Ok(()) };
             let image = active.tip.image();
             let view = View {
@@ -45,7 +45,7 @@ impl<S: MetadataStore> Controller<S> {
                 && let Err(error) = self.upgrade_kraft_version(level, validate_only)
             {
                 if let (Some(reply), Event::Request { version, request }) = (reply, event) {
-                    send(reply, refuse(*version, request, &error), -1);
+                    send(reply, reject(*version, request, &error), -1);
                 }
                 return Ok(());
             }
@@ -110,10 +110,10 @@ impl<S: MetadataStore> Controller<S> {
         batches: &[Vec<Record>],
         reply: Option<oneshot::Sender<DecidedResponse>>,
     ) -> Result<(), String> {
-        let now_ms = net::steady_ms();
+        let now_ms = net::monotonic_ms();
         let Some(active) = &mut self.active else { return Ok(()) };
         let first_offset = active.tip.image().next_offset();
-        let Decision { liveness, reply: response, rest, .. } = decision;
+        let Decision { liveness, response, rest, .. } = decision;
 
         for batch in batches {
             let replayed =
@@ -181,8 +181,8 @@ fn reject_unwritten(event: &Event, error: AppendError, reply: Option<oneshot::Se
     let (Some(reply), Event::Request { version, request }) = (reply, event) else { return };
     match append_error(error) {
         // Respond with NOT_CONTROLLER. The caller may have stopped waiting.
-        None => drop(reply.send(refusal(*version, request))),
-        Some(error) => send(reply, refuse(*version, request, &error), -1),
+        None => drop(reply.send(rejection(*version, request))),
+        Some(error) => send(reply, reject(*version, request, &error), -1),
     }
 }
 
@@ -207,7 +207,7 @@ fn log_decision<'a>(event: &Event, records: impl Iterator<Item = &'a Record>, fi
         Event::SessionExpired { .. } => "SessionExpired",
         Event::BrokerUnreachable { .. } => "BrokerUnreachable",
         Event::ReplicasReported { .. } => "ReplicasReported",
-        Event::RolesRefused { .. } => "RolesRefused",
+        Event::RolesRejected { .. } => "RolesRefused",
         Event::ReassignmentPlanned(_) => "ReassignmentPlanned",
         Event::RestartedUnnoticed { .. } => "RestartedUnnoticed",
         Event::RebalanceDue => "RebalanceDue",

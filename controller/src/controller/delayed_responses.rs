@@ -50,7 +50,7 @@ impl DelayedResponse {
     fn send(self) {
         let Self { last_offset, reply, response, .. } = self;
         // Sending fails only if the caller has stopped waiting, which is harmless.
-        let _ = reply.send(DecidedResponse { response, committed_offset: last_offset, is_refused: false });
+        let _ = reply.send(DecidedResponse { response, committed_offset: last_offset, is_rejected: false });
     }
 }
 

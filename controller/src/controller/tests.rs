@@ -31,9 +31,9 @@ pub(super) fn bench() -> Bench {
 }
 
 pub(super) async fn ask(commands: &mpsc::Sender<Command>, request: Request) -> DecidedResponse {
-    let (reply, answer) = oneshot::channel();
+    let (reply, response) = oneshot::channel();
     commands.send(Command { version: 4, request, reply }).await.unwrap();
-    answer.await.unwrap()
+    response.await.unwrap()
 }
 
 /// A tool has written the topic directly to the store, without a request to the controller.
@@ -52,8 +52,8 @@ async fn externally_created_topic_can_be_deleted() {
             published.next().await.unwrap();
         }
         let name = DeleteTopicState::default().with_topic_id(topic_id);
-        let answer = ask(&commands, DeleteTopicsRequest::default().with_topics(vec![name]).into()).await;
-        let Response::DeleteTopics(response) = answer.response else { panic!("{answer:?}") };
+        let outcome = ask(&commands, DeleteTopicsRequest::default().with_topics(vec![name]).into()).await;
+        let Response::DeleteTopics(response) = outcome.response else { panic!("{outcome:?}") };
         assert_eq!(response.responses[0].error_code, 0, "it is there to be deleted");
         assert!(publisher.image().topics.by_id(topic_id).is_none());
         stop.send(()).unwrap();

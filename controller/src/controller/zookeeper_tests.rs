@@ -79,7 +79,7 @@ async fn controller_acts_on_znodes_written_by_brokers_and_tools() {
     let store = ZooKeeperStore::start(settings, Entropy::from_seed([1; 32]));
     let running = async { run(setup, store).await.unwrap() };
     let requests = async {
-        while ask(&commands, DeleteTopicsRequest::default().into()).await.is_refused {
+        while ask(&commands, DeleteTopicsRequest::default().into()).await.is_rejected {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         let tool = Client::connect(&connect).await.unwrap();

@@ -17,13 +17,13 @@ use uuid::Uuid;
 use super::View;
 use crate::api_error::{ApiError, code_and_message};
 use crate::entropy::Entropy;
-use crate::error_response::refuse;
+use crate::error_response::reject;
 use crate::event::{Decision, Request};
 
 /// Creates the ACLs that do not exist yet. Creating an existing ACL succeeds without a record.
 pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAclsRequest) -> Decision {
     if !view.rules.has_authorizer {
-        return Decision::reply(cannot_create(request));
+        return Decision::response(cannot_create(request));
     }
 
     // Collect the existing ACLs that could be duplicates: those with a resource name and a principal from the request.
@@ -62,7 +62,11 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
     let response = CreateAclsResponse::default().with_results(results.collect());
 
     if records.len() > view.rules.atomic_records {
-        return Decision::reply(refuse(0, &Request::CreateAcls(request.clone()), &too_many(view, "create")));
+        return Decision::response(reject(
+            0,
+            &Request::CreateAcls(request.clone()),
+            &too_many(view, "create"),
+        ));
     }
     Decision::atomic(records, response)
 }
@@ -144,7 +148,7 @@ fn acl(creation: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
 /// Deletes the ACLs that match one of the filters. Each filter has its own result.
 pub(super) fn delete(view: View<'_>, request: &DeleteAclsRequest) -> Decision {
     if !view.rules.has_authorizer {
-        return Decision::reply(cannot_delete(request));
+        return Decision::response(cannot_delete(request));
     }
 
     // An ACL that matches several filters is listed for each of them, but removed only once.
@@ -181,7 +185,11 @@ pub(super) fn delete(view: View<'_>, request: &DeleteAclsRequest) -> Decision {
     let response = DeleteAclsResponse::default().with_filter_results(results.collect());
 
     if removed.len() > view.rules.atomic_records {
-        return Decision::reply(refuse(0, &Request::DeleteAcls(request.clone()), &too_many(view, "remove")));
+        return Decision::response(reject(
+            0,
+            &Request::DeleteAcls(request.clone()),
+            &too_many(view, "remove"),
+        ));
     }
     let records =
         removed.into_iter().map(|id| Record::RemoveAccessControlEntry(RemoveAccessControlEntryRecord { id }));
@@ -229,7 +237,7 @@ mod tests {
     }
 
     fn codes(decision: &Decision) -> Vec<i16> {
-        match &decision.reply {
+        match &decision.response {
             Some(Response::CreateAcls(response)) => response.results.iter().map(|r| r.error_code).collect(),
             other => panic!("{other:?}"),
         }
@@ -267,7 +275,7 @@ mod tests {
         let request = DeleteAclsRequest::default().with_filters(vec![filter.clone(), filter]);
         let decision = delete(view(&image, &rules, &liveness), &request);
         assert_eq!(decision.records.len(), 1, "both filters mean the same ACL");
-        let Some(Response::DeleteAcls(response)) = decision.reply else { panic!("no answer") };
+        let Some(Response::DeleteAcls(response)) = decision.response else { panic!("no answer") };
         assert!(response.filter_results.iter().all(|result| result.matching_acls.len() == 1));
     }
 

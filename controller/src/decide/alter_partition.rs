@@ -29,7 +29,7 @@ use crate::event::Decision;
 pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionRequest) -> Decision {
     let broker = request.broker_id.0;
     if let Err(error) = view.broker_with_epoch(broker, request.broker_epoch) {
-        return Decision::reply(AlterPartitionResponse::default().with_error_code(error.code()));
+        return Decision::response(AlterPartitionResponse::default().with_error_code(error.code()));
     }
 
     let mut records = Vec::from_iter(skip_producer_ids(view, request));

@@ -44,7 +44,7 @@ pub(super) fn register(view: View<'_>, version: i16, request: &BrokerRegistratio
             let response = BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch);
             Decision { liveness: vec![update], ..Decision::atomic(records, response) }
         }
-        Err(error) => Decision::reply(
+        Err(error) => Decision::response(
             BrokerRegistrationResponse::default().with_error_code(error.code()).with_broker_epoch(-1),
         ),
     }
@@ -288,7 +288,7 @@ pub(super) fn unregister(view: View<'_>, version: i16, request: &UnregisterBroke
         let error = Err::<(), _>(ApiError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message));
         let (code, message) = code_and_message(&error);
         let response = UnregisterBrokerResponse::default().with_error_code(code).with_error_message(message);
-        return Decision::reply(response);
+        return Decision::response(response);
     };
 
     // Move the broker's leaderships and remove it from the ISRs first, which may take several steps.

@@ -118,7 +118,7 @@ pub(super) fn alter(view: View<'_>, request: &AlterClientQuotasRequest) -> Decis
     }
 
     if request.validate_only {
-        return Decision::reply(response);
+        return Decision::response(response);
     }
     Decision::atomic(records, response)
 }

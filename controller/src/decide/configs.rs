@@ -33,7 +33,7 @@ use crate::event::{Decision, Response};
 pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// Converts a validation error into the error for the response.
-pub(super) fn refused(error: ConfigError) -> ApiError {
+pub(super) fn to_api_error(error: ConfigError) -> ApiError {
     ApiError::new(ErrorCode(error.code()), error.to_string())
 }
 
@@ -113,7 +113,7 @@ fn finish(view: View<'_>, validate_only: bool, mut records: Vec<Record>, reply: 
         records.clear();
     }
     records.extend(clear_elr_records(view, &records));
-    Decision { records, atomic: true, reply: Some(reply), ..Decision::default() }
+    Decision { records, atomic: true, response: Some(reply), ..Decision::default() }
 }
 
 /// Clears the ELRs that a change of `min.insync.replicas` invalidates.
@@ -156,11 +156,11 @@ fn incremental(view: View<'_>, request: &AlterConfigsResource) -> Result<Vec<Rec
         })?;
         alterations.push(Alteration { name: &config.name, operation, value: config.value.as_deref() });
     }
-    alter::check_form(&alterations).map_err(refused)?;
+    alter::check_form(&alterations).map_err(to_api_error)?;
 
     let resource = ConfigResource { kind: request.resource_type, name: request.resource_name.to_string() };
     let current = view.image.configs.of(&resource);
-    let changes = alter::incremental(kind, &current, &alterations).map_err(refused)?;
+    let changes = alter::incremental(kind, &current, &alterations).map_err(to_api_error)?;
     check_and_write(view, kind, &resource, &current, changes)
 }
 
@@ -173,7 +173,7 @@ fn replace(view: View<'_>, request: &LegacyResource) -> Result<Vec<Record>, ApiE
         value: config.value.as_deref(),
     });
     let alterations: Vec<_> = alterations.collect();
-    alter::check_form(&alterations).map_err(refused)?;
+    alter::check_form(&alterations).map_err(to_api_error)?;
 
     let requested: Vec<(&str, &str)> =
         alterations.iter().filter_map(|alteration| Some((alteration.name, alteration.value?))).collect();
@@ -215,7 +215,7 @@ fn check_and_write(
             _ => Ok(()),
         }
     })
-    .map_err(refused)?;
+    .map_err(to_api_error)?;
 
     // These checks depend on the state of the cluster.
     match kind {
@@ -303,7 +303,7 @@ pub(super) fn new_topic_records(
     values: &BTreeMap<String, String>,
 ) -> Result<Vec<Record>, ApiError> {
     let resource = ConfigResource::topic(name);
-    with_layers(view, |layers| alter::validate_topic(values, layers)).map_err(refused)?;
+    with_layers(view, |layers| alter::validate_topic(values, layers)).map_err(to_api_error)?;
     let records =
         values.iter().map(|(key, value)| config_record(&resource, key.clone(), Some(value.clone())));
     Ok(records.collect())

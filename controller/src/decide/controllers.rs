@@ -20,7 +20,7 @@ pub(super) fn register(view: View<'_>, request: &ControllerRegistrationRequest) 
         let message = "The current MetadataVersion is too old to support controller registrations.";
         let error = ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message);
         let response = response.with_error_code(error.code()).with_error_message(error.wire_message());
-        return Decision::reply(response);
+        return Decision::response(response);
     }
 
     let end_points = request.listeners.iter().map(|listener| ControllerEndpoint {
@@ -67,7 +67,7 @@ pub(super) fn unregister(view: View<'_>, request: &UnregisterControllerRequest) 
         return Decision::atomic(vec![record.into()], UnregisterControllerResponse::default());
     };
 
-    Decision::reply(UnregisterControllerResponse {
+    Decision::response(UnregisterControllerResponse {
         error_code: code.code(),
         error_message: Some(message),
         ..Default::default()

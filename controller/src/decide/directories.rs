@@ -20,7 +20,7 @@ use crate::event::Decision;
 
 pub(super) fn assign(view: View<'_>, request: &AssignReplicasToDirsRequest) -> Decision {
     let reject = |code: ErrorCode| {
-        Decision::reply(AssignReplicasToDirsResponse::default().with_error_code(code.code()))
+        Decision::response(AssignReplicasToDirsResponse::default().with_error_code(code.code()))
     };
     if !view.image.features.metadata_version().is_directory_assignment_supported() {
         return reject(ErrorCode::UNSUPPORTED_VERSION);

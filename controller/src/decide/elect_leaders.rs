@@ -13,7 +13,7 @@ use super::steps::{Changes, step};
 use super::topic_rules::{Election, Resolver, TopicRules};
 use super::topics::topic_name;
 use crate::api_error::{ApiError, code_and_message};
-use crate::error_response::refuse_elections;
+use crate::error_response::reject_elections;
 use crate::event::{Decision, Event};
 
 /// The maximum number of preferred leader elections in one decision, so that a large cluster is rebalanced gradually.
@@ -27,7 +27,7 @@ pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> De
             let error = ApiError::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {other}"));
             // Build the error response as for version 1, which has a top-level error code. Version 0 cannot get here,
             // because it has no election type.
-            return Decision::reply(refuse_elections(1, request, &error));
+            return Decision::response(reject_elections(1, request, &error));
         }
     };
 

@@ -30,7 +30,7 @@ enum UpgradeType {
 
 pub(super) fn update(view: View<'_>, version: i16, request: &UpdateFeaturesRequest) -> Decision {
     if !view.rules.has_features {
-        return Decision::reply(without_features(request));
+        return Decision::response(without_features(request));
     }
 
     // One update can depend on another in the same request, so collect all requested levels first.

@@ -36,7 +36,7 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
     let broker = match view.broker_with_epoch(id, request.broker_epoch) {
         Ok(broker) => broker,
         Err(error) => {
-            return Decision::reply(BrokerHeartbeatResponse::default().with_error_code(error.code()));
+            return Decision::response(BrokerHeartbeatResponse::default().with_error_code(error.code()));
         }
     };
 

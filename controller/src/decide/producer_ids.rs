@@ -12,12 +12,14 @@ const BLOCK_SIZE: i64 = 1_000;
 pub(super) fn allocate(view: View<'_>, request: &AllocateProducerIdsRequest) -> Decision {
     let response = AllocateProducerIdsResponse::default();
     if let Err(error) = view.broker_with_epoch(request.broker_id.0, request.broker_epoch) {
-        return Decision::reply(response.with_error_code(error.code()));
+        return Decision::response(response.with_error_code(error.code()));
     }
 
     let start = view.image.next_producer_id;
     let Some(next_producer_id) = start.checked_add(BLOCK_SIZE) else {
-        return Decision::reply(response.with_error_code(protocol::ErrorCode::UNKNOWN_SERVER_ERROR.code()));
+        return Decision::response(
+            response.with_error_code(protocol::ErrorCode::UNKNOWN_SERVER_ERROR.code()),
+        );
     };
 
     let record = ProducerIdsRecord {

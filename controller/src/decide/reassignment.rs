@@ -246,7 +246,7 @@ pub(super) fn list(view: View<'_>, request: &ListPartitionReassignmentsRequest) 
             response.topics.extend(known);
         }
     }
-    Decision::reply(response)
+    Decision::response(response)
 }
 
 fn ongoing(topic: &TopicImage, partitions: impl Iterator<Item = i32>) -> Option<OngoingTopicReassignment> {

@@ -69,7 +69,7 @@ pub struct Rules {
     pub unreadable_topics: BTreeSet<String>,
     /// Whether this node's broker has a log directory on a case-insensitive file system, where the topics `a` and `A`
     /// would share their directories.
-    pub folders_ignore_case: bool,
+    pub dirs_ignore_case: bool,
     /// Whether a broker epoch is the offset of the broker's registration record, as in KRaft mode. A broker is then
     /// unfenced only after it has applied that offset. In ZooKeeper mode this is false, and any heartbeat unfences the
     /// broker.
@@ -169,7 +169,7 @@ impl Default for Rules {
             leaders_see_every_change: true,
             names_in_deletion: BTreeSet::new(),
             unreadable_topics: BTreeSet::new(),
-            folders_ignore_case: false,
+            dirs_ignore_case: false,
             broker_epochs_are_offsets: true,
             replicas_on_absent_brokers: false,
             reassignments_await_all_replicas: false,

@@ -17,7 +17,7 @@ use crate::event::{Decision, SteerPartitionRequest, SteerPartitionResponse};
 pub(super) fn steer(view: View<'_>, request: &SteerPartitionRequest) -> Decision {
     match change(view, request) {
         Ok((record, after)) => Decision::write(Vec::from_iter(record), SteerPartitionResponse(Ok(after))),
-        Err(error) => Decision::reply(SteerPartitionResponse(Err(error))),
+        Err(error) => Decision::response(SteerPartitionResponse(Err(error))),
     }
 }
 

@@ -11,7 +11,7 @@ use protocol::{ErrorCode, Principal, StrBytes, base64_id};
 
 use super::View;
 use crate::entropy::Entropy;
-use crate::event::{Asked, Decision, Event};
+use crate::event::{Attributed, Decision, Event};
 
 /// The only type of principals that may renew a token.
 const USER: &str = "User";
@@ -23,7 +23,7 @@ pub(super) fn create(
     view: View<'_>,
     entropy: &mut Entropy,
     version: i16,
-    attributed: &Asked<CreateDelegationTokenRequest>,
+    attributed: &Attributed<CreateDelegationTokenRequest>,
 ) -> Decision {
     let owner = owner(&attributed.request, &attributed.by);
     let response = created(version, &owner, &attributed.by);
@@ -40,7 +40,7 @@ pub(super) fn create(
                 .with_hmac(settings.hmac(&token.token_id).into());
             Decision::atomic(vec![token.into()], response)
         }
-        Err(code) => Decision::reply(response.with_error_code(code.code())),
+        Err(code) => Decision::response(response.with_error_code(code.code())),
     }
 }
 
@@ -54,7 +54,7 @@ fn settings(view: View<'_>) -> Result<&TokenSettings, ErrorCode> {
 fn new_token(
     settings: &TokenSettings,
     entropy: &mut Entropy,
-    attributed: &Asked<CreateDelegationTokenRequest>,
+    attributed: &Attributed<CreateDelegationTokenRequest>,
     owner: &Principal,
 ) -> Result<DelegationTokenRecord, ErrorCode> {
     let renewers = attributed.request.renewers.iter().map(|renewer| match &*renewer.principal_type {
@@ -81,7 +81,7 @@ fn capped(limit: i64, requested: i64) -> i64 {
 }
 
 /// Extends a token's expiry time.
-pub(super) fn renew(view: View<'_>, attributed: &Asked<RenewDelegationTokenRequest>) -> Decision {
+pub(super) fn renew(view: View<'_>, attributed: &Attributed<RenewDelegationTokenRequest>) -> Decision {
     let renewed = find(view, attributed, &attributed.request.hmac).map(|(settings, token)| {
         let period = capped(settings.expiry_time_ms, attributed.request.renew_period_ms);
         with_expiry(token, attributed.at_ms.saturating_add(period))
@@ -93,12 +93,12 @@ pub(super) fn renew(view: View<'_>, attributed: &Asked<RenewDelegationTokenReque
             let response = response.with_expiry_timestamp_ms(token.expiration_timestamp);
             Decision::atomic(vec![token.into()], response)
         }
-        Err(code) => Decision::reply(response.with_error_code(code.code())),
+        Err(code) => Decision::response(response.with_error_code(code.code())),
     }
 }
 
 /// Sets a token's expiry time, or removes the token immediately if the period is negative.
-pub(super) fn expire(view: View<'_>, attributed: &Asked<ExpireDelegationTokenRequest>) -> Decision {
+pub(super) fn expire(view: View<'_>, attributed: &Attributed<ExpireDelegationTokenRequest>) -> Decision {
     let period = attributed.request.expiry_time_period_ms;
     let response = ExpireDelegationTokenResponse::default();
     match find(view, attributed, &attributed.request.hmac) {
@@ -110,14 +110,14 @@ pub(super) fn expire(view: View<'_>, attributed: &Asked<ExpireDelegationTokenReq
             let response = response.with_expiry_timestamp_ms(token.expiration_timestamp);
             Decision::atomic(vec![token.into()], response)
         }
-        Err(code) => Decision::reply(response.with_error_code(code.code())),
+        Err(code) => Decision::response(response.with_error_code(code.code())),
     }
 }
 
 /// The token with this HMAC, if it has not expired and the principal may change it.
 fn find<'a, Q>(
     view: View<'a>,
-    attributed: &Asked<Q>,
+    attributed: &Attributed<Q>,
     hmac: &[u8],
 ) -> Result<(&'a TokenSettings, &'a DelegationTokenRecord), ErrorCode> {
     let settings = settings(view)?;
@@ -204,11 +204,11 @@ mod tests {
 
         fn ask<Q, R: TryFrom<Response>>(&mut self, by: &str, at_ms: i64, request: Q) -> R
         where
-            Asked<Q>: Into<Request>,
+            Attributed<Q>: Into<Request>,
         {
-            let attributed = Asked { request, by: Principal::user(by), at_ms };
+            let attributed = Attributed { request, by: Principal::user(by), at_ms };
             let event = Event::Request { version: 3, request: attributed.into() };
-            let reply = self.event(&event, 0).reply.unwrap();
+            let reply = self.event(&event, 0).response.unwrap();
             R::try_from(reply).unwrap_or_else(|_| panic!("another answer"))
         }
     }

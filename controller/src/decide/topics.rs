@@ -41,11 +41,11 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateTopi
     let repeated = request.topics.iter().filter(|topic| !seen.insert(topic.name.as_str()));
     let duplicates: BTreeSet<&str> = repeated.map(|topic| topic.name.as_str()).collect();
 
-    let mut folders = BTreeMap::from([(CLUSTER_METADATA.to_owned(), CLUSTER_METADATA)]);
+    let mut dirs = BTreeMap::from([(CLUSTER_METADATA.to_owned(), CLUSTER_METADATA)]);
     for topic in request.topics.iter().filter(|topic| !duplicates.contains(topic.name.as_str())) {
         let mut created = size_check.clone().and_then(|()| create_topic(view, entropy, topic));
-        if view.rules.folders_ignore_case {
-            created = created.and_then(|new| claim_folders(view, &mut folders, &topic.name).map(|()| new));
+        if view.rules.dirs_ignore_case {
+            created = created.and_then(|new| claim_dir_names(view, &mut dirs, &topic.name).map(|()| new));
         }
         response.topics.push(created_result(view, topic, &created));
         records.extend(created.into_iter().flat_map(|created| created.records));
@@ -69,7 +69,7 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateTopi
 ///
 /// `claimed` has the names that are taken but are not in the image, such as earlier topics of the same request. Its
 /// keys are the names in lowercase. If `name` is accepted, it is added to `claimed`.
-fn claim_folders<'a>(
+fn claim_dir_names<'a>(
     view: View<'_>,
     claimed: &mut BTreeMap<String, &'a str>,
     name: &'a str,
@@ -112,7 +112,7 @@ fn create_topic(view: View<'_>, entropy: &mut Entropy, topic: &CreatableTopic) -
         let message = format!("Creation of internal topic {CLUSTER_METADATA} is prohibited.");
         return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     }
-    validate_topic_name(name).map_err(configs::refused)?;
+    validate_topic_name(name).map_err(configs::to_api_error)?;
 
     // The name must be free. A deleted topic keeps its name until its replicas are gone.
     if view.image.topics.by_name(name).is_some() {

@@ -14,7 +14,7 @@ use protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use protocol::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
 
 use crate::channel::ActiveController;
-use crate::kraft::registration::{ask, succeeded};
+use crate::kraft::registration::{send_request, succeeded};
 
 /// The initial and the maximum retry backoff. Retries are normal, because the leader does not add a voter until that
 /// voter has caught up with the log.
@@ -56,7 +56,8 @@ async fn join(active: &ActiveController, add: &AddRaftVoterRequest) -> Result<()
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")))
         .with_partitions(vec![PartitionData::default()]);
-    let described = ask(active, 2, &DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
+    let described =
+        send_request(active, 2, &DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
     succeeded(described.error_code)?;
     let quorum = described.topics.iter().flat_map(|topic| &topic.partitions).next().ok_or("no quorum")?;
     succeeded(quorum.error_code)?;
@@ -72,10 +73,10 @@ async fn join(active: &ActiveController, add: &AddRaftVoterRequest) -> Result<()
             .with_cluster_id(add.cluster_id.clone())
             .with_voter_id(id)
             .with_voter_directory_id(voter.replica_directory_id);
-        succeeded(ask(active, 0, &remove).await?.error_code)?;
+        succeeded(send_request(active, 0, &remove).await?.error_code)?;
     }
 
-    let added = ask(active, 0, add).await?;
+    let added = send_request(active, 0, add).await?;
     succeeded(added.error_code)
         .map_err(|name| added.error_message.map_or(name, |message| message.to_string()))?;
     tracing::info!("This controller has joined the voters");

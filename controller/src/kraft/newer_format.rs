@@ -64,13 +64,13 @@ pub enum Unreadable {
 /// # Errors
 /// This release must not open the directory.
 pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable> {
-    let folder = dir.join(CLUSTER_METADATA_DIR);
-    let Ok(log) = StoredLog::list(&folder) else { return Ok(()) };
+    let directory = dir.join(CLUSTER_METADATA_DIR);
+    let Ok(log) = StoredLog::list(&directory) else { return Ok(()) };
     if let Err(error) = log.quorum_state()
         && let Some(QuorumStateError::Version(version)) =
             error.get_ref().and_then(|error| error.downcast_ref())
     {
-        let path = folder.join(quorum_state::FILE_NAME);
+        let path = directory.join(quorum_state::FILE_NAME);
         return Err(Unreadable::Content { path, what: format!("data_version {version} is not known") });
     }
 
@@ -89,7 +89,7 @@ pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable>
     // yet.
     let is_new = !found.levels.contains_key(METADATA_VERSION);
     let mut first = Found::default();
-    first.read_snapshot(&folder.join(file_name(BOOTSTRAP_ID)));
+    first.read_snapshot(&directory.join(file_name(BOOTSTRAP_ID)));
     first.read_snapshot(&dir.join(BOOTSTRAP_FILE));
     if let Some(levels) = first.unsupported_levels().filter(|_| is_new && is_controller) {
         return Err(Unreadable::Formatted { dir: dir.to_owned(), levels });
@@ -109,9 +109,9 @@ pub fn has_metadata(dir: &Path) -> bool {
 
 /// Whether the batch at `offset` may be a torn write: the node did not shut down cleanly, and the batch had not been
 /// synced. Such a batch can contain any bytes, so it does not indicate a newer format.
-fn may_be_torn(folder: &Path, offset: i64) -> bool {
-    !folder.with_file_name(CleanShutdown::FILE_NAME).exists()
-        && matches!(SyncedEnd::read(folder), Ok(Some(end)) if offset >= end)
+fn may_be_torn(dir: &Path, offset: i64) -> bool {
+    !dir.with_file_name(CleanShutdown::FILE_NAME).exists()
+        && matches!(SyncedEnd::read(dir), Ok(Some(end)) if offset >= end)
 }
 
 /// The feature levels and unknown formats that the check has found so far.
@@ -128,20 +128,20 @@ impl Found {
     fn read_log(&mut self, log: &StoredLog) {
         let snapshot = log.snapshot_before(i64::MAX);
         if let Some(id) = snapshot {
-            self.read_snapshot(&log.folder().join(file_name(id)));
+            self.read_snapshot(&log.dir().join(file_name(id)));
         }
 
         let mut next_offset = snapshot.map_or(0, |id| id.offset);
         let end = log.each(next_offset, |batch| {
             next_offset = batch.next_offset();
-            self.read_batch(log.folder(), batch);
+            self.read_batch(log.dir(), batch);
             ControlFlow::Continue(())
         });
 
         if let Ok(StoredEnd::Format(magic)) = end
-            && !may_be_torn(log.folder(), next_offset)
+            && !may_be_torn(log.dir(), next_offset)
         {
-            self.record_unknown(log.folder(), format!("the batch format {magic} is not known"));
+            self.record_unknown(log.dir(), format!("the batch format {magic} is not known"));
         }
     }
 

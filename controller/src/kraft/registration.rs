@@ -60,11 +60,11 @@ pub(crate) async fn run(
 }
 
 async fn send(active: &ActiveController, request: &ControllerRegistrationRequest) -> Result<(), String> {
-    succeeded(ask(active, 0, request).await?.error_code)
+    succeeded(send_request(active, 0, request).await?.error_code)
 }
 
 /// Sends a request of this controller to the active one.
-pub(crate) async fn ask<Q: Request>(
+pub(crate) async fn send_request<Q: Request>(
     active: &ActiveController,
     version: i16,
     request: &Q,

@@ -26,7 +26,7 @@ pub(crate) struct Probe {
     pub(crate) broker: i32,
     /// The epoch of the registration whose listeners were probed.
     pub(crate) epoch: i64,
-    /// See [`all_refuse`].
+    /// See [`all_refuse_connections`].
     pub(crate) has_ended: bool,
     /// Whether another probe of the broker was requested while this one was running. If so, the result may be outdated.
     pub(crate) is_stale: bool,
@@ -51,7 +51,7 @@ impl LivenessProbes {
 
         self.in_progress.insert(broker, false);
         self.running.spawn(async move {
-            Probe { broker, epoch, has_ended: all_refuse(&known).await, is_stale: false }
+            Probe { broker, epoch, has_ended: all_refuse_connections(&known).await, is_stale: false }
         });
     }
 
@@ -83,7 +83,7 @@ pub(crate) fn probe_each(listeners: &[Endpoint], timeout: Duration) -> JoinSet<R
 }
 
 /// Whether a broker has [known addresses](super::addresses), and all of them refuse connections.
-pub(crate) async fn all_refuse(known: &[Endpoint]) -> bool {
+pub(crate) async fn all_refuse_connections(known: &[Endpoint]) -> bool {
     let mut probes = probe_each(known, CONNECT_TIMEOUT);
     while let Some(reach) = probes.join_next().await {
         if !matches!(reach, Ok(Reach::Refused)) {
@@ -111,16 +111,16 @@ mod tests {
             stream
         };
 
-        assert!(!tokio::join!(all_refuse(&known), respond).0);
+        assert!(!tokio::join!(all_refuse_connections(&known), respond).0);
         drop(listener);
-        assert!(all_refuse(&known).await);
-        assert!(!all_refuse(&[]).await, "no address of the broker has ever worked");
+        assert!(all_refuse_connections(&known).await);
+        assert!(!all_refuse_connections(&[]).await, "no address of the broker has ever worked");
     }
 
     #[tokio::test(start_paused = true)]
     async fn silent_broker_has_not_ended() {
         let (_never_accepts, port) = listen().await;
-        assert!(!all_refuse(&process("127.0.0.1", &[port]).listeners).await);
+        assert!(!all_refuse_connections(&process("127.0.0.1", &[port]).listeners).await);
     }
 
     #[tokio::test]

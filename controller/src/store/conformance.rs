@@ -62,7 +62,7 @@ pub(crate) async fn appends_in_order<S: MetadataStore>(store: &mut S) {
 }
 
 /// An append with an oversized batch is rejected, and writes nothing.
-pub(crate) async fn refuses_what_does_not_fit<S: MetadataStore>(store: &mut S) {
+pub(crate) async fn rejects_what_does_not_fit<S: MetadataStore>(store: &mut S) {
     let first = store.end_offset().expect("it leads");
     let name = "x".repeat(9 << 20);
     let large = Record::Topic(TopicRecord { name, topic_id: Uuid::from_u128(9) });

@@ -232,7 +232,7 @@ impl<P: Peers> MetadataStore for KraftStore<P> {
         let quorum = self.quorum.lock();
         let id = OffsetAndEpoch { offset: end_offset, epoch: quorum.node().epoch_before(end_offset) };
         let (kraft_version, voters) = quorum.node().membership_before(end_offset);
-        let timestamp_ms = net::steady_ms();
+        let timestamp_ms = net::monotonic_ms();
         let voters = voters.cloned();
         let write = quorum.log().snapshot_writer(id);
         drop(quorum);
@@ -304,7 +304,7 @@ impl<P: Peers> KraftQuorum for KraftStore<P> {
 
 #[cfg(test)]
 mod tests {
-    use net::steady_ms;
+    use net::monotonic_ms;
     use raft::{Address, Endpoint, Peer, ReplicaKey, Voter, VoterSet};
     use tokio::sync::watch;
     use uuid::Uuid;
@@ -313,7 +313,7 @@ mod tests {
     use super::quorum::QuorumArgs;
     use super::*;
     use crate::store::conformance::{
-        appends_in_order, refuses_what_does_not_fit, reports_everything_before_it_leads, stops_in_order,
+        appends_in_order, rejects_what_does_not_fit, reports_everything_before_it_leads, stops_in_order,
     };
 
     /// A sole voter sends nothing.
@@ -326,8 +326,12 @@ mod tests {
     }
 
     fn store(dir: &std::path::Path) -> KraftStore<Nobody> {
-        let config =
-            KraftLogConfig { segment_bytes: 1 << 20, segment_ms: i64::MAX, durable: true, now_ms: steady_ms };
+        let config = KraftLogConfig {
+            segment_bytes: 1 << 20,
+            segment_ms: i64::MAX,
+            durable: true,
+            now_ms: monotonic_ms,
+        };
         let endpoint = Endpoint { name: "CONTROLLER".into(), host: "localhost".into(), port: 9093 };
         let key = ReplicaKey { id: 1, directory_id: None };
         let voter =
@@ -351,7 +355,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut first = store(dir.path());
         appends_in_order(&mut first).await;
-        refuses_what_does_not_fit(&mut first).await;
+        rejects_what_does_not_fit(&mut first).await;
         stops_in_order(&mut first).await;
         drop(first);
         let batches = reports_everything_before_it_leads(&mut store(dir.path())).await;

@@ -45,7 +45,7 @@ use metadata::zookeeper::migration::derived_topic_id;
 use metadata::zookeeper::znode::{ReassignPartitionsZnode, TopicZnode, ZnodeKind};
 use metadata::zookeeper::{Op, Tree, Znode, damage, diff, load, op};
 use net::client::ClientLimits;
-use net::steady_ms;
+use net::monotonic_ms;
 use protocol::features::MetadataVersion;
 use protocol::records::Record;
 use tokio::sync::{mpsc, watch};
@@ -207,7 +207,8 @@ impl ZooKeeperStore {
         let candidate = settings.candidate.clone();
         let (commands, command_receiver) = mpsc::unbounded_channel();
         let (reporter, keeper_events) = mpsc::unbounded_channel();
-        let keeper = Keeper::new(candidate.broker_id, command_receiver, reporter, steady_ms().unsigned_abs());
+        let keeper =
+            Keeper::new(candidate.broker_id, command_receiver, reporter, monotonic_ms().unsigned_abs());
         let store = Self::new(settings, entropy, commands, keeper_events);
         tokio::spawn(keeper.run(candidate, store.stop.clone()));
         store
@@ -282,7 +283,7 @@ impl ZooKeeperStore {
                 self.events.push_back(StoreEvent::Fenced);
             }
             KeeperEvent::Denied(path) if path.starts_with("/kafka-acl") => {
-                self.denied = Some((path, steady_ms()))
+                self.denied = Some((path, monotonic_ms()))
             }
             KeeperEvent::Denied(_) => {}
             KeeperEvent::Stopped => self.events.push_back(StoreEvent::Stopped),
@@ -312,7 +313,7 @@ impl ZooKeeperStore {
         let provenance = Provenance {
             last_offset: self.tip.image().next_offset(),
             last_epoch: epoch,
-            last_timestamp_ms: steady_ms(),
+            last_timestamp_ms: monotonic_ms(),
         };
         image.provenance = provenance;
 
@@ -333,7 +334,7 @@ impl ZooKeeperStore {
         // admin znodes.
         self.events.push_back(loaded);
         self.events.push_back(StoreEvent::Leading { epoch });
-        self.events.extend(restarted.into_iter().map(StoreEvent::Asked));
+        self.events.extend(restarted.into_iter().map(StoreEvent::Requested));
         admin_znodes::initial_reads().into_iter().for_each(|target| self.read(vec![target]));
     }
 
@@ -393,7 +394,7 @@ impl ZooKeeperStore {
 
         if target.path() == ReassignPartitionsZnode::PATH {
             return match self.reassignments.read(found.data()) {
-                Ok(event) => self.events.extend(event.map(StoreEvent::Asked)),
+                Ok(event) => self.events.extend(event.map(StoreEvent::Requested)),
                 Err(error) => tracing::error!(%error, "Ignoring an invalid reassignment plan in ZooKeeper"),
             };
         }
@@ -401,7 +402,7 @@ impl ZooKeeperStore {
         // Other admin znodes and log directory events are messages to the controller, and are deleted once they are handled.
         if let Some(request) = admin_znodes::admin_request(target, found, |name| self.deletions.has(name)) {
             self.to_delete.extend(request.paths);
-            self.events.push_back(StoreEvent::Asked(request.event));
+            self.events.push_back(StoreEvent::Requested(request.event));
             return;
         }
         if let Some((broker, path)) = admin_znodes::failed_dir(target, found) {
@@ -424,15 +425,15 @@ impl ZooKeeperStore {
 
         // Anything else is metadata. Work out the records that bring the image up to date.
         let result = match (target, found) {
-            (Target::Children(folder), Found::Children(names)) => {
-                if NOTIFICATIONS.contains(&folder.as_str()) {
-                    self.to_delete.extend(self.age.outdated(folder, names, steady_ms()));
+            (Target::Children(parent), Found::Children(names)) => {
+                if NOTIFICATIONS.contains(&parent.as_str()) {
+                    self.to_delete.extend(self.age.outdated(parent, names, monotonic_ms()));
                 }
-                let mut unread = self.notifications.unread(folder, names);
+                let mut unread = self.notifications.unread(parent, names);
                 // Skip the topics that are being deleted. They are no longer in the image, but their znodes stay until
                 // their replicas are gone.
-                unread.retain(|name| folder != TOPICS || !self.deletions.has(name));
-                self.observe(diff::children(self.tip.image(), folder, &unread), effects)
+                unread.retain(|name| parent != TOPICS || !self.deletions.has(name));
+                self.observe(diff::children(self.tip.image(), parent, &unread), effects)
             }
             (Target::Data(path), Found::Data(znode)) => self.compare_data(path, znode.as_ref(), effects),
             _ => return,
@@ -455,7 +456,7 @@ impl ZooKeeperStore {
         effects: &mut ReadEffects,
     ) -> Result<(), String> {
         if let Some(multi_builder) = &mut self.multi_builder {
-            multi_builder.note(path, znode);
+            multi_builder.record_version(path, znode);
         }
 
         match diff::data(self.tip.image(), path, znode, &mut |_| self.entropy.id()) {
@@ -502,7 +503,7 @@ impl ZooKeeperStore {
 
         let before = self.tip.clone();
         let base_offset = self.tip.image().next_offset();
-        let timestamp_ms = steady_ms();
+        let timestamp_ms = monotonic_ms();
         for (offset, record) in (base_offset..).zip(&records) {
             if let Err(error) = self.tip.replay(offset, epoch, timestamp_ms, record) {
                 self.tip = before;
@@ -511,7 +512,7 @@ impl ZooKeeperStore {
         }
 
         for delta in self.tip.publish() {
-            delta.changes.topics_deleted.keys().for_each(|id| self.deletions.note_vanished(*id));
+            delta.changes.topics_deleted.keys().for_each(|id| self.deletions.record_vanished(*id));
         }
         let last_offset = self.tip.image().next_offset() - 1;
         effects.observed.push(CommittedBatch { base_offset, last_offset, epoch, timestamp_ms, records });
@@ -587,7 +588,7 @@ impl MetadataStore for ZooKeeperStore {
 
         // Work on copies of the latest image and of the multi builder, so that a failed append changes nothing.
         let mut tip = self.tip.clone();
-        let timestamp_ms = steady_ms();
+        let timestamp_ms = monotonic_ms();
         for batch in batches {
             tip.replay_batch(tip.image().next_offset(), multi_builder.epoch, timestamp_ms, batch).map_err(
                 |error| {
@@ -640,7 +641,10 @@ impl MetadataStore for ZooKeeperStore {
         let mut ops: Vec<_> = to_delete.into_iter().map(|path| Op::Delete { path, version: None }).collect();
 
         // A plan whose event is still queued has not been decided on.
-        if !self.events.iter().any(|event| matches!(event, StoreEvent::Asked(Event::ReassignmentPlanned(_))))
+        if !self
+            .events
+            .iter()
+            .any(|event| matches!(event, StoreEvent::Requested(Event::ReassignmentPlanned(_))))
         {
             ops.extend(self.reassignments.prune(self.tip.image()));
         }
@@ -662,7 +666,7 @@ impl MetadataStore for ZooKeeperStore {
             tokio::select! {
                 Some(name) = self.replicas_gone.recv() => self.finish_deletions(name),
                 targets = self.unreadable.due() => self.read(targets),
-                Some(report) = self.reports.recv() => return StoreEvent::Asked(report),
+                Some(report) = self.reports.recv() => return StoreEvent::Requested(report),
                 event = self.keeper_events.recv() => match event {
                     Some(event) => self.handle_event(event),
                     None => {

@@ -273,9 +273,9 @@ impl ZkBroker {
             match changed {
                 Ok((response, paths)) => return Ok((response, self.refresh(&paths).await)),
                 Err(WriteError::Client(error)) if error.is_permanent() => return Err(error),
-                Err(WriteError::Refused { error: OpError::NotEmpty, .. }) => return Err(Error::NotEmpty),
+                Err(WriteError::Rejected { error: OpError::NotEmpty, .. }) => return Err(Error::NotEmpty),
                 // Another writer changed a znode first. Read the znodes again, and recompute the change.
-                Err(WriteError::Refused { .. }) => continue,
+                Err(WriteError::Rejected { .. }) => continue,
                 Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
@@ -396,7 +396,7 @@ impl ZkBroker {
     /// Creates the registration again, along with any parent znodes that are missing. If ZooKeeper no longer has this
     /// cluster's id, this fails without writing anything.
     async fn register_again(&self, client: &Client, own: &Registered) -> Result<i64, String> {
-        self.shared.sessions.create_folders(client).await.map_err(|error| error.to_string())?;
+        self.shared.sessions.create_parents(client).await.map_err(|error| error.to_string())?;
         register(client, own, None).await.map_err(|error| error.to_string())
     }
 

@@ -27,7 +27,7 @@ use metadata::authorizer::{Access, Checked, Requester, Resource};
 use metadata::directory::LOST;
 use metadata::image::Endpoint;
 use metadata::zookeeper::znode::BrokerZnode;
-use net::steady_ms;
+use net::monotonic_ms;
 use parking_lot::Mutex;
 use protocol::acl::Operation;
 use protocol::messages::{
@@ -48,7 +48,7 @@ use zookeeper::client::Error;
 use crate::api::{self, Check, Guarded, TokenChange};
 use crate::channel::{ActiveController, Unavailable};
 use crate::decide::{Rules, View, decide};
-use crate::event::{self, Asked, Event, Response};
+use crate::event::{self, Attributed, Event, Response};
 use crate::handle::{ControllerHandle, EncodedResponse};
 use crate::liveness::Liveness;
 use crate::start::entropy;
@@ -85,7 +85,7 @@ fn rejected(header: &RequestHeader, body: Bytes, error: Error) -> Result<Encoded
         Error::BadArguments(_) => ErrorCode::INVALID_REQUEST,
         _ => ErrorCode::UNKNOWN_SERVER_ERROR,
     };
-    api::failed(header, body, code).map_err(|_| Unavailable::Refused)
+    api::failed(header, body, code).map_err(|_| Unavailable::Rejected)
 }
 
 /// A broker's channel to the controller. Clones share its connections.
@@ -128,7 +128,7 @@ impl ZkChannel {
     /// # Errors
     /// No controller responded within `timeout`, or its response cannot be decoded.
     pub async fn call(&self, request: Bytes, timeout: Duration) -> Result<EncodedResponse, Unavailable> {
-        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
+        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Rejected)?;
         let body = request.slice(header.body_start..);
 
         match header.api_key {
@@ -165,7 +165,7 @@ impl ZkChannel {
         client: Requester,
         timeout: Duration,
     ) -> Result<EncodedResponse, Unavailable> {
-        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
+        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Rejected)?;
         let body = request.slice(header.body_start..);
 
         match self.route(request, &header, client, timeout).await {
@@ -210,7 +210,7 @@ impl ZkChannel {
                 if !write.access.may(Operation::Alter, Resource::CLUSTER) =>
             {
                 api::failed(header, write.body, ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
-                    .map_err(|_| Unavailable::Refused)
+                    .map_err(|_| Unavailable::Rejected)
             }
             ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS => self.change_acls(request, client, write).await,
             _ => self.forward_to_controller(request, client, timeout).await,
@@ -229,7 +229,7 @@ impl ZkChannel {
         let deadline = Instant::now() + timeout;
         let response = self.forward_to_controller(request, client, timeout).await?;
 
-        let paths = acls::changed(header, body, &response.bytes).ok_or(Unavailable::Refused)?;
+        let paths = acls::changed(header, body, &response.bytes).ok_or(Unavailable::Rejected)?;
         if paths.is_empty() {
             return Ok(response);
         }
@@ -256,9 +256,9 @@ impl ZkChannel {
             return self.handle_locally(request, Some(client), timeout).await;
         }
 
-        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
+        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Rejected)?;
         let body = request.slice(header.body_start..);
-        api::failed(&header, body, ErrorCode::NOT_CONTROLLER).map_err(|_| Unavailable::Refused)
+        api::failed(&header, body, ErrorCode::NOT_CONTROLLER).map_err(|_| Unavailable::Rejected)
     }
 
     /// Handles a change that does not need the controller, such as a configuration change. This broker authorizes and
@@ -280,7 +280,7 @@ impl ZkChannel {
         let complete = match api::check(&check, &mut request) {
             Checked::Allowed => None,
             Checked::Partly(complete) => Some(complete),
-            Checked::Refused(response) => return encode(header, &response),
+            Checked::Rejected(response) => return encode(header, &response),
         };
 
         let (response, committed_offset) =
@@ -290,7 +290,7 @@ impl ZkChannel {
             };
 
         // Add the errors for the parts of the request that were not authorized.
-        let mut response = Q::Response::try_from(response).map_err(|_| Unavailable::Refused)?;
+        let mut response = Q::Response::try_from(response).map_err(|_| Unavailable::Rejected)?;
         if let Some(complete) = complete {
             complete(&mut response);
         }
@@ -301,12 +301,12 @@ impl ZkChannel {
     async fn change_token<Q>(&self, write: Write<'_>) -> Result<EncodedResponse, Unavailable>
     where
         Q: TokenChange,
-        Asked<Q>: Into<event::Request>,
+        Attributed<Q>: Into<event::Request>,
         Q::Response: TryFrom<Response> + Encodable,
     {
         let Write { access, header, body, timeout } = write;
         let version = header.api_version;
-        let attributed = match api::asked::<Q>(&access, version, decode(header, body.clone())?) {
+        let attributed = match api::attribute::<Q>(&access, version, decode(header, body.clone())?) {
             Ok(attributed) => attributed,
             Err(response) => return encode(header, &response),
         };
@@ -316,7 +316,7 @@ impl ZkChannel {
                 Ok(written) => written,
                 Err(error) => return rejected(header, body, error),
             };
-        let response = Q::Response::try_from(response).map_err(|_| Unavailable::Refused)?;
+        let response = Q::Response::try_from(response).map_err(|_| Unavailable::Rejected)?;
         Ok(EncodedResponse { committed_offset, ..encode(header, &response)? })
     }
 
@@ -340,20 +340,25 @@ impl ZkChannel {
 
         let paths = writer::paths(&request);
         let event = Event::Request { version, request };
-        let entropy = entropy().map_err(|_| Unavailable::Refused)?;
+        let entropy = entropy().map_err(|_| Unavailable::Rejected)?;
         let changed = self.on_runtime(move |this| async move {
             let decide = |image: &MetadataImage| {
                 let liveness = Liveness::default();
-                let view =
-                    View { image, liveness: &liveness, rules: &rules, now_ms: steady_ms(), resume_at: None };
+                let view = View {
+                    image,
+                    liveness: &liveness,
+                    rules: &rules,
+                    now_ms: monotonic_ms(),
+                    resume_at: None,
+                };
                 let decision = decide(view, &mut entropy.clone(), &event);
-                (decision.records, decision.reply)
+                (decision.records, decision.response)
             };
             tokio::time::timeout(timeout, this.member.change(&this.known, &paths, decide)).await
         });
 
         Ok(match changed.await?.map_err(|_| Unavailable::TimedOut)? {
-            Ok((reply, committed_offset)) => Ok((reply.ok_or(Unavailable::Refused)?, committed_offset)),
+            Ok((reply, committed_offset)) => Ok((reply.ok_or(Unavailable::Rejected)?, committed_offset)),
             Err(error) => Err(error),
         })
     }
@@ -377,7 +382,7 @@ impl ZkChannel {
     ///
     /// # Errors
     /// The controller has stopped, or does not know the request.
-    pub async fn answer_here(
+    pub async fn call_local(
         &self,
         request: Bytes,
         timeout: Duration,
@@ -391,7 +396,7 @@ impl ZkChannel {
         client: Option<Requester>,
         timeout: Duration,
     ) -> Result<EncodedResponse, Unavailable> {
-        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
+        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Rejected)?;
         let body = request.slice(header.body_start..);
 
         // If a client has asked for a change, delay the response until this broker has applied the change, so that the
@@ -414,7 +419,7 @@ impl ZkChannel {
         // the response, so that the broker does not wait to reach it.
         response
             .map(|response| EncodedResponse { committed_offset: -1, ..response })
-            .map_err(|_| Unavailable::Refused)
+            .map_err(|_| Unavailable::Rejected)
     }
 
     /// Waits until this broker has applied the local controller's records up to `offset`.
@@ -431,7 +436,7 @@ impl ZkChannel {
 
     /// Completes when the broker epoch differs from that of the last heartbeat, which means that the broker has
     /// registered again.
-    pub async fn lost_touch(&self) {
+    pub async fn connection_lost(&self) {
         let mut epoch = self.member.epoch();
         let is_new = |epoch: &i64| *epoch >= 0 && *epoch != self.heartbeat_epoch.load(Ordering::Relaxed);
         if epoch.wait_for(is_new).await.is_err() {
@@ -443,7 +448,7 @@ impl ZkChannel {
         &self,
         work: impl FnOnce(Self) -> F,
     ) -> Result<T, Unavailable> {
-        self.runtime.spawn(work(self.clone())).await.map_err(|_| Unavailable::Refused)
+        self.runtime.spawn(work(self.clone())).await.map_err(|_| Unavailable::Rejected)
     }
 
     async fn register(self, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
@@ -458,7 +463,7 @@ impl ZkChannel {
             features: Vec::new(),
             rack: request.rack.as_ref().map(ToString::to_string),
             jmx_port: -1,
-            timestamp_ms: steady_ms(),
+            timestamp_ms: monotonic_ms(),
         };
 
         let id = request.broker_id.0;
@@ -549,12 +554,12 @@ impl ZkChannel {
 }
 
 fn decode<Q: Request + Decodable>(header: &RequestHeader, mut body: Bytes) -> Result<Q, Unavailable> {
-    Q::decode(&mut body, header.api_version).map_err(|_| Unavailable::Refused)
+    Q::decode(&mut body, header.api_version).map_err(|_| Unavailable::Rejected)
 }
 
 fn encode<R: Encodable + protocol::Message>(
     header: &RequestHeader,
     response: &R,
 ) -> Result<EncodedResponse, Unavailable> {
-    api::encode(header, response).map_err(|_| Unavailable::Refused)
+    api::encode(header, response).map_err(|_| Unavailable::Rejected)
 }

@@ -177,8 +177,8 @@ impl MigrationSession {
         Ok(())
     }
 
-    async fn children(&self, folder: &str) -> Result<Vec<String>, Error> {
-        match self.client.get_children(folder).await {
+    async fn children(&self, parent: &str) -> Result<Vec<String>, Error> {
+        match self.client.get_children(parent).await {
             Err(Error::NoNode) => Ok(Vec::new()),
             response => Ok(response?.0),
         }

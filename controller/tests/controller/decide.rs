@@ -25,11 +25,11 @@ fn decisions_in_zookeeper_mode_match_the_golden_scripts() {
 }
 
 /// Runs the scripts in a folder, and returns their number.
-fn check(folder: &str, world: fn() -> World) -> usize {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/controller/decide").join(folder);
+fn check(dir: &str, world: fn() -> World) -> usize {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/controller/decide").join(dir);
     let mut failed = Vec::new();
     let mut count = 0;
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let text = std::fs::read_to_string(&path).unwrap();
         let actual = run_in(world(), &text);
@@ -51,7 +51,7 @@ fn check(folder: &str, world: fn() -> World) -> usize {
 /// bump the leader epoch, and therefore name the leader.
 #[test]
 fn kraft_and_zookeeper_mode_make_the_same_decisions_apart_from_leader_epochs() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/controller/decide/scripts");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/controller/decide/scripts");
     // Both modes support log directories of replicas, and nothing newer.
     let level = MetadataVersion(17);
     // Brokers register in ZooKeeper, so the epochs of their registrations are left out.
@@ -66,7 +66,7 @@ fn kraft_and_zookeeper_mode_make_the_same_decisions_apart_from_leader_epochs() {
         let lines = text.lines().map(line).filter(|line| !is_bare_change(line));
         lines.collect::<Vec<_>>().join("\n")
     };
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let text = std::fs::read_to_string(&path).unwrap();
         let [kraft, zookeeper] = [Rules::default(), zookeeper.clone()]
@@ -79,8 +79,8 @@ fn kraft_and_zookeeper_mode_make_the_same_decisions_apart_from_leader_epochs() {
 #[test]
 fn only_kraft_mode_rejects_a_new_topic_with_more_than_10000_partitions() {
     let commands = "broker 1 unfence\ncreate-topic big partitions=10001 factor=1\n---\n";
-    let is_refused = |world| run_in(world, commands).contains("POLICY_VIOLATION");
-    assert_eq!((is_refused(World::new()), is_refused(World::in_zookeeper_mode())), (true, false));
+    let is_rejected = |world| run_in(world, commands).contains("POLICY_VIOLATION");
+    assert_eq!((is_rejected(World::new()), is_rejected(World::in_zookeeper_mode())), (true, false));
 }
 
 /// After a migration from ZooKeeper, no broker is registered yet, and broker 3 never starts.

@@ -145,9 +145,9 @@ async fn controller_listener_handles_valid_requests_and_rejects_invalid_ones() {
         body_start: 0,
     };
     // An unknown version of ApiVersions gets a version 0 response. An unknown API gets none.
-    let answer =
+    let outcome =
         controller.handle(client(), &header(ApiKey::API_VERSIONS, 99), bytes::Bytes::new()).await.unwrap();
-    assert_eq!(&answer.bytes[..6], [0, 0, 0, 7, 0, 35]);
+    assert_eq!(&outcome.bytes[..6], [0, 0, 0, 7, 0, 35]);
     assert!(controller.handle(client(), &header(ApiKey::PRODUCE, 9), bytes::Bytes::new()).await.is_err());
     assert!(
         controller.handle(client(), &header(ApiKey::CREATE_TOPICS, 7), bytes::Bytes::new()).await.is_err()
@@ -155,8 +155,9 @@ async fn controller_listener_handles_valid_requests_and_rejects_invalid_ones() {
 
     let mut body = bytes::BytesMut::new();
     create_topics(&["wire"]).encode(&mut body, 7).unwrap();
-    let answer = controller.handle(client(), &header(ApiKey::CREATE_TOPICS, 7), body.freeze()).await.unwrap();
-    let mut bytes = answer.bytes.slice(5..);
+    let outcome =
+        controller.handle(client(), &header(ApiKey::CREATE_TOPICS, 7), body.freeze()).await.unwrap();
+    let mut bytes = outcome.bytes.slice(5..);
     let response = protocol::messages::CreateTopicsResponse::decode(&mut bytes, 7).unwrap();
     // The broker is still fenced.
     assert_eq!(response.topics[0].error_code, ErrorCode::INVALID_REPLICATION_FACTOR.code());
@@ -168,9 +169,9 @@ async fn controller_listener_handles_valid_requests_and_rejects_invalid_ones() {
         .with_partitions(vec![partition]);
     let request = protocol::messages::DescribeQuorumRequest::default().with_topics(vec![topic]);
     request.encode(&mut body, 2).unwrap();
-    let answer =
+    let outcome =
         controller.handle(client(), &header(ApiKey::DESCRIBE_QUORUM, 2), body.freeze()).await.unwrap();
-    let mut bytes = answer.bytes.slice(5..);
+    let mut bytes = outcome.bytes.slice(5..);
     let response = protocol::messages::DescribeQuorumResponse::decode(&mut bytes, 2).unwrap();
     let partition = &response.topics[0].partitions[0];
     assert_eq!((partition.leader_id.0, partition.current_voters.len()), (1, 1));

@@ -120,15 +120,15 @@ pub(super) fn in_files(
 /// A file cannot be read, or a variable may ask for a protection and does not count here.
 pub(super) fn mounted(variables: Pairs, read: impl Fn(&str) -> io::Result<String>) -> Result<Pairs, String> {
     let mut variables = in_files(variables, &read)?;
-    let folder = ignored_folder(&variables).unwrap_or_default();
+    let dir = ignored_dir(&variables).unwrap_or_default();
     let protects = |file: &str| {
-        let text = read(&format!("{folder}/{file}")).unwrap_or_default().to_lowercase();
+        let text = read(&format!("{dir}/{file}")).unwrap_or_default().to_lowercase();
         let mut lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
         lines.any(|line| ["authorizer", "loginmodule", "sasl", "ssl"].iter().any(|word| line.contains(word)))
     };
-    if !folder.is_empty() && (protects("server.properties") || protects("kafka_jaas.conf")) {
+    if !dir.is_empty() && (protects("server.properties") || protects("kafka_jaas.conf")) {
         return Err(format!(
-            "KAFKA_MOUNTED_CONF_DIR is not supported, and {folder} contains security settings. Mount the files in \
+            "KAFKA_MOUNTED_CONF_DIR is not supported, and {dir} contains security settings. Mount the files in \
              /bitnami/kafka/config, or use minikafka:bitnami with a writable root file system"
         ));
     }
@@ -138,9 +138,9 @@ pub(super) fn mounted(variables: Pairs, read: impl Fn(&str) -> io::Result<String
 }
 
 /// `KAFKA_MOUNTED_CONF_DIR`, if its files are not read. The start script of the tag copies them, and removes the variable.
-fn ignored_folder(variables: &Pairs) -> Option<&str> {
-    let folder = variables.get("KAFKA_MOUNTED_CONF_DIR")?.trim_end_matches('/');
-    (!["", "/bitnami/kafka/config"].contains(&folder)).then_some(folder)
+fn ignored_dir(variables: &Pairs) -> Option<&str> {
+    let dir = variables.get("KAFKA_MOUNTED_CONF_DIR")?.trim_end_matches('/');
+    (!["", "/bitnami/kafka/config"].contains(&dir)).then_some(dir)
 }
 
 /// Whether [`in_files`] has left this variable because it cannot read the file.
@@ -244,7 +244,7 @@ impl Users {
         let get = |name: &str| variables.get(name).map(String::as_str);
         // A file that is not read may contain the real credentials.
         let has_file = has_own_file
-            || ignored_folder(variables).is_some()
+            || ignored_dir(variables).is_some()
             || variables.keys().any(|name| is_unreadable_file(name));
         let default = (!has_file && is_clearly_bitnamis(variables)).then_some(DEFAULT_PASSWORD);
         // Who has written a JAAS text does not expect one more user.

@@ -17,7 +17,7 @@ use super::variables::Pairs;
 pub(super) const DEFAULT: &str = "/var/lib/kafka/data";
 
 /// Where people mount a volume, and the directory for the data in it. The first that is mounted counts.
-const FOLDERS: [(&str, &str); 10] = [
+const DIRS: [(&str, &str); 10] = [
     (DEFAULT, DEFAULT),
     // The volume of the image covers `data`.
     ("/var/lib/kafka", "/var/lib/kafka/kafka-logs"),
@@ -36,23 +36,19 @@ const FOLDERS: [(&str, &str); 10] = [
 pub(super) fn choose(mounts: &str, variables: &Pairs, has_data: impl Fn(&str) -> bool) -> String {
     let mount_points: Vec<&str> = mounts.lines().filter_map(mounted_by_user).collect();
     let of_tag = Family::of_tag(variables).map(|family| family.data_dir(variables));
-    let mounted = FOLDERS.iter().filter(|(mount, _)| mount_points.contains(mount)).map(|(_, folder)| *folder);
+    let mounted = DIRS.iter().filter(|(mount, _)| mount_points.contains(mount)).map(|(_, dir)| *dir);
     let preferred = of_tag.as_deref().into_iter().chain(mounted);
     let others = [Family::Wurstmeister, Family::Debezium].map(|family| family.data_dir(variables));
-    let used = preferred
-        .clone()
-        .chain(others.iter().map(String::as_str))
-        .chain([DEFAULT])
-        .find(|folder| has_data(folder));
+    let used =
+        preferred.clone().chain(others.iter().map(String::as_str)).chain([DEFAULT]).find(|dir| has_data(dir));
     used.or(preferred.clone().next()).unwrap_or(DEFAULT).to_owned()
 }
 
 /// The place of a volume that the user has mounted for data, if none of these directories is in any of the user's volumes.
-pub(super) fn unused_volume<'a>(mounts: &'a str, folders: &[PathBuf]) -> Option<&'a str> {
+pub(super) fn unused_volume<'a>(mounts: &'a str, dirs: &[PathBuf]) -> Option<&'a str> {
     let mount_points =
         || mounts.lines().filter_map(mounted_by_user).filter(|mount_point| *mount_point != "/");
-    let is_on_volume =
-        mount_points().any(|mount_point| folders.iter().any(|folder| folder.starts_with(mount_point)));
+    let is_on_volume = mount_points().any(|mount_point| dirs.iter().any(|dir| dir.starts_with(mount_point)));
     mount_points().find(|mount_point| !is_on_volume && *mount_point == DEFAULT)
 }
 
@@ -72,11 +68,11 @@ pub(super) fn mounts() -> String {
 }
 
 /// Whether a directory seems to be in the user's volume, but is in that of the image.
-pub(super) fn is_covered(mounts: &str, folder: &Path) -> bool {
+pub(super) fn is_covered(mounts: &str, dir: &Path) -> bool {
     let is_declared = |line: &str| mounted_by_user(line).is_none();
     let has_parent =
         mounts.lines().filter_map(mounted_by_user).any(|mount_point| mount_point == "/var/lib/kafka");
-    folder.starts_with(DEFAULT) && has_parent && mounts.lines().any(is_declared)
+    dir.starts_with(DEFAULT) && has_parent && mounts.lines().any(is_declared)
 }
 
 /// The place of a mount, unless it is the volume that the image declares. The name of that one has 64 random digits.
@@ -88,37 +84,37 @@ fn mounted_by_user(line: &str) -> Option<&str> {
 }
 
 /// Whether a node has used the directory.
-pub(super) fn has_data(folder: &str) -> bool {
-    Path::new(folder).join("meta.properties").exists()
+pub(super) fn has_data(dir: &str) -> bool {
+    Path::new(dir).join("meta.properties").exists()
 }
 
 /// Makes the directory. If the container cannot write there, the error says what to do.
-pub(super) fn make_writable(folder: &Path) -> Result<(), String> {
-    let made = storage::durable::create_dir_all(folder);
-    let lock = folder.join(".lock");
-    let Some(mut existing) = folder.ancestors().find(|path| path.exists()) else { return Ok(()) };
+pub(super) fn make_writable(dir: &Path) -> Result<(), String> {
+    let made = storage::durable::create_dir_all(dir);
+    let lock = dir.join(".lock");
+    let Some(mut existing) = dir.ancestors().find(|path| path.exists()) else { return Ok(()) };
     match access(existing, Access::WRITE_OK | Access::EXEC_OK) {
         // Another image has written the files, as its own user.
         Ok(()) if access(&lock, Access::WRITE_OK) == Err(Errno::ACCESS) => existing = &lock,
-        Ok(()) => return made.map_err(|e| format!("{}: {e}", folder.display())),
+        Ok(()) => return made.map_err(|e| format!("{}: {e}", dir.display())),
         Err(Errno::ROFS) => {
-            let folder = folder.display();
-            return Err(format!("The directory {folder} is read-only. Mount a volume or a tmpfs there."));
+            let dir = dir.display();
+            return Err(format!("The directory {dir} is read-only. Mount a volume or a tmpfs there."));
         }
         Err(_) => {}
     }
     let owner = fs::metadata(existing).map(|metadata| metadata.uid()).unwrap_or_default();
     let own = rustix::process::geteuid().as_raw();
     let tag = match owner {
-        1001 if folder.starts_with("/bitnami") => " The tag minikafka:bitnami runs as that user.",
-        0 if folder.starts_with("/kafka") => " The tag minikafka:wurstmeister runs as that user.",
+        1001 if dir.starts_with("/bitnami") => " The tag minikafka:bitnami runs as that user.",
+        0 if dir.starts_with("/kafka") => " The tag minikafka:wurstmeister runs as that user.",
         _ => "",
     };
     Err(format!(
         "The directory {} is not writable: it belongs to user {owner}, and this container runs as user \
          {own}. Change the volume's owner (chown -R {own}), or run the container as its owner (--user \
          {owner}, in a compose file `user: \"{owner}\"`).{tag}",
-        folder.display()
+        dir.display()
     ))
 }
 
@@ -133,7 +129,7 @@ mod tests {
         let with_data = |at: &str, used: &str| {
             let mounts = format!("{declared}\n30 22 8:1 /v {at} rw - ext4 /dev/sda1 rw\n");
             let own = Pairs::from([("HOSTNAME".to_owned(), "k".to_owned())]);
-            choose(&mounts, &own, |folder| folder == used)
+            choose(&mounts, &own, |dir| dir == used)
         };
         let mounted = |at: &str| with_data(at, "");
         for used in ["/kafka/kafka-logs-k", "/kafka/data/1", DEFAULT] {
@@ -148,15 +144,15 @@ mod tests {
     #[test]
     fn each_image_variant_has_its_own_default_data_directory() {
         let mounts = format!("30 22 8:1 /v {DEFAULT} rw - ext4 /dev/sda1 rw\n");
-        let folder = |tag: &str, used: &str| {
+        let dir = |tag: &str, used: &str| {
             let variables = [("MINIKAFKA_IMAGE", tag), ("HOSTNAME", "k"), ("KAFKA_NODE_ID", "1")];
             let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-            choose(&mounts, &variables.into(), |folder| folder == used)
+            choose(&mounts, &variables.into(), |dir| dir == used)
         };
-        assert_eq!(folder("apache", ""), "/tmp/kafka-logs");
-        assert_eq!(folder("bitnami", ""), "/bitnami/kafka/data");
-        assert_eq!(folder("wurstmeister", ""), "/kafka/kafka-logs-k");
-        assert_eq!(folder("apache", DEFAULT), DEFAULT);
+        assert_eq!(dir("apache", ""), "/tmp/kafka-logs");
+        assert_eq!(dir("bitnami", ""), "/bitnami/kafka/data");
+        assert_eq!(dir("wurstmeister", ""), "/kafka/kafka-logs-k");
+        assert_eq!(dir("apache", DEFAULT), DEFAULT);
         assert_eq!(unused_volume(&mounts, &["/tmp/kafka-logs".into()]), Some(DEFAULT));
         assert_eq!(unused_volume(&mounts, &[DEFAULT.into()]), None);
     }

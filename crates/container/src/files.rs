@@ -141,8 +141,8 @@ mod tests {
 
     #[test]
     fn restart_keeps_manual_edits_and_replaces_generated_values() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("server.properties");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("server.properties");
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         write(&file, &Pairs::from([pair("password", "old")]), &Pairs::new()).unwrap();
         fs::write(&file, fs::read_to_string(&file).unwrap() + "num.partitions=3\n").unwrap();

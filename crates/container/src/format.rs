@@ -26,10 +26,10 @@ pub fn prepare(
     container_files: &ContainerFiles,
 ) -> Result<Vec<ScramUser>, ContainerError> {
     for directory in directories.iter().map(PathBuf::as_path).chain([Path::new(HEALTH_DIRECTORY)]) {
-        data_dir::make_writable(directory).map_err(ContainerError::Refused)?;
+        data_dir::make_writable(directory).map_err(ContainerError::Rejected)?;
     }
     if Family::of(variables) == Family::Bitnami || bitnami::stores::are_mounted() {
-        client_auth::check_truststores(config).map_err(ContainerError::Refused)?;
+        client_auth::check_truststores(config).map_err(ContainerError::Rejected)?;
     }
     let users = scram_users(config, variables, container_files);
     let options: Vec<String> = users.iter().map(ScramUser::option).collect();

@@ -78,7 +78,7 @@ impl Container {
         Self {
             commands: commands.map(|line| String::from_utf8_lossy(&line).replace('\0', " ")).collect(),
             is_for_node: std::env::vars_os().any(is_of_node),
-            is_for_zookeeper: crate::zookeeper::is_wanted(),
+            is_for_zookeeper: crate::zookeeper::is_requested(),
             listens: sockets.iter().flatten().any(|table| has_listener(table)),
             age: age().unwrap_or(Duration::MAX),
         }
@@ -136,9 +136,9 @@ fn age() -> Option<Duration> {
 }
 
 /// The voters that a node waits for, by its response to `/health/ready`, and whose names do not resolve.
-pub fn unknown_voters(answer: &str) -> Vec<String> {
-    let answer: serde_json::Value = serde_json::from_str(answer).unwrap_or_default();
-    let hosts = answer["waits_for"].as_array().into_iter().flatten().filter_map(|host| host.as_str());
+pub fn unknown_voters(response: &str) -> Vec<String> {
+    let response: serde_json::Value = serde_json::from_str(response).unwrap_or_default();
+    let hosts = response["waits_for"].as_array().into_iter().flatten().filter_map(|host| host.as_str());
     let mut unknown: Vec<String> = hosts.map(str::to_owned).collect();
     let (found, names) = mpsc::channel();
     for host in unknown.clone() {

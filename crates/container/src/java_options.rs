@@ -25,7 +25,7 @@ const BITNAMI_PATHS: [&str; 3] = [
 
 /// Makes `KAFKA_OPTS` name the JAAS file, if there is one. Returns a file that is named and does not exist. That alone is no
 /// error: Java opens the file only for a listener that has no other logins, and such a listener fails at startup here too.
-pub(super) fn settle(variables: &mut Pairs, exists: impl Fn(&str) -> bool) -> Option<String> {
+pub(super) fn resolve_jaas_file(variables: &mut Pairs, exists: impl Fn(&str) -> bool) -> Option<String> {
     let options_in = |name: &str| split(variables.get(name).map_or("", String::as_str)).into_iter();
     let named = OPTIONS.into_iter().flat_map(options_in).filter_map(jaas_paths).next_back();
     let named = named.map(|paths| paths.into_iter().find(|path| exists(path)).unwrap_or(paths[0]));
@@ -46,7 +46,7 @@ mod tests {
     fn kafka_opts_names_the_jaas_file_only_if_it_exists() {
         let resolved = |name: &str, existing: &str| {
             let mut variables = Pairs::from([(name.to_owned(), format!("-Da=b {JAAS_OPTION}/own"))]);
-            let missing = settle(&mut variables, |path| path == existing);
+            let missing = resolve_jaas_file(&mut variables, |path| path == existing);
             (variables["KAFKA_OPTS"].replace(JAAS_OPTION, "file "), missing)
         };
         assert_eq!(resolved("KAFKA_OPTS", "/own"), ("-Da=b file /own".to_owned(), None));
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn jaas_path_may_contain_spaces() {
         let mut variables = Pairs::from([("KAFKA_OPTS".to_owned(), format!("{JAAS_OPTION}'/my own' -Da=b"))]);
-        assert_eq!(settle(&mut variables, |path| path == "/my own"), None);
+        assert_eq!(resolve_jaas_file(&mut variables, |path| path == "/my own"), None);
         assert_eq!(variables["KAFKA_OPTS"], format!("-Da=b {JAAS_OPTION}/my own"));
     }
 }

@@ -116,7 +116,7 @@ fn with_admin(file: &Path, job: impl AsyncFnOnce(&Admin) -> Outcome) -> Result<(
         config.set(key, value).map_err(|e| ContainerError::file(file, &e))?;
     }
     let outcome = net::tasks::block_on(async { Box::pin(job(&Client::new(config)?.admin())).await })?;
-    outcome.map_err(|error| ContainerError::Refused(error.to_string()))
+    outcome.map_err(|error| ContainerError::Rejected(error.to_string()))
 }
 
 fn read_topics(file: &Path) -> Outcome<Vec<NewTopic>> {

@@ -79,7 +79,7 @@ pub fn mounted_registry_file() -> Option<std::path::PathBuf> {
         .as_deref()
         .into_iter()
         .chain(usual)
-        .map(|folder| std::path::Path::new(folder).join("schema-registry/schema-registry.properties"));
+        .map(|dir| std::path::Path::new(dir).join("schema-registry/schema-registry.properties"));
     files.find(|file| health::is_here() && file.exists())
 }
 
@@ -110,7 +110,7 @@ pub enum ContainerError {
     },
     /// The user has to change something outside of the container.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 impl ContainerError {
@@ -134,9 +134,9 @@ impl Environment {
     pub fn of_process() -> Result<Self, ContainerError> {
         let variables = process_environment().map(variables::empty_if_blank).collect();
         let variables = bitnami::in_files(variables, settings::properties::text_of);
-        let mut variables = variables.map_err(ContainerError::Refused)?;
-        let of_others = family::remove_foreign(&mut variables).map_err(ContainerError::Refused)?;
-        let missing_jaas = java_options::settle(&mut variables, files::is_jaas_of_user);
+        let mut variables = variables.map_err(ContainerError::Rejected)?;
+        let of_others = family::remove_foreign(&mut variables).map_err(ContainerError::Rejected)?;
+        let missing_jaas = java_options::resolve_jaas_file(&mut variables, files::is_jaas_of_user);
         Ok(Self { variables, of_others, missing_jaas })
     }
 
@@ -214,7 +214,7 @@ pub fn translated(
     let set_wins = Family::of_tag(&environment.variables) == Some(Family::Wurstmeister);
     let evaluated = variables::evaluate(&environment.variables, set_wins, shell);
     let evaluated = secrets::mounted(evaluated, settings::properties::text_of);
-    let evaluated = evaluated.map_err(ContainerError::Refused)?;
+    let evaluated = evaluated.map_err(ContainerError::Rejected)?;
     let translation = translate_with_mounts(&evaluated, container_files, settings::properties::text_of)?;
     let only_names_jaas_file = |value: &str| {
         security::java_options::split(value).iter().all(|option| option.contains(java_options::JAAS_OPTION))
@@ -268,7 +268,7 @@ pub fn translate_with_mounts(
     container_files: &ContainerFiles,
     read: impl Fn(&str) -> io::Result<String>,
 ) -> Result<Translation, ContainerError> {
-    let mut variables = bitnami::mounted(own.clone(), read).map_err(ContainerError::Refused)?;
+    let mut variables = bitnami::mounted(own.clone(), read).map_err(ContainerError::Rejected)?;
     let mut with_stores = translate(&variables, container_files)?;
     let is_of_stores = |name: &String| name.starts_with("KAFKA_SSL_") && !own.contains_key(name);
     let is_idle = || {

@@ -6,7 +6,7 @@ use std::io;
 use super::variables::Pairs;
 
 /// The directory of the files.
-pub(super) const FOLDER: &str = "/etc/kafka/secrets";
+pub(super) const DIR: &str = "/etc/kafka/secrets";
 
 /// The variables that name a keystore, and the variable for its path.
 const STORES: [(&str, &str); 2] = [
@@ -35,7 +35,7 @@ pub(super) fn mounted(
         .filter(|file| !file.trim().is_empty())
     {
         Some(file) if !variables.contains_key(target) => {
-            variables.insert(target.to_owned(), value(&format!("{FOLDER}/{}", file.trim()))?);
+            variables.insert(target.to_owned(), value(&format!("{DIR}/{}", file.trim()))?);
             Ok(())
         }
         _ => Ok::<(), String>(()),

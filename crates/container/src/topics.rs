@@ -33,7 +33,7 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
     else {
         let why =
             "KAFKA_CREATE_TOPICS needs a listener without TLS or SASL. Use kafka-topics --command-config";
-        return Err(ContainerError::Refused(why.to_owned()));
+        return Err(ContainerError::Rejected(why.to_owned()));
     };
     let host = if matches!(&*listener.host, "" | "0.0.0.0" | "::") { "localhost" } else { &listener.host };
     let timeout = variables
@@ -52,7 +52,7 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
     });
-    created?.map_err(|e| ContainerError::Refused(format!("KAFKA_CREATE_TOPICS: {e}")))
+    created?.map_err(|e| ContainerError::Rejected(format!("KAFKA_CREATE_TOPICS: {e}")))
 }
 
 /// Creates the topics on a thread of its own.

@@ -89,7 +89,7 @@ const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTE
 pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<Translation, ConfigError> {
     let family = Family::of(variables);
     let tag = Family::of_tag(variables);
-    let (mut from_variables, mut sources) = given(variables);
+    let (mut from_variables, mut sources) = properties_from_variables(variables);
     let mut properties = container_files.file.as_ref().unwrap_or(&container_files.edits).clone();
     let mut warnings = client_auth::resolve(variables, &mut from_variables);
     warnings.extend(bitnami::warnings(variables));
@@ -247,7 +247,7 @@ fn is_set(properties: &Pairs, key: &str) -> bool {
 }
 
 /// The keys that variables set, and for each key the name of its variable.
-fn given(variables: &Pairs) -> (Pairs, Pairs) {
+fn properties_from_variables(variables: &Pairs) -> (Pairs, Pairs) {
     let mut ranked: BTreeMap<String, (Rank, &String, String)> = BTreeMap::new();
     let has_tag = Family::of_tag(variables).is_some();
     for (name, value) in variables.iter().filter(|(name, value)| !is_unusable_blank(name, value)) {

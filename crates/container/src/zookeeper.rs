@@ -19,7 +19,7 @@ use crate::{ContainerError, Pairs, data_dir, files, wait};
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether this container is meant for ZooKeeper, and not for a broker.
-pub fn is_wanted() -> bool {
+pub fn is_requested() -> bool {
     is_for_zookeeper(&properties::process_environment().collect(), &mount_points(&data_dir::mounts()))
 }
 
@@ -32,25 +32,24 @@ pub fn translated(file: Option<PathBuf>) -> Result<Translation, ContainerError> 
     let (variables, mounts): (Pairs, _) = (properties::process_environment().collect(), data_dir::mounts());
     let mounts = mount_points(&mounts);
     let of_wurstmeister = mounts.iter().filter(|mount_point| mount_point.starts_with("/opt/zookeeper-"));
-    let folders = ["/conf", "/opt/bitnami/zookeeper/conf"].into_iter();
-    let folders = folders.chain(of_wurstmeister.map(|mount_point| mount_point.trim_end_matches("/zoo.cfg")));
-    let file =
-        file.or_else(|| folders.map(|folder| Path::new(folder).join("zoo.cfg")).find(|file| file.exists()));
+    let dirs = ["/conf", "/opt/bitnami/zookeeper/conf"].into_iter();
+    let dirs = dirs.chain(of_wurstmeister.map(|mount_point| mount_point.trim_end_matches("/zoo.cfg")));
+    let file = file.or_else(|| dirs.map(|dir| Path::new(dir).join("zoo.cfg")).find(|file| file.exists()));
     let file = file.map(|file| files::read(&file)).transpose()?;
-    let has_files = |folder: &str, start: &str| {
-        let mut files = fs::read_dir(Path::new(folder).join("version-2")).into_iter().flatten().flatten();
+    let has_files = |dir: &str, start: &str| {
+        let mut files = fs::read_dir(Path::new(dir).join("version-2")).into_iter().flatten().flatten();
         files.any(|file| file.file_name().to_string_lossy().starts_with(start))
     };
-    translate(&variables, file, &Volumes { mounts, has_files: &has_files }).map_err(ContainerError::Refused)
+    translate(&variables, file, &Volumes { mounts, has_files: &has_files }).map_err(ContainerError::Rejected)
 }
 
 /// The old images run as other users, and a directory of the host often belongs to root.
-pub fn check_writable(folder: &Path) -> Result<(), ContainerError> {
-    let files = folder.join("version-2");
+pub fn check_writable(dir: &Path) -> Result<(), ContainerError> {
+    let files = dir.join("version-2");
     let Some(existing) = files.ancestors().find(|path| path.exists()) else { return Ok(()) };
     access(existing, Access::WRITE_OK).map_err(|e| {
         let user = rustix::process::geteuid().as_raw();
-        ContainerError::Refused(format!(
+        ContainerError::Rejected(format!(
             "The directory {} is not writable: {e}. Make the container's user the owner of the volume \
              (chown -R {user}), or run the container as root (in a compose file `user: root`)",
             existing.display()
@@ -66,10 +65,10 @@ pub fn status(file: Option<PathBuf>) -> Result<String, ContainerError> {
     let mut stream = wait::connect(host, port, RESPONSE_TIMEOUT)?;
     stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     stream.write_all(b"srvr")?;
-    let mut answer = String::new();
-    stream.take(1 << 16).read_to_string(&mut answer)?;
-    let mode = answer.lines().find(|line| line.starts_with("Mode: "));
-    let mode = mode.ok_or_else(|| io::Error::other(answer.trim().to_owned()))?;
+    let mut response = String::new();
+    stream.take(1 << 16).read_to_string(&mut response)?;
+    let mode = response.lines().find(|line| line.starts_with("Mode: "));
+    let mode = mode.ok_or_else(|| io::Error::other(response.trim().to_owned()))?;
     Ok(format!("Client port found: {port}. Client address: {host}. Client SSL: false.\n{mode}"))
 }
 

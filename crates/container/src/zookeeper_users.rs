@@ -26,6 +26,6 @@ pub fn add(
     let credentials: Vec<_> =
         users.iter().map(|user| [&user.name, &user.mechanism, &user.password].map(String::as_str)).collect();
     set_passwords(&credentials).map_err(|error| {
-        ContainerError::Refused(format!("The SCRAM users cannot be written to ZooKeeper: {error}"))
+        ContainerError::Rejected(format!("The SCRAM users cannot be written to ZooKeeper: {error}"))
     })
 }

@@ -78,7 +78,7 @@ pub use consumer::Partitions;
 pub use consumer::{Assignor, Settings as ConsumerSettings};
 pub use coordinator::GroupCoordinator;
 use member_memory::MemberMemory;
-pub use modern::Refused;
+pub use modern::Rejected;
 pub use observer::{ChangeCause, GroupChange, GroupObserver};
 pub use offset_metrics::SelectedOffsets;
 pub use shard::{

@@ -5,7 +5,7 @@
 //!
 //! | The broker | Through |
 //! |---|---|
-//! | creates the coordinators, and calls one method for each request | [`group::GroupCoordinator`], [`transaction::TransactionCoordinator`], [`share::ShareCoordinator`], which return a [`Reply`] |
+//! | creates the coordinators, and calls one method for each request | [`group::GroupCoordinator`], [`transaction::TransactionCoordinator`], [`share::ShareCoordinator`], which return a [`ResponseFuture`] |
 //! | reports leadership and high watermarks, and runs the timers | the methods that every [`Coordinator`] has |
 //! | reads a partition when it becomes the leader | [`Load`] |
 //! | appends the coordinators' records | its implementation of [`TopicLog`] |
@@ -29,6 +29,7 @@ pub use runtime::marker::TransactionMarker;
 pub use runtime::partition::partition_for;
 pub use runtime::timers::Timers;
 pub use runtime::{
-    Appended, Coordinator, Load, LoadError, Now, Reply, Shard, TopicLog, TransactionWriter, write_error,
+    Appended, Coordinator, Load, LoadError, Now, ResponseFuture, Shard, TopicLog, TransactionWriter,
+    write_error,
 };
 pub use source_rules::{Absence, LogRules, SourceRules};

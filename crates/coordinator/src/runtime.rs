@@ -21,12 +21,12 @@
 //!    one batch and passes it to the broker's [`TopicLog::append`].
 //! 4. The shard applies the offsets in memory. Unless the batch is already committed, `wait_committed` stores
 //!    the token with the batch's end offset, and starts a timer for the commit timeout.
-//! 5. `with_parking` parks the request under its token, unlocks the shard, and returns a [`Reply`] for the
+//! 5. `with_parking` parks the request under its token, unlocks the shard, and returns a [`ResponseFuture`] for the
 //!    handler to await.
 //! 6. When the followers have the batch, the broker calls [`Coordinator::on_high_watermark`]. `catch_up` locks
 //!    the shard, or leaves the update to the thread that holds the lock.
-//! 7. [`Shard::settle`] finds that the write is committed, and adds the response to [`Cx::responses`]. `deliver`
-//!    unlocks the shard and completes the [`Reply`].
+//! 7. [`Shard::advance_to`] finds that the write is committed, and adds the response to [`Cx::responses`]. `deliver`
+//!    unlocks the shard and completes the [`ResponseFuture`].
 //!
 //! The wait can also end with an error: [`Coordinator::run`] fires the commit timeout, or
 //! [`Coordinator::resign`] unloads the shard. The records may still be committed in both cases.
@@ -61,7 +61,7 @@ use self::marker::TransactionMarker;
 
 pub use coordinator::Coordinator;
 pub use replay::{Load, LoadError};
-pub use reply::Reply;
+pub use reply::ResponseFuture;
 
 /// The state machine for one partition of a coordinator's topic. It never blocks or reads the clock.
 pub trait Shard: Send + Sized + 'static {
@@ -88,11 +88,11 @@ pub trait Shard: Send + Sized + 'static {
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
 
     /// Records deleted topics for the next call to [`Shard::drop_deleted_topics`].
-    fn note_deleted(&mut self, _topics: &DeletedTopics) {}
+    fn record_deleted(&mut self, _topics: &DeletedTopics) {}
 
     /// Removes the shard's state for deleted topics. The runtime calls this after the load and after each
     /// topic deletion, and calls it again if it fails. After the load, the shard checks all its topics. Later
-    /// calls check only the topics passed to [`Shard::note_deleted`].
+    /// calls check only the topics passed to [`Shard::record_deleted`].
     fn drop_deleted_topics(&mut self, _cx: &mut Cx<'_, Self::Response>) -> Result<(), ErrorCode> {
         Ok(())
     }
@@ -109,7 +109,7 @@ pub trait Shard: Send + Sized + 'static {
 
     /// Applies a new high watermark, and fires the timers that are due. The runtime calls this after each use
     /// of the shard, when the high watermark advances, and when a timer is due.
-    fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
+    fn advance_to(&mut self, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
 }
 
 /// Topics that were deleted together. Their names may have been reused since.
@@ -232,7 +232,7 @@ pub struct Token(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
     /// Milliseconds on a monotonic clock. Timeouts use it.
-    pub ticks_ms: i64,
+    pub monotonic_ms: i64,
     /// Milliseconds since 1970. Records carry it.
     pub wall_ms: i64,
 }

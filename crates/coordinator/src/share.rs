@@ -9,7 +9,7 @@ use protocol::internal_topics::share_state::StateBatch;
 use protocol::{ErrorCode, base64_id};
 use uuid::Uuid;
 
-use crate::runtime::{Coordinator, Reply, TopicLog};
+use crate::runtime::{Coordinator, ResponseFuture, TopicLog};
 
 pub use self::ranges::Ranges;
 pub use self::shard::ShareStateConfig;
@@ -41,13 +41,17 @@ impl ShareCoordinator {
 
     /// Handles a request for one share partition. The response is sent once the records that it depends on
     /// are committed.
-    pub fn ask(&self, key: &ShareKey, request: &StateRequest) -> Reply<Result<PartitionState, ErrorCode>> {
+    pub fn handle(
+        &self,
+        key: &ShareKey,
+        request: &StateRequest,
+    ) -> ResponseFuture<Result<PartitionState, ErrorCode>> {
         if !self.shared.metadata.has_partition(key.topic, key.partition) {
-            return Reply::ready(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+            return ResponseFuture::ready(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
         let parked =
-            self.parked(&key.coordinator_key(), |shard, token, cx| shard.answer(key, request, token, cx));
-        parked.map(|StateResponse(answer)| answer)
+            self.parked(&key.coordinator_key(), |shard, token, cx| shard.response(key, request, token, cx));
+        parked.map(|StateResponse(response)| response)
     }
 }
 

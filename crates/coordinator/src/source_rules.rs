@@ -4,7 +4,7 @@
 use metadata::image::Gaps;
 use storage::TopicPartition;
 
-use crate::runtime::Reply;
+use crate::runtime::ResponseFuture;
 
 /// The differences between KRaft mode and ZooKeeper mode that affect groups, topic creation and the log cleaner.
 pub trait SourceRules: Send + Sync + 'static {
@@ -16,13 +16,13 @@ pub trait SourceRules: Send + Sync + 'static {
 
     /// Returns the names that must not be created automatically, because what is left of a lost topic has them. The new topic
     /// would displace its records and overwrite its configuration.
-    fn lost_topics(&self, _names: Vec<String>, _gaps: Gaps) -> Reply<Vec<String>> {
-        Reply::ready(Vec::new())
+    fn lost_topics(&self, _names: Vec<String>, _gaps: Gaps) -> ResponseFuture<Vec<String>> {
+        ResponseFuture::ready(Vec::new())
     }
 
     /// Asks the metadata source whether these replicas are still in the ISR. A follower calls this once its
     /// own metadata has listed them in the ISR for several heartbeats.
-    fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> Reply<bool>;
+    fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> ResponseFuture<bool>;
 }
 
 /// How to interpret a topic that is missing from an image.
@@ -48,7 +48,7 @@ impl SourceRules for LogRules {
         Absence::Deleted
     }
 
-    fn confirms_isr(&self, _: &TopicPartition, _: Vec<i32>) -> Reply<bool> {
-        Reply::ready(true)
+    fn confirms_isr(&self, _: &TopicPartition, _: Vec<i32>) -> ResponseFuture<bool> {
+        ResponseFuture::ready(true)
     }
 }

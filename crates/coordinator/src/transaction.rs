@@ -24,7 +24,7 @@
 //!    leader requests it instead. The records themselves never pass through the coordinator.
 //! 3. EndTxn calls `TransactionCoordinator::end`, which writes the decision: PrepareCommit or PrepareAbort. If
 //!    the transaction times out first, `abort_timed_out` writes PrepareAbort.
-//! 4. Once the decision is committed, `order_markers` sends an [`Order`] to the broker's marker sender task. The
+//! 4. Once the decision is committed, `order_markers` sends an [`PendingMarkers`] to the broker's marker sender task. The
 //!    client gets its response now, without waiting for the markers.
 //! 5. The task passes the order to [`markers::Markers::add`], which groups the partitions by leader. It sends
 //!    WriteTxnMarkers to each leader, and retries until every partition has its marker.
@@ -54,9 +54,9 @@ use protocol::compress::Codec;
 use tokio::sync::mpsc;
 
 use crate::dev::DevClock;
-use crate::runtime::{Coordinator, Reply, TopicLog};
+use crate::runtime::{Coordinator, ResponseFuture, TopicLog};
 
-pub use shard::Answer;
+pub use shard::TransactionResponse;
 use shard::TransactionShard;
 use state::{End, Init, Outcome, Partitions, Producer, Transaction, TransactionVersion};
 pub use survivors::Survivors;
@@ -87,8 +87,8 @@ pub struct Transactions {
     config: TransactionConfig,
     /// The finalized level of `transaction.version`.
     version: AtomicI16,
-    next_order: AtomicU64,
-    orders: mpsc::UnboundedSender<Order>,
+    markers_counter: AtomicU64,
+    pending_markers: mpsc::UnboundedSender<PendingMarkers>,
     /// The clock that the control API can advance. Set only under `minikafka dev`.
     dev_clock: OnceLock<Arc<dyn DevClock>>,
     /// The states of transactional ids that are kept across a cluster reset. Set only under `minikafka dev`.
@@ -103,20 +103,20 @@ impl Transactions {
         TransactionVersion(self.version.load(Ordering::Relaxed))
     }
 
-    fn order_number(&self) -> u64 {
-        self.next_order.fetch_add(1, Ordering::Relaxed)
+    fn next_markers_number(&self) -> u64 {
+        self.markers_counter.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn order(&self, order: Order) {
+    fn queue_markers(&self, order: PendingMarkers) {
         // Sending fails only while the broker is shutting down. The order is not lost, because the next
         // coordinator issues it again.
-        let _ = self.orders.send(order);
+        let _ = self.pending_markers.send(order);
     }
 }
 
 /// An instruction to write the markers of a transaction whose commit or abort has been decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Order {
+pub struct PendingMarkers {
     /// The transactional id.
     pub id: Arc<str>,
     /// The producer in the markers.
@@ -177,14 +177,14 @@ impl TransactionCoordinator {
     pub fn new(
         config: TransactionConfig,
         log: Arc<dyn TopicLog>,
-    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Order>) {
-        let (orders, receiver) = mpsc::unbounded_channel();
+    ) -> (Arc<Self>, mpsc::UnboundedReceiver<PendingMarkers>) {
+        let (pending_markers, receiver) = mpsc::unbounded_channel();
         let partitions = config.partitions;
         let common = Transactions {
             config,
             version: AtomicI16::new(0),
-            next_order: AtomicU64::new(0),
-            orders,
+            markers_counter: AtomicU64::new(0),
+            pending_markers,
             dev_clock: OnceLock::new(),
             survivors: OnceLock::new(),
             on_loaded_id: OnceLock::new(),
@@ -192,9 +192,9 @@ impl TransactionCoordinator {
         (Self::start(Arc::new(common), log, partitions, Codec::None), receiver)
     }
 
-    /// Passes the producer id of each record that is loaded to `note`.
-    pub fn on_loaded_id(&self, note: impl Fn(i64) + Send + Sync + 'static) {
-        self.shared.on_loaded_id.get_or_init(|| Box::new(note));
+    /// Passes the producer id of each record that is loaded to `record`.
+    pub fn on_loaded_id(&self, record: impl Fn(i64) + Send + Sync + 'static) {
+        self.shared.on_loaded_id.get_or_init(|| Box::new(record));
     }
 
     /// Sets the finalized level of `transaction.version`.
@@ -208,17 +208,17 @@ impl TransactionCoordinator {
     }
 
     /// InitProducerId with a transactional id.
-    pub fn init(&self, id: &str, request: Init) -> Reply<Answer> {
+    pub fn init(&self, id: &str, request: Init) -> ResponseFuture<TransactionResponse> {
         self.parked(id, |shard, token, cx| shard.init(id, request, token, cx))
     }
 
     /// Adds partitions to the transaction of a producer.
-    pub fn add(&self, id: &str, by: Adding, partitions: &Partitions) -> Reply<ErrorCode> {
+    pub fn add(&self, id: &str, by: Adding, partitions: &Partitions) -> ResponseFuture<ErrorCode> {
         let added = self.parked(id, |shard, token, cx| shard.add(id, by, partitions, token, cx));
-        added.map(|answer| match answer {
-            Answer::Done(_) => ErrorCode::NONE,
-            Answer::Refused(error) => error,
-            Answer::NeedsProducerId => ErrorCode::UNKNOWN_SERVER_ERROR,
+        added.map(|response| match response {
+            TransactionResponse::Done(_) => ErrorCode::NONE,
+            TransactionResponse::Rejected(error) => error,
+            TransactionResponse::NeedsProducerId => ErrorCode::UNKNOWN_SERVER_ERROR,
         })
     }
 
@@ -230,7 +230,7 @@ impl TransactionCoordinator {
     }
 
     /// EndTxn.
-    pub fn end(&self, id: &str, request: End) -> Reply<Answer> {
+    pub fn end(&self, id: &str, request: End) -> ResponseFuture<TransactionResponse> {
         self.parked(id, |shard, token, cx| shard.end(id, request, token, cx))
     }
 
@@ -259,11 +259,11 @@ impl TransactionCoordinator {
     /// This sets the order's coordinator epoch to the current one. The epoch can rise while the shard stays
     /// loaded, and another broker may have been the coordinator in between. Partitions that got a marker from
     /// that broker would reject the old epoch forever.
-    pub fn renew(&self, order: &mut Order) -> bool {
-        match self.with_id(&order.id, |shard, cx| (shard.is_wanted(order), cx.leader_epoch)) {
-            Ok((is_wanted, leader_epoch)) => {
+    pub fn renew(&self, order: &mut PendingMarkers) -> bool {
+        match self.with_id(&order.id, |shard, cx| (shard.is_current(order), cx.leader_epoch)) {
+            Ok((is_current, leader_epoch)) => {
                 order.coordinator_epoch = leader_epoch;
-                is_wanted
+                is_current
             }
             // If the shard is only temporarily unavailable, keep the order. It would be issued again only
             // when the shard is next loaded.
@@ -273,7 +273,7 @@ impl TransactionCoordinator {
 
     /// Completes a transaction once all markers of its order are written. The caller must retry after an
     /// error.
-    pub fn finish(&self, order: &Order) -> Result<(), ErrorCode> {
+    pub fn finish(&self, order: &PendingMarkers) -> Result<(), ErrorCode> {
         match self.with_id(&order.id, |shard, cx| shard.finish(order, cx)) {
             Ok(finished) => finished,
             Err(error) if has_moved(error) => Ok(()),

@@ -36,14 +36,14 @@ pub enum ReplayError {
     #[error("broker {0} is not registered")]
     UnknownBroker(i32),
     /// The record's broker epoch does not match the broker's current registration.
-    #[error("broker {id} is registered with epoch {registered}, the record is about {given}")]
+    #[error("broker {id} is registered with epoch {registered}, the record is about {found}")]
     BrokerEpoch {
         /// The id of the broker.
         id: i32,
         /// The epoch in the image.
         registered: i64,
         /// The epoch in the record.
-        given: i64,
+        found: i64,
     },
     /// A `BrokerRegistrationChangeRecord` has an undefined value in `fenced` or `in_controlled_shutdown`.
     #[error("broker {0}: unknown change value {1}")]
@@ -203,7 +203,7 @@ impl MetadataDelta {
     fn checked_broker(&self, id: i32, epoch: i64) -> Result<&BrokerRegistration, ReplayError> {
         let broker = self.after.cluster.broker(id).ok_or(ReplayError::UnknownBroker(id))?;
         if broker.epoch != epoch {
-            return Err(ReplayError::BrokerEpoch { id, registered: broker.epoch, given: epoch });
+            return Err(ReplayError::BrokerEpoch { id, registered: broker.epoch, found: epoch });
         }
         Ok(broker)
     }

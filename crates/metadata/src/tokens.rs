@@ -141,7 +141,7 @@ impl TokenLogins {
 }
 
 /// Whether a client may send delegation token requests: it must have authenticated, and not with a token.
-pub fn may_ask(client: &Principal) -> bool {
+pub fn may_use_token_apis(client: &Principal) -> bool {
     !client.token_authenticated && *client != Principal::anonymous()
 }
 
@@ -179,11 +179,11 @@ fn may(access: &Access, operation: Operation, owner: &Principal) -> bool {
 /// A request that creates, renews or expires a delegation token.
 pub trait TokenRequest: Request {
     /// The error response for a request that is rejected before any token is looked up.
-    fn refused(&self, version: i16, by: &Principal, code: ErrorCode) -> Self::Response;
+    fn rejection(&self, version: i16, by: &Principal, code: ErrorCode) -> Self::Response;
 }
 
 impl TokenRequest for CreateDelegationTokenRequest {
-    fn refused(&self, version: i16, by: &Principal, code: ErrorCode) -> CreateDelegationTokenResponse {
+    fn rejection(&self, version: i16, by: &Principal, code: ErrorCode) -> CreateDelegationTokenResponse {
         created(version, &owner(self, by), by)
             .with_error_code(code.code())
             .with_issue_timestamp_ms(-1)
@@ -193,13 +193,13 @@ impl TokenRequest for CreateDelegationTokenRequest {
 }
 
 impl TokenRequest for RenewDelegationTokenRequest {
-    fn refused(&self, _version: i16, _by: &Principal, code: ErrorCode) -> RenewDelegationTokenResponse {
+    fn rejection(&self, _version: i16, _by: &Principal, code: ErrorCode) -> RenewDelegationTokenResponse {
         RenewDelegationTokenResponse::default().with_error_code(code.code()).with_expiry_timestamp_ms(-1)
     }
 }
 
 impl TokenRequest for ExpireDelegationTokenRequest {
-    fn refused(&self, _version: i16, _by: &Principal, code: ErrorCode) -> ExpireDelegationTokenResponse {
+    fn rejection(&self, _version: i16, _by: &Principal, code: ErrorCode) -> ExpireDelegationTokenResponse {
         ExpireDelegationTokenResponse::default().with_error_code(code.code()).with_expiry_timestamp_ms(-1)
     }
 }
@@ -231,7 +231,8 @@ pub fn describe(
     request: &DescribeDelegationTokenRequest,
 ) -> DescribeDelegationTokenResponse {
     let reject = |code: ErrorCode| DescribeDelegationTokenResponse::default().with_error_code(code.code());
-    let Some(client) = access.requester().map(|requester| &*requester.principal).filter(|p| may_ask(p))
+    let Some(client) =
+        access.requester().map(|requester| &*requester.principal).filter(|p| may_use_token_apis(p))
     else {
         return reject(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     };
@@ -380,9 +381,9 @@ mod tests {
             names.iter().map(owner).collect()
         });
         let request = DescribeDelegationTokenRequest::default().with_owners(owners);
-        let answer = describe((Some(&settings()), &image()), &access, 3, &request);
-        match answer.error_code {
-            0 => answer.tokens.iter().map(|token| token.principal_name.to_string()).collect(),
+        let response = describe((Some(&settings()), &image()), &access, 3, &request);
+        match response.error_code {
+            0 => response.tokens.iter().map(|token| token.principal_name.to_string()).collect(),
             code => vec![code.to_string()],
         }
     }

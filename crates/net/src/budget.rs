@@ -99,7 +99,7 @@ impl MemoryBudget {
 
     /// Returns whether parked requests and unread responses use more than a fifth of their half of the
     /// budget.
-    pub fn is_much_kept(&self) -> bool {
+    pub fn is_much_retained(&self) -> bool {
         self.retained.fast_path_bytes.load(Ordering::Relaxed) == 0
     }
 
@@ -170,8 +170,8 @@ impl Account {
 
     /// Tries to reserve memory for a request. If too little is free, returns false and queues the connection,
     /// and `waker` is woken when a retry may succeed.
-    pub(crate) fn ask(&mut self, size: usize, waker: &Waker) -> bool {
-        self.half.change(|ledger| ledger.ask(&mut self.holding, size, waker))
+    pub(crate) fn reserve(&mut self, size: usize, waker: &Waker) -> bool {
+        self.half.change(|ledger| ledger.reserve(&mut self.holding, size, waker))
     }
 
     /// Leaves the queue for memory, so that a connection that cannot use memory now does not block the

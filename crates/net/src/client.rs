@@ -247,7 +247,7 @@ struct Queued {
 /// What the caller of a request waits for.
 #[derive(Debug)]
 enum Awaited {
-    Answer(Waiting),
+    Response(Waiting),
     /// The request has no response. The caller is notified once all bytes are written to the socket.
     Sent(oneshot::Sender<Result<Bytes, ClientError>>),
 }
@@ -367,10 +367,10 @@ impl Connection {
     where
         Q: Request + Encodable,
     {
-        let answer =
+        let response =
             self.send(Q::KEY, version, |out| request.encode(out, version).map_err(|error| error.to_string()));
-        let answer = answer.await?;
-        guard::decode_response::<Q>(version, answer).map_err(|e| self.malformed(Q::KEY, &e))
+        let response = response.await?;
+        guard::decode_response::<Q>(version, response).map_err(|e| self.malformed(Q::KEY, &e))
     }
 
     async fn send(
@@ -388,8 +388,8 @@ impl Connection {
 
         // The timeout includes the wait for room in the send queue.
         let round_trip = async {
-            let answer = self.ask(request).await?;
-            let response = answer.await.unwrap_or_else(|_| Err(self.closed.error()))?;
+            let outcome = self.send_request(request).await?;
+            let response = outcome.await.unwrap_or_else(|_| Err(self.closed.error()))?;
             if let Some(traffic) = &self.traffic {
                 traffic.responses.add(response.len());
             }
@@ -416,19 +416,19 @@ impl Connection {
         &self,
         request: Outgoing,
     ) -> Result<impl Future<Output = Result<Bytes, ClientError>> + Send + use<>, ClientError> {
-        let answer = self.ask(request).await?;
-        Ok(self.clone().in_time(answer))
+        let response = self.send_request(request).await?;
+        Ok(self.clone().in_time(response))
     }
 
-    async fn ask(
+    async fn send_request(
         &self,
         request: Outgoing,
     ) -> Result<oneshot::Receiver<Result<Bytes, ClientError>>, ClientError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let deadline = Instant::now().checked_add(self.limits.request_timeout);
         let waiting = Waiting { key: request.key, version: request.version, deadline, reply };
-        self.enqueue(request, Awaited::Answer(waiting)).await?;
-        Ok(answer)
+        self.enqueue(request, Awaited::Response(waiting)).await?;
+        Ok(response)
     }
 
     /// Like [`Connection::begin`], for a request that has no response, such as a Produce with `acks=0`. The
@@ -437,7 +437,7 @@ impl Connection {
     /// # Errors
     ///
     /// The connection is closed, or the request is too large.
-    pub async fn tell(
+    pub async fn send_one_way(
         &self,
         request: Outgoing,
     ) -> Result<impl Future<Output = Result<(), ClientError>> + Send + use<>, ClientError> {
@@ -470,7 +470,7 @@ impl Connection {
 
     /// Sends ApiVersions in the highest version that this client knows. If the peer rejects that version,
     /// retries with one that the peer's response lists, as Kafka's clients do.
-    async fn ask_versions(&self) -> Result<PeerVersions, ClientError> {
+    async fn request_versions(&self) -> Result<PeerVersions, ClientError> {
         let key = ApiKey::API_VERSIONS;
         let mut version = API_VERSIONS_MAX;
         loop {
@@ -478,16 +478,19 @@ impl Connection {
                 .with_client_software_name(StrBytes::from_static_str("minikafka"))
                 .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
             let put = |out: &mut BytesMut| request.encode(out, version).map_err(|error| error.to_string());
-            let answer = self.send(key, version, put).await?;
+            let response = self.send(key, version, put).await?;
 
             // A peer that does not know the requested version answers in version 0.
-            let error = answer.first_chunk::<2>().map_or(0, |code| i16::from_be_bytes(*code));
+            let error = response.first_chunk::<2>().map_or(0, |code| i16::from_be_bytes(*code));
             let is_unsupported = error == ErrorCode::UNSUPPORTED_VERSION.code() && version > 0;
             let read_as = if is_unsupported { 0 } else { version };
-            let answer = guard::decode_response::<ApiVersionsRequest>(read_as, answer)
+            let response = guard::decode_response::<ApiVersionsRequest>(read_as, response)
                 .map_err(|e| self.malformed(key, &e))?;
-            let apis: BTreeMap<i16, (i16, i16)> =
-                answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
+            let apis: BTreeMap<i16, (i16, i16)> = response
+                .api_keys
+                .iter()
+                .map(|api| (api.api_key, (api.min_version, api.max_version)))
+                .collect();
 
             if is_unsupported {
                 let known = apis.get(&key).map_or(0, |(_, max)| *max);
@@ -500,9 +503,9 @@ impl Connection {
                 return Err(ClientError::Malformed { key, reason });
             }
 
-            let features = answer.supported_features.iter();
+            let features = response.supported_features.iter();
             let features = features.map(|f| (f.name.to_string(), (f.min_version, f.max_version))).collect();
-            let finalized = answer.finalized_features.iter();
+            let finalized = response.finalized_features.iter();
             let finalized = finalized.map(|f| (f.name.to_string(), f.max_version_level)).collect();
             return Ok(PeerVersions { apis, features, finalized });
         }
@@ -629,7 +632,7 @@ impl<W: AsyncWrite + Unpin> RequestWriter<'_, W> {
     async fn send(&mut self, Queued { frame, awaited }: Queued) -> io::Result<()> {
         let sent = match awaited {
             Awaited::Sent(reply) => Some(reply),
-            Awaited::Answer(waiting) => {
+            Awaited::Response(waiting) => {
                 if let Some(queue) = &mut *self.in_flight.lock() {
                     queue.push_back((self.next_id, waiting));
                 }
@@ -669,7 +672,7 @@ async fn write_requests(
 
         // Apply the deadline to sending too, because a dead connection can block re-authentication, or a
         // write once the socket's buffer is full.
-        let deadline = if let Awaited::Answer(waiting) = &queued.awaited { waiting.deadline } else { None };
+        let deadline = if let Awaited::Response(waiting) = &queued.awaited { waiting.deadline } else { None };
         let resumed =
             work.progress.throttled_until().and_then(|until| until.checked_add(work.limits.request_timeout));
         let deadline = deadline.map(|deadline| resumed.map_or(deadline, |resumed| resumed.max(deadline)));
@@ -738,7 +741,7 @@ async fn read_responses(
         if reader.read_buf(&mut buffer).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        progress.note();
+        progress.record();
     }
 }
 

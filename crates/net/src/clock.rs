@@ -11,7 +11,7 @@ pub fn wall_ms() -> i64 {
 
 /// Returns the milliseconds since the Unix epoch, according to a monotonic clock. The first call reads the
 /// system clock, and later calls add the elapsed time.
-pub fn steady_ms() -> i64 {
+pub fn monotonic_ms() -> i64 {
     static START: OnceLock<(Instant, i64)> = OnceLock::new();
     let (start, start_ms) = START.get_or_init(|| (Instant::now(), wall_ms()));
     start_ms + i64::try_from(start.elapsed().as_millis()).unwrap_or(i64::MAX - start_ms)

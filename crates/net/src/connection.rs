@@ -40,12 +40,14 @@ use crate::budget::process_memory::CountedSocket;
 use crate::budget::process_memory::ProcessMemory;
 use crate::budget::{Account, MemoryBudget, Pressure};
 use crate::cancellation::Cancellation;
-use crate::http::site::{Site, Visit, is_http};
-use crate::login::{Expiring, ExpiringState, PendingLogin, Protection, Refused};
+use crate::http::site::{HttpConnection, HttpHandler, is_http};
+use crate::login::{Expiring, ExpiringState, PendingLogin, Protection, Rejected};
 use crate::outbox::{Outbox, Sent};
 use crate::quotas::{Admission, ConnectionQuotas};
 use crate::read_buffer::{Front, ReadBuffer};
-use crate::service::{ConnectionInfo, Kept, PendingResponse, Reception, RequestOutcome, Service};
+use crate::service::{
+    ConnectionInfo, ConnectionSetup, PendingResponse, RequestOutcome, RetainedMemory, Service,
+};
 use crate::transport::Transport;
 
 /// The maximum number of requests handled in one *turn*, after which the task yields to other tasks.
@@ -66,7 +68,7 @@ const PARKED_BYTES: usize = 256 * 1024;
 const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The reason for closing a connection when the service produces no response.
-const UNANSWERED: &str = "cannot respond to the request";
+const CANNOT_RESPOND: &str = "cannot respond to the request";
 
 /// The connection limits that all listeners of a broker or controller share.
 pub struct Bounds {
@@ -112,14 +114,14 @@ pub(crate) struct ListenerContext<S> {
     pub(crate) bounds: Arc<Bounds>,
     pub(crate) protection: Protection,
     /// Serves HTTP clients. If it is `None`, their connections are closed.
-    pub(crate) site: Option<Arc<dyn Site>>,
+    pub(crate) http_handler: Option<Arc<dyn HttpHandler>>,
     pub(crate) cancel: CancellationToken,
     /// Holds connections during a cluster reset, until the restarted node takes them over.
     pub(crate) backlog: Option<Arc<Backlog>>,
 }
 
 /// Serves one connection until it ends. Errors are logged here, once.
-pub(crate) async fn run<S: Reception>(
+pub(crate) async fn run<S: ConnectionSetup>(
     socket: TcpStream,
     unread: Vec<u8>,
     info: ConnectionInfo,
@@ -145,27 +147,27 @@ pub(crate) async fn run<S: Reception>(
 
     match ended {
         Ok(()) => {}
-        Err(End::Refused(reason)) => {
+        Err(End::Rejected(reason)) => {
             tracing::info!(peer = %info.peer, listener = %info.listener, "connection closed: {reason}");
         }
         Err(End::Io(e)) => tracing::debug!(peer = %info.peer, "connection lost: {e}"),
-        Err(End::Http(visit)) => {
-            if let Some(site) = &context.site {
-                site.welcome(*visit);
+        Err(End::Http(connection)) => {
+            if let Some(http_handler) = &context.http_handler {
+                http_handler.serve(*connection);
             }
         }
     }
 }
 
 /// Runs the TLS handshake and SASL authentication, as configured, and then serves the connection.
-async fn serve_protected<S: Reception>(
+async fn serve_protected<S: ConnectionSetup>(
     socket: TcpStream,
     mut info: ConnectionInfo,
     admission: Admission,
     context: &ListenerContext<S>,
 ) -> Result<(), End> {
     let failed = |rejection, info: &ConnectionInfo| match rejection {
-        Refused::Lost(error) => Err(End::Io(error)),
+        Rejected::Lost(error) => Err(End::Io(error)),
         rejection => {
             rejection.log(info);
             Ok(())
@@ -217,7 +219,7 @@ async fn serve<S: Service, R>(
     context: &ListenerContext<R>,
 ) -> Result<(), End> {
     let bounds = context.bounds.clone();
-    let (frames, kept) = bounds.memory.open(info);
+    let (frames, retained) = bounds.memory.open(info);
     let connection = Connection {
         stream,
         service,
@@ -236,12 +238,12 @@ async fn serve<S: Service, R>(
         granted: 0,
         short_since: None,
         _socket: CountedSocket::new(),
-        kept,
+        retained,
         is_admitted: false,
         link: link::ClientLink::Unknown,
         timeouts: Timeouts::new(bounds.limits.frame),
         period: None,
-        takes_http: context.site.is_some(),
+        takes_http: context.http_handler.is_some(),
         backlog: context.backlog.clone(),
         bounds,
     };
@@ -249,17 +251,17 @@ async fn serve<S: Service, R>(
 }
 
 enum Parked {
-    Answered(Outbox),
-    Pending(PendingResponse, Kept),
+    Responded(Outbox),
+    Pending(PendingResponse, RetainedMemory),
     /// Closes the connection for this reason, once the responses ahead of this entry have been sent.
     End(String),
 }
 
 enum End {
-    Refused(String),
+    Rejected(String),
     Io(io::Error),
     /// The client sent HTTP instead of the Kafka protocol.
-    Http(Box<Visit>),
+    Http(Box<HttpConnection>),
 }
 
 impl From<io::Error> for End {
@@ -296,8 +298,8 @@ struct Connection<S: Service> {
     short_since: Option<Instant>,
     _socket: CountedSocket,
     /// The memory of parked requests and unsent responses.
-    kept: Account,
-    /// Whether the first buffered frame has been granted the memory in `kept` that it was waiting for.
+    retained: Account,
+    /// Whether the first buffered frame has been granted the memory in `retained` that it was waiting for.
     is_admitted: bool,
     link: link::ClientLink,
     timeouts: Timeouts,
@@ -340,7 +342,7 @@ impl<S: Service> Connection<S> {
             let mut more = match handled {
                 Ok(more) => more,
                 Err(_) if self.takes_http && self.is_http() => {
-                    return Err(End::Http(Box::new(Visit::after(self.read.unread(), self.stream)?)));
+                    return Err(End::Http(Box::new(HttpConnection::after(self.read.unread(), self.stream)?)));
                 }
                 Err(end) => {
                     // The responses to the requests before the bad one are still sent.
@@ -356,7 +358,7 @@ impl<S: Service> Connection<S> {
                 let began = (!self.out.labels().is_empty()).then(Instant::now);
                 // A slow send removes this connection from the queue for memory, so a frame that was waiting
                 // must request its memory again.
-                more |= self.kept.is_waiting();
+                more |= self.retained.is_waiting();
                 self.flush(&mut cancelled).await?;
                 if let Some(began) = began {
                     self.service.sent(self.out.labels(), began.elapsed());
@@ -420,7 +422,7 @@ impl<S: Service> Connection<S> {
         // Close an abandoned connection only after the idle timeout, because a producer with `acks=0` may
         // disconnect while its records are still queued.
         if now >= deadline && !self.parked.is_empty() && self.is_abandoned() {
-            return Err(End::Refused("the peer disconnected while its requests were pending".to_owned()));
+            return Err(End::Rejected("the peer disconnected while its requests were pending".to_owned()));
         }
 
         self.period = self.check_period();
@@ -437,16 +439,18 @@ impl<S: Service> Connection<S> {
         };
         let received =
             self.read.len() as f64 / self.read.first_frame_bytes().max(self.read.len()).max(1) as f64;
-        let (frame, kept) = (held(&self.frames, received), held(&self.kept, sent));
+        let (frame, retained) = (held(&self.frames, received), held(&self.retained, sent));
 
         // If this node is delaying the frame, the peer is not at fault, and closing could lose records. The
         // timeout still applies to the one connection that may exceed the memory limit, because other
         // connections need their turn to exceed it.
         let frame = frame.filter(|_| self.has_room() || self.frames.is_beyond());
         let frame = self.timeouts.check_frame(now, self.missing(), frame);
-        frame.and(self.timeouts.check_kept(now, kept)).map_err(|reason| End::Refused(reason.to_owned()))?;
+        frame
+            .and(self.timeouts.check_retained(now, retained))
+            .map_err(|reason| End::Rejected(reason.to_owned()))?;
 
-        self.answer_early_if_pressed();
+        self.complete_early_if_memory_is_low();
         Ok(())
     }
 
@@ -480,7 +484,7 @@ impl<S: Service> Connection<S> {
     }
 
     fn missing(&self) -> Missing {
-        if self.frames.is_waiting() || self.kept.is_waiting() || self.short_since.is_some() {
+        if self.frames.is_waiting() || self.retained.is_waiting() || self.short_since.is_some() {
             Missing::Memory
         } else if !self.read.is_empty() && self.has_room() && self.out.is_empty() && !self.is_half_closed {
             Missing::Bytes
@@ -492,16 +496,16 @@ impl<S: Service> Connection<S> {
     /// Returns how often the timeouts must be checked in the current state.
     fn check_period(&self) -> Option<Duration> {
         match self.missing() {
-            _ if self.frames.is_counted() || self.kept.is_counted() => Some(self.timeouts.short_period()),
+            _ if self.frames.is_counted() || self.retained.is_counted() => Some(self.timeouts.short_period()),
             Missing::Memory | Missing::Bytes => Some(self.timeouts.long_period()),
             Missing::Nothing => None,
         }
     }
 
-    fn pending(&self) -> impl Iterator<Item = &Kept> {
+    fn pending(&self) -> impl Iterator<Item = &RetainedMemory> {
         self.parked.iter().filter_map(|parked| match parked {
             Parked::Pending(_, resources) => Some(resources),
-            Parked::Answered(_) | Parked::End(_) => None,
+            Parked::Responded(_) | Parked::End(_) => None,
         })
     }
 
@@ -514,13 +518,17 @@ impl<S: Service> Connection<S> {
     fn account(&mut self) {
         self.frames.set(self.read.memory().max(self.granted));
         let unsent = if self.out.is_empty() { 0 } else { self.out.memory() };
-        self.kept.set(self.parked_memory() + unsent + self.stream.unsent_memory());
+        self.retained.set(self.parked_memory() + unsent + self.stream.unsent_memory());
     }
 
     /// Completes parked fetches early if other connections need their memory.
-    fn answer_early_if_pressed(&mut self) {
-        if self.pending().any(Kept::can_be_answered_early) && self.kept.pressure() != Pressure::None {
-            self.pending().filter_map(|resources| resources.wait.as_ref()).for_each(|wait| wait.answer_now());
+    fn complete_early_if_memory_is_low(&mut self) {
+        if self.pending().any(RetainedMemory::can_complete_early)
+            && self.retained.pressure() != Pressure::None
+        {
+            self.pending()
+                .filter_map(|resources| resources.wait.as_ref())
+                .for_each(|wait| wait.respond_now());
             // Without a pause the client would send the same request again and again, as fast as it can.
             self.hold(tokio::time::sleep(self.timeouts.short_period()));
         }
@@ -562,8 +570,8 @@ impl<S: Service> Connection<S> {
             };
 
             // Check that there is memory for parking the request or holding its response.
-            let is_admitted = std::mem::take(&mut self.is_admitted) || self.kept.has_free_pass(size);
-            if !is_admitted && !self.kept.ask(size, Waker::noop()) {
+            let is_admitted = std::mem::take(&mut self.is_admitted) || self.retained.has_free_pass(size);
+            if !is_admitted && !self.retained.reserve(size, Waker::noop()) {
                 return Ok(false);
             }
 
@@ -578,9 +586,9 @@ impl<S: Service> Connection<S> {
                 // Use a separate outbox, because the responses of the parked requests must be sent first.
                 let mut out = Outbox::new();
                 let outcome = self.service.call(&mut self.session, frame, &mut out);
-                if matches!(outcome, RequestOutcome::Answered) {
+                if matches!(outcome, RequestOutcome::Responded) {
                     self.parked_bytes += out.memory();
-                    self.parked.push_back(Parked::Answered(out));
+                    self.parked.push_back(Parked::Responded(out));
                 }
                 outcome
             };
@@ -588,30 +596,30 @@ impl<S: Service> Connection<S> {
             self.timeouts.frame_moved_on();
 
             match outcome {
-                RequestOutcome::Answered | RequestOutcome::Unanswered => {}
+                RequestOutcome::Responded | RequestOutcome::NoResponse => {}
                 RequestOutcome::Early(wait) => {
                     self.read.put_back(size);
                     self.hold(wait);
                     if let Some(Parked::Pending(_, resources)) = self.parked.back_mut() {
                         // Keep the service's wait handle, so that a disconnect can be reported through it.
-                        resources.wait = self.service.kept(&mut self.session).wait;
+                        resources.wait = self.service.retained(&mut self.session).wait;
                     }
                     return Ok(false);
                 }
-                RequestOutcome::Pending(answer) => self.park(answer),
-                RequestOutcome::Exclusive(answer) => {
-                    self.park(answer);
+                RequestOutcome::Pending(response) => self.park(response),
+                RequestOutcome::Exclusive(response) => {
+                    self.park(response);
                     self.is_held = true;
                 }
-                RequestOutcome::Last(answer) => {
-                    self.park(answer);
-                    return self.reject(UNANSWERED.to_owned());
+                RequestOutcome::Last(response) => {
+                    self.park(response);
+                    return self.reject(CANNOT_RESPOND.to_owned());
                 }
                 RequestOutcome::Close(reason) => return self.reject(reason),
             }
 
-            self.kept.set(self.parked_memory());
-            self.answer_early_if_pressed();
+            self.retained.set(self.parked_memory());
+            self.complete_early_if_memory_is_low();
             if self.service.is_turn_over(&self.session) {
                 return Ok(!matches!(self.read.front(self.bounds.limits.request_bytes), Front::Partial));
             }
@@ -621,8 +629,8 @@ impl<S: Service> Connection<S> {
     }
 
     /// Parks the request that was just handled.
-    fn park(&mut self, answer: PendingResponse) {
-        self.parked.push_back(Parked::Pending(answer, self.service.kept(&mut self.session)));
+    fn park(&mut self, response: PendingResponse) {
+        self.parked.push_back(Parked::Pending(response, self.service.retained(&mut self.session)));
     }
 
     /// Closes the connection by returning an error. If requests are parked, it defers the close and returns
@@ -633,7 +641,7 @@ impl<S: Service> Connection<S> {
             socket2::SockRef::from(self.stream.socket()).set_linger(Some(Duration::ZERO))?;
         }
         if self.parked.is_empty() {
-            return Err(End::Refused(reason));
+            return Err(End::Rejected(reason));
         }
         self.parked.push_back(Parked::End(reason));
         self.is_held = true;
@@ -646,7 +654,7 @@ impl<S: Service> Connection<S> {
             wait.await;
             Some(Outbox::new())
         });
-        self.parked.push_back(Parked::Pending(nothing, Kept::default()));
+        self.parked.push_back(Parked::Pending(nothing, RetainedMemory::default()));
         self.is_held = true;
         self.holds += 1;
     }
@@ -665,8 +673,8 @@ impl<S: Service> Connection<S> {
 
     /// Moves ready responses from the front of the parked requests to the outbox.
     fn take_ready(&mut self) {
-        while matches!(self.parked.front(), Some(Parked::Answered(_))) {
-            if let Some(Parked::Answered(out)) = self.parked.pop_front() {
+        while matches!(self.parked.front(), Some(Parked::Responded(_))) {
+            if let Some(Parked::Responded(out)) = self.parked.pop_front() {
                 self.parked_bytes -= out.memory();
                 self.out.append(out);
             }
@@ -690,12 +698,12 @@ impl<S: Service> Connection<S> {
             if matches!(sent, Sent::Blocked) {
                 self.shrink();
                 self.frames.stop_waiting();
-                self.kept.stop_waiting();
+                self.retained.stop_waiting();
                 self.account();
                 tokio::select! {
                     biased;
                     ready = self.stream.writable() => ready?,
-                    () = &mut *cancelled => return Err(End::Refused("the node is stopping".to_owned())),
+                    () = &mut *cancelled => return Err(End::Rejected("the node is stopping".to_owned())),
                     () = tokio::time::sleep_until(next_check) => {}
                 }
             } else {
@@ -708,7 +716,7 @@ impl<S: Service> Connection<S> {
                 next_check = now + self.timeouts.short_period();
                 self.check_memory(now, all.saturating_sub(unsent) as f64 / all.max(1) as f64)?;
                 if now >= self.deadline() {
-                    return Err(End::Refused("the peer is not reading its responses".to_owned()));
+                    return Err(End::Rejected("the peer is not reading its responses".to_owned()));
                 }
             }
 
@@ -719,7 +727,7 @@ impl<S: Service> Connection<S> {
             }
         }
 
-        self.timeouts.answered();
+        self.timeouts.responded();
         Ok(())
     }
 
@@ -731,7 +739,7 @@ impl<S: Service> Connection<S> {
                 return Poll::Ready(Ok(Wake::Ready));
             }
 
-            let is_reading = self.has_room() && !self.kept.is_waiting();
+            let is_reading = self.has_room() && !self.retained.is_waiting();
             let has_left = self.is_half_closed || !is_reading && self.stream.poll_peer_closed(cx);
             if !is_reading {
                 self.frames.stop_waiting();
@@ -748,9 +756,10 @@ impl<S: Service> Connection<S> {
             // the stream.
             let looks_for_end =
                 has_left && self.read.is_empty() && !self.pending().any(|resources| resources.has_records);
-            if self.kept.is_waiting() {
+            if self.retained.is_waiting() {
                 self.account();
-                self.is_admitted = self.kept.ask(self.read.first_frame_bytes().saturating_sub(4), cx.waker());
+                self.is_admitted =
+                    self.retained.reserve(self.read.first_frame_bytes().saturating_sub(4), cx.waker());
                 if self.is_admitted {
                     return Poll::Ready(Ok(Wake::Memory));
                 }
@@ -782,9 +791,9 @@ impl<S: Service> Connection<S> {
     fn poll_parked(&mut self, cx: &mut Context<'_>) -> Poll<Result<Wake, End>> {
         let mut wake = Poll::Pending;
         while self.out.len() < FLUSH_BYTES
-            && let Some(Parked::Pending(answer, _)) = self.parked.front_mut()
+            && let Some(Parked::Pending(response, _)) = self.parked.front_mut()
         {
-            match answer.as_mut().poll(cx) {
+            match response.as_mut().poll(cx) {
                 Poll::Ready(Some(out)) => {
                     self.parked.pop_front();
                     self.is_held &= !self.parked.is_empty();
@@ -793,16 +802,16 @@ impl<S: Service> Connection<S> {
                     self.holds = self.holds.min(self.parked.len());
                     wake = Poll::Ready(Ok(Wake::Ready));
                 }
-                Poll::Ready(None) => self.parked[0] = Parked::End(UNANSWERED.to_owned()),
+                Poll::Ready(None) => self.parked[0] = Parked::End(CANNOT_RESPOND.to_owned()),
                 Poll::Pending => break,
             }
         }
 
         if wake.is_ready() {
-            self.timeouts.answered();
+            self.timeouts.responded();
             self.last_active = Instant::now();
         } else if let Some(Parked::End(reason)) = self.parked.front_mut() {
-            return Poll::Ready(Err(End::Refused(std::mem::take(reason))));
+            return Poll::Ready(Err(End::Rejected(std::mem::take(reason))));
         }
         wake
     }

@@ -135,25 +135,25 @@ impl Endpoint {
     }
 
     async fn send_with_timeout(&self, options: RequestOptions<'_>) -> Result<Bytes, HttpError> {
-        let answer = tokio::time::timeout(self.timeout, self.follow(options)).await;
-        answer.map_err(|_| HttpError::retriable(format!("the request to {self:?} timed out")))?
+        let response = tokio::time::timeout(self.timeout, self.follow(options)).await;
+        response.map_err(|_| HttpError::retriable(format!("the request to {self:?} timed out")))?
     }
 
     /// Sends the request, following redirects.
     async fn follow(&self, mut options: RequestOptions<'_>) -> Result<Bytes, HttpError> {
         let (mut at, mut tls, mut redirect_hint) = (self.location.clone(), self.tls.clone(), "");
         for _ in 0..=MAX_REDIRECTS {
-            let answer = exchange(&at, tls.as_ref(), options).await;
-            let answer = answer.map_err(|error| HttpError::retriable(format!("{at:?}: {error}")))?;
-            let status = answer.status();
+            let response = exchange(&at, tls.as_ref(), options).await;
+            let response = response.map_err(|error| HttpError::retriable(format!("{at:?}: {error}")))?;
+            let status = response.status();
             if status.is_success() {
-                return Ok(answer.into_body());
+                return Ok(response.into_body());
             }
 
-            let target = answer.headers().get(LOCATION).and_then(|target| target.to_str().ok());
+            let target = response.headers().get(LOCATION).and_then(|target| target.to_str().ok());
             let Some(target) = target.filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308)) else {
                 let text: String =
-                    String::from_utf8_lossy(answer.body()).chars().take(MAX_LOGGED_CHARACTERS).collect();
+                    String::from_utf8_lossy(response.body()).chars().take(MAX_LOGGED_CHARACTERS).collect();
                 let reason = format!("{at:?}{redirect_hint} answers {status}: {text}");
                 return Err(HttpError { reason, is_retriable: is_retriable(status) });
             };
@@ -278,7 +278,7 @@ mod tests {
 
     use super::*;
 
-    async fn answer(answer: &'static str) -> (Result<Bytes, HttpError>, String) {
+    async fn response(response: &'static str) -> (Result<Bytes, HttpError>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/token?a=b", listener.local_addr().unwrap());
         let serving = tokio::spawn(async move {
@@ -287,7 +287,7 @@ mod tests {
             while !request.ends_with(b"grant_type=x") {
                 socket.read_buf(&mut request).await.unwrap();
             }
-            socket.write_all(answer.as_bytes()).await.unwrap();
+            socket.write_all(response.as_bytes()).await.unwrap();
             String::from_utf8(request).unwrap()
         });
         let endpoint = Endpoint::new(&url, &TlsSettings::default(), Duration::from_secs(10)).unwrap();
@@ -297,7 +297,7 @@ mod tests {
     #[tokio::test]
     async fn post_returns_the_body_or_an_error_classified_by_status() {
         let chunks = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n";
-        let (body, request) = answer(chunks).await;
+        let (body, request) = response(chunks).await;
         assert_eq!(body.unwrap(), "{}");
         assert!(request.starts_with("POST /token?a=b HTTP/1.1\r\n"), "{request}");
         let request = request.to_lowercase();
@@ -310,24 +310,24 @@ mod tests {
             ("503 Service Unavailable", true),
         ] {
             let text = format!("HTTP/1.1 {status}\r\nContent-Length: 4\r\n\r\nnope");
-            let error = answer(text.leak()).await.0.unwrap_err();
+            let error = response(text.leak()).await.0.unwrap_err();
             assert!(error.to_string().ends_with("nope"), "{error}");
             assert_eq!(error.is_retriable, is_retriable);
         }
     }
 
     /// Answers each request with the next of these statuses and locations. Returns the requests, in lower case.
-    async fn redirect(listener: TcpListener, answers: Vec<(u16, String)>) -> Vec<String> {
+    async fn redirect(listener: TcpListener, responses: Vec<(u16, String)>) -> Vec<String> {
         let mut requests = Vec::new();
-        for (status, location) in answers {
+        for (status, location) in responses {
             let (mut socket, _) = listener.accept().await.unwrap();
             let mut request = Vec::new();
             while !request.ends_with(if request.starts_with(b"GET") { b"\r\n\r\n" } else { b"pe=x" }) {
                 assert!(socket.read_buf(&mut request).await.unwrap() > 0);
             }
-            let answer =
+            let response =
                 format!("HTTP/1.1 {status} X\r\nLocation: {location}\r\nContent-Length: 2\r\n\r\nok");
-            socket.write_all(answer.as_bytes()).await.unwrap();
+            socket.write_all(response.as_bytes()).await.unwrap();
             requests.push(String::from_utf8(request).unwrap().to_lowercase());
         }
         requests
@@ -342,13 +342,13 @@ mod tests {
     #[tokio::test]
     async fn credentials_are_sent_after_a_redirect_only_to_the_same_origin() {
         let ((own, own_url), (other, other_url)) = (server().await, server().await);
-        let answers = vec![
+        let responses = vec![
             (307, "/b".into()),
             (302, "c".into()),
             (308, format!("{other_url}/d")),
             (200, String::new()),
         ];
-        let own = tokio::spawn(redirect(own, answers));
+        let own = tokio::spawn(redirect(own, responses));
         let other = tokio::spawn(redirect(other, vec![(303, format!("{own_url}/e"))]));
         let endpoint = Endpoint::new(&own_url, &TlsSettings::default(), Duration::from_secs(30)).unwrap();
         assert_eq!(endpoint.post(Some("Basic eA=="), "grant_type=x").await.unwrap(), "ok");
@@ -398,7 +398,7 @@ mod tests {
 
     #[tokio::test]
     async fn body_ends_at_eof_or_content_length_or_the_last_chunk() {
-        let body = async |rest: &str| answer(format!("HTTP/1.1 200 OK\r\n{rest}").leak()).await.0.ok();
+        let body = async |rest: &str| response(format!("HTTP/1.1 200 OK\r\n{rest}").leak()).await.0.ok();
         assert_eq!(body("\r\nabc").await.unwrap(), "abc");
         assert_eq!(body("content-length: 2\r\n\r\nabc").await.unwrap(), "ab");
         assert_eq!(

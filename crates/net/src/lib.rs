@@ -35,10 +35,10 @@ mod transport;
 pub use backlog::{Accepted, Backlog, Recalled};
 pub use budget::process_memory::{MemoryClaim, ProcessMemory};
 pub use budget::{MemoryBudget, Reservation};
-pub use clock::{steady_ms, wall_ms};
+pub use clock::{monotonic_ms, wall_ms};
 pub use connection::{Bounds, ConnectionLimits};
 pub use dns::{addresses_to_bind, bind_first, canonical_host_name, default_gateway};
-pub use http::site::{Site, Visit, Visitor, is_http};
+pub use http::site::{HttpConnection, HttpHandler, HttpPeer, is_http};
 pub use leniency::{Leniency, Waits};
 pub use listener::{BindError, Listener, Reserved, accept, bind, listen};
 pub use logging::pause::LogPause;
@@ -46,6 +46,8 @@ pub use login::{Protection, SaslListener};
 pub use outbox::{FileRange, FileSource, FrameMark, Outbox, SENDFILE_MIN_BYTES};
 pub use quotas::{ConnectionQuotas, ListenerQuota, QuotaSettings};
 pub use security::sasl::server::Credentials;
-pub use service::{ConnectionInfo, EarlyResponse, Kept, PendingResponse, Reception, RequestOutcome, Service};
+pub use service::{
+    ConnectionInfo, ConnectionSetup, EarlyResponse, PendingResponse, RequestOutcome, RetainedMemory, Service,
+};
 pub use spare_workers::SpareWorkers;
 pub use transport::tcp;

@@ -12,11 +12,11 @@ use tokio::sync::Semaphore;
 use crate::backlog::{Backlog, Recalled};
 use crate::connection::{self, Bounds, ListenerContext};
 use crate::dns::{addresses_to_bind, bind_first, resolve};
-use crate::http::site::Site;
+use crate::http::site::HttpHandler;
 use crate::login::Protection;
 use crate::platform;
 use crate::quotas::{Admission, Rejection};
-use crate::service::{ConnectionInfo, Reception};
+use crate::service::{ConnectionInfo, ConnectionSetup};
 use crate::tasks::{Tasks, contained};
 
 /// The length of the kernel's accept queue. With the usual 128, clients waited a second when many connected
@@ -46,7 +46,7 @@ pub struct Listener {
     source: Source,
     address: SocketAddr,
     protection: Protection,
-    site: Option<Arc<dyn Site>>,
+    http_handler: Option<Arc<dyn HttpHandler>>,
 }
 
 /// Where the connections of a listener come from.
@@ -63,7 +63,12 @@ impl Listener {
         let failed = |source| BindError { host: host.to_owned(), port, source };
         let socket = TcpListener::from_std(bind(host, port).await?).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
-        Ok(Self { source: Source::Socket(socket), address, protection: Protection::default(), site: None })
+        Ok(Self {
+            source: Source::Socket(socket),
+            address,
+            protection: Protection::default(),
+            http_handler: None,
+        })
     }
 
     /// Like [`Listener::bind`], but the port refuses connections until [`Listener::open`] is called. Health checks
@@ -78,7 +83,7 @@ impl Listener {
         .await?;
 
         let source = Source::Reserved(Reserved::of(Some(socket)));
-        Ok(Self { source, address, protection: Protection::default(), site: None })
+        Ok(Self { source, address, protection: Protection::default(), http_handler: None })
     }
 
     /// Starts to listen, if the port is only reserved. Fails if another process has opened it first.
@@ -99,7 +104,12 @@ impl Listener {
     /// Creates a listener that takes its connections from `backlog`. Whoever owns the socket at `address`
     /// must accept connections and put them into the backlog.
     pub fn of_backlog(address: SocketAddr, backlog: Arc<Backlog>) -> Self {
-        Self { source: Source::Backlog(backlog), address, protection: Protection::default(), site: None }
+        Self {
+            source: Source::Backlog(backlog),
+            address,
+            protection: Protection::default(),
+            http_handler: None,
+        }
     }
 
     /// Sets the TLS and SASL configuration.
@@ -110,8 +120,8 @@ impl Listener {
 
     /// Sets the handler for HTTP clients, such as browsers.
     #[must_use]
-    pub fn with_site(self, site: Option<Arc<dyn Site>>) -> Self {
-        Self { site, ..self }
+    pub fn with_http_handler(self, http_handler: Option<Arc<dyn HttpHandler>>) -> Self {
+        Self { http_handler, ..self }
     }
 
     /// Returns the backlog that supplies this listener's connections, or `None` if the listener has its own
@@ -151,7 +161,7 @@ impl Listener {
 
     /// Accepts connections until `tasks` is cancelled. Each connection has its own task, which
     /// passes requests to `service`.
-    pub async fn serve<S: Reception>(
+    pub async fn serve<S: ConnectionSetup>(
         self,
         name: Arc<str>,
         service: Arc<S>,
@@ -159,13 +169,20 @@ impl Listener {
         tasks: Tasks,
     ) {
         let cancelled = tasks.cancelled();
-        let (protection, site, cancel) = (self.protection.clone(), self.site.clone(), cancelled.clone());
+        let (protection, http_handler, cancel) =
+            (self.protection.clone(), self.http_handler.clone(), cancelled.clone());
         let mut resumed = self.backlog().map(|backlog| backlog.served_by(&tasks)).unwrap_or_default();
         // TLS and SASL state cannot be handed to a restarted node, so only plaintext connections are
         // recalled.
         let backlog = self.backlog().filter(|_| protection.tls.is_none() && protection.sasl.is_none());
-        let context =
-            Arc::new(ListenerContext { service, bounds: bounds.clone(), protection, site, cancel, backlog });
+        let context = Arc::new(ListenerContext {
+            service,
+            bounds: bounds.clone(),
+            protection,
+            http_handler,
+            cancel,
+            backlog,
+        });
         let nobody = Arc::new(Principal::anonymous());
         let delayed = Arc::new(Semaphore::new(MAX_DELAYED_CLOSES));
 
@@ -285,7 +302,7 @@ impl Reserved {
     }
 }
 
-fn start<S: Reception>(
+fn start<S: ConnectionSetup>(
     (stream, unread): (TcpStream, Vec<u8>),
     info: ConnectionInfo,
     admission: Admission,

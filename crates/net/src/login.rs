@@ -29,7 +29,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::logging::pause::LogPause;
 use crate::outbox::Outbox;
-use crate::service::{ConnectionInfo, Kept, Reception, RequestOutcome, Service};
+use crate::service::{ConnectionInfo, ConnectionSetup, RequestOutcome, RetainedMemory, Service};
 use crate::tls::TlsListener;
 use crate::transport::{Transport, wait_for_close};
 
@@ -67,7 +67,7 @@ impl SaslListener {
 }
 
 /// Why a client was refused.
-pub(crate) enum Refused {
+pub(crate) enum Rejected {
     /// Authentication failed or timed out.
     Unproven(String),
     /// The client does not use the listener's security protocol. Usually `security.protocol` is not set, and
@@ -77,7 +77,7 @@ pub(crate) enum Refused {
     Lost(io::Error),
 }
 
-impl Refused {
+impl Rejected {
     /// Logs a failed authentication in Apache Kafka's format. A client with the wrong protocol reconnects
     /// immediately, so those warnings are rate-limited for each listener.
     pub(crate) fn log(&self, info: &ConnectionInfo) {
@@ -115,7 +115,7 @@ fn is_plain_text(error: &io::Error) -> bool {
     )
 }
 
-impl From<io::Error> for Refused {
+impl From<io::Error> for Rejected {
     fn from(error: io::Error) -> Self {
         Self::Lost(error)
     }
@@ -144,20 +144,20 @@ impl<'a> PendingLogin<'a> {
         &self,
         socket: TcpStream,
         info: &mut ConnectionInfo,
-    ) -> Result<Transport, Refused> {
+    ) -> Result<Transport, Rejected> {
         let Some(tls) = &self.protection.tls else { return Ok(Transport::Plain(socket)) };
         let accepted = timeout_at(self.deadline, tls.accept(socket)).await;
-        let accepted = accepted.map_err(|_| Refused::Unproven("SSL handshake timed out".to_owned()))?;
+        let accepted = accepted.map_err(|_| Rejected::Unproven("SSL handshake timed out".to_owned()))?;
 
         let (stream, name) = accepted.map_err(|error| match error.kind() {
-            _ if is_plain_text(&error) => Refused::OtherProtocol(
+            _ if is_plain_text(&error) => Rejected::OtherProtocol(
                 "SSL handshake failed: the client sent plaintext to a TLS listener. Check its security.protocol"
                     .to_owned(),
             ),
             io::ErrorKind::InvalidData | io::ErrorKind::Other => {
-                Refused::Unproven(format!("SSL handshake failed: {error}"))
+                Rejected::Unproven(format!("SSL handshake failed: {error}"))
             }
-            _ => Refused::Lost(error),
+            _ => Rejected::Lost(error),
         })?;
 
         if let Some(name) = name {
@@ -167,34 +167,34 @@ impl<'a> PendingLogin<'a> {
     }
 
     /// Authenticates the client if the listener uses SASL. ApiVersions requests are passed to the service.
-    pub(crate) async fn log_in<S: Reception>(
+    pub(crate) async fn log_in<S: ConnectionSetup>(
         &self,
         transport: &mut Transport,
         service: &S,
         state: &mut S::ConnectionState,
-    ) -> Result<Option<Session>, Refused> {
+    ) -> Result<Option<Session>, Rejected> {
         let Some(sasl) = &self.protection.sasl else { return Ok(None) };
         let mut login = Login::new(sasl.rules.clone());
         let exchange =
             timeout_at(self.deadline, exchange(transport, (sasl, &mut login), service, state)).await;
 
-        let (answer, rejection) = match (exchange, login.refusal()) {
+        let (response, rejection) = match (exchange, login.rejection_reason()) {
             (Ok(Ok(Exchanged::LoggedIn(session))), _) => return Ok(Some(session)),
-            (Ok(Ok(Exchanged::Refused(answer, rejection))), _) => (answer, rejection),
-            (Ok(Ok(Exchanged::Closed(reason))), _) => return Err(Refused::OtherProtocol(reason)),
+            (Ok(Ok(Exchanged::Rejected(response, rejection))), _) => (response, rejection),
+            (Ok(Ok(Exchanged::Closed(reason))), _) => return Err(Rejected::OtherProtocol(reason)),
             // Some clients disconnect as soon as they learn that their token is invalid.
-            (_, Some(reason)) => return Err(Refused::Unproven(reason)),
+            (_, Some(reason)) => return Err(Rejected::Unproven(reason)),
             (Ok(Err(error)), None) => return Err(error.into()),
             (Err(_), None) => {
-                return Err(Refused::Unproven("the client did not authenticate in time".to_owned()));
+                return Err(Rejected::Unproven("the client did not authenticate in time".to_owned()));
             }
         };
 
         // Report the failure only after `connection.failed.authentication.delay.ms`.
         tokio::time::sleep(sasl.failure_delay).await;
-        if let Some(answer) = answer {
+        if let Some(response) = response {
             // Ignore a failed or timed-out send: a client that is not reading does not need the response.
-            let _ = tokio::time::timeout(LOGIN_TIMEOUT, send(transport, &answer)).await;
+            let _ = tokio::time::timeout(LOGIN_TIMEOUT, send(transport, &response)).await;
             wait_for_close(transport.socket()).await;
         }
         Err(rejection)
@@ -203,12 +203,12 @@ impl<'a> PendingLogin<'a> {
 
 enum Exchanged {
     LoggedIn(Session),
-    Refused(Option<Bytes>, Refused),
+    Rejected(Option<Bytes>, Rejected),
     /// The client violated the SASL protocol. It is disconnected without a response or a delay.
     Closed(String),
 }
 
-async fn exchange<S: Reception>(
+async fn exchange<S: ConnectionSetup>(
     transport: &mut Transport,
     (sasl, login): (&SaslListener, &mut Login),
     service: &S,
@@ -218,39 +218,39 @@ async fn exchange<S: Reception>(
         let Some(mut frame) = receive(transport, sasl.frame_limit()).await? else {
             let reason = "invalid receive size before authentication";
             let rejection = match login.has_mechanism() {
-                true => Refused::Unproven(reason.to_owned()),
-                false => Refused::OtherProtocol(format!(
+                true => Rejected::Unproven(reason.to_owned()),
+                false => Rejected::OtherProtocol(format!(
                     "{reason}: the client did not start a SASL handshake. Check its security.protocol"
                 )),
             };
-            return Ok(Exchanged::Refused(None, rejection));
+            return Ok(Exchanged::Rejected(None, rejection));
         };
 
         match step(login, service, &frame)? {
-            Step::AskVersions => {
-                let Some(answer) = call_service(service, state, &mut frame).await else {
+            Step::ServeApiVersions => {
+                let Some(response) = call_service(service, state, &mut frame).await else {
                     return Err(io::Error::other("cannot respond to the ApiVersions request"));
                 };
                 // The error code follows the size and the correlation id.
-                let error = answer.get(8..10);
-                login.versions_answered(error == Some(&[0, 0]));
-                transport.write_all(&answer).await?;
+                let error = response.get(8..10);
+                login.api_versions_served(error == Some(&[0, 0]));
+                transport.write_all(&response).await?;
                 transport.flush().await?;
             }
-            Step::Answer(answer) => send(transport, &answer).await?,
-            Step::LoggedIn(answer, session) => {
-                send(transport, &answer).await?;
+            Step::Respond(response) => send(transport, &response).await?,
+            Step::LoggedIn(response, session) => {
+                send(transport, &response).await?;
                 return Ok(Exchanged::LoggedIn(session));
             }
-            Step::Refused(answer, reason) => {
-                return Ok(Exchanged::Refused(answer, Refused::Unproven(reason)));
+            Step::Rejected(response, reason) => {
+                return Ok(Exchanged::Rejected(response, Rejected::Unproven(reason)));
             }
             Step::Closed(reason) => return Ok(Exchanged::Closed(reason)),
         }
     }
 }
 
-fn step<S: Reception>(login: &mut Login, service: &S, frame: &[u8]) -> io::Result<Step> {
+fn step<S: ConnectionSetup>(login: &mut Login, service: &S, frame: &[u8]) -> io::Result<Step> {
     let at = LoginContext { now_ms: crate::wall_ms(), nonce: &nonce()?, credentials: service.credentials() };
     Ok(login.step(frame, &at))
 }
@@ -264,13 +264,13 @@ async fn call_service<S: Service>(
     loop {
         let mut out = Outbox::new();
         match service.call(state, frame, &mut out) {
-            RequestOutcome::Answered => {}
-            RequestOutcome::Pending(answer) | RequestOutcome::Exclusive(answer) => out = answer.await?,
+            RequestOutcome::Responded => {}
+            RequestOutcome::Pending(response) | RequestOutcome::Exclusive(response) => out = response.await?,
             RequestOutcome::Early(wait) => {
                 wait.await;
                 continue;
             }
-            RequestOutcome::Unanswered | RequestOutcome::Last(_) | RequestOutcome::Close(_) => return None,
+            RequestOutcome::NoResponse | RequestOutcome::Last(_) | RequestOutcome::Close(_) => return None,
         }
         return Some(std::mem::take(out.buffer()));
     }
@@ -287,9 +287,9 @@ async fn receive(transport: &mut Transport, limit: usize) -> io::Result<Option<V
 }
 
 /// Writes one frame.
-async fn send(transport: &mut Transport, answer: &[u8]) -> io::Result<()> {
-    let size = i32::try_from(answer.len()).map_err(io::Error::other)?;
-    transport.write_all(&[&size.to_be_bytes(), answer].concat()).await?;
+async fn send(transport: &mut Transport, response: &[u8]) -> io::Result<()> {
+    let size = i32::try_from(response.len()).map_err(io::Error::other)?;
+    transport.write_all(&[&size.to_be_bytes(), response].concat()).await?;
     transport.flush().await
 }
 
@@ -308,7 +308,7 @@ pub(crate) struct ExpiringState<T> {
     pub(crate) login: Option<Login>,
 }
 
-impl<S: Reception> Service for Expiring<S> {
+impl<S: ConnectionSetup> Service for Expiring<S> {
     type ConnectionState = ExpiringState<S::ConnectionState>;
 
     fn call(&self, own: &mut Self::ConnectionState, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
@@ -334,31 +334,31 @@ impl<S: Reception> Service for Expiring<S> {
         // The frame is part of a re-authentication.
         let Some(login) = &mut own.login else { return RequestOutcome::Close("no login".to_owned()) };
         let next = match frame.len() > self.sasl.frame_limit() {
-            true => Ok(Step::Refused(None, "invalid receive size during re-authentication".to_owned())),
+            true => Ok(Step::Rejected(None, "invalid receive size during re-authentication".to_owned())),
             false => step(login, &*self.service, frame),
         };
         match next {
-            Ok(Step::Answer(answer)) => {
-                put(&answer, out);
-                RequestOutcome::Answered
+            Ok(Step::Respond(response)) => {
+                put(&response, out);
+                RequestOutcome::Responded
             }
-            Ok(Step::LoggedIn(answer, session)) => {
+            Ok(Step::LoggedIn(response, session)) => {
                 self.service.logged_in(&mut own.state, &session.principal);
                 (own.session, own.login) = (session, None);
-                put(&answer, out);
-                RequestOutcome::Answered
+                put(&response, out);
+                RequestOutcome::Responded
             }
-            Ok(Step::Refused(answer, reason)) => {
+            Ok(Step::Rejected(response, reason)) => {
                 let delay = self.sasl.failure_delay;
                 RequestOutcome::Last(Box::pin(async move {
                     tokio::time::sleep(delay).await;
                     tracing::info!("Failed re-authentication ({reason})");
                     let mut out = Outbox::new();
-                    put(&answer?, &mut out);
+                    put(&response?, &mut out);
                     Some(out)
                 }))
             }
-            Ok(Step::AskVersions) => RequestOutcome::Close("unexpected ApiVersions".to_owned()),
+            Ok(Step::ServeApiVersions) => RequestOutcome::Close("unexpected ApiVersions".to_owned()),
             Ok(Step::Closed(reason)) => RequestOutcome::Close(reason),
             Err(error) => RequestOutcome::Close(error.to_string()),
         }
@@ -368,8 +368,8 @@ impl<S: Reception> Service for Expiring<S> {
         self.service.may_overtake(frame)
     }
 
-    fn kept(&self, own: &mut Self::ConnectionState) -> Kept {
-        self.service.kept(&mut own.state)
+    fn retained(&self, own: &mut Self::ConnectionState) -> RetainedMemory {
+        self.service.retained(&mut own.state)
     }
 
     fn closes_with_reset(&self, own: &Self::ConnectionState) -> bool {
@@ -393,8 +393,8 @@ impl<S: Reception> Service for Expiring<S> {
     }
 }
 
-fn put(answer: &[u8], out: &mut Outbox) {
+fn put(response: &[u8], out: &mut Outbox) {
     let mark = out.begin_frame();
-    out.buffer().extend_from_slice(answer);
+    out.buffer().extend_from_slice(response);
     out.end_frame(mark);
 }

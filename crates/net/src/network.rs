@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::clock::steady_ms;
+use crate::clock::monotonic_ms;
 use crate::leniency::{Leniency, Shared, Waits};
 
 /// What happens to the traffic on a link that is cut.
@@ -52,12 +52,12 @@ impl Network {
 
     /// Records that a test has injected a node, link, disk or ZooKeeper fault. The test expects a failover,
     /// so the cluster stops waiting for slow nodes.
-    pub fn note_fault(&self) {
+    pub fn record_fault(&self) {
         self.has_faults.store(true, Ordering::SeqCst);
         self.change_waits(|waits| Waits { for_slow_nodes: false, ..waits });
     }
 
-    /// Returns whether [`Network::note_fault`] has been called since the last [`Network::restore`].
+    /// Returns whether [`Network::record_fault`] has been called since the last [`Network::restore`].
     pub fn has_faults(&self) -> bool {
         self.has_faults.load(Ordering::SeqCst)
     }
@@ -75,7 +75,7 @@ impl Network {
 
     /// Updates the leniency settings atomically.
     pub fn change_waits(&self, change: impl FnOnce(Waits) -> Waits) {
-        self.settings.send_modify(|shared| shared.set(change(shared.waits), steady_ms()));
+        self.settings.send_modify(|shared| shared.set(change(shared.waits), monotonic_ms()));
     }
 
     /// Returns a live view of the leniency settings.

@@ -29,7 +29,7 @@ const RETRY_BACKOFFS_MS: [u64; 3] = [1, 10, 50];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
     /// The process responded.
-    Answering,
+    Responding,
     /// The host refuses connections at this port, so no process listens there.
     Refused,
     /// No response came in time. The process hangs, or the network does not reach it.
@@ -93,7 +93,7 @@ async fn probe(host: &str, port: u16, question: &[u8], timeout: Duration) -> Rea
                 Ok(mut stream) => {
                     let _link = Link::of(&stream);
                     if gets_response(&mut stream, question).await {
-                        return Reach::Answering;
+                        return Reach::Responding;
                     }
                 }
                 Err(reach) => return reach,
@@ -154,7 +154,7 @@ mod tests {
             stream
         };
         let (reach, _stream) = tokio::join!(look_at("127.0.0.1", port, PROBE_TIMEOUT), answering);
-        assert_eq!(reach, Reach::Answering);
+        assert_eq!(reach, Reach::Responding);
         drop(listener);
         assert_eq!(look_at("127.0.0.1", port, PROBE_TIMEOUT).await, Reach::Refused);
     }

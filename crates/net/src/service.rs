@@ -18,9 +18,9 @@ pub type PendingResponse = Pin<Box<dyn Future<Output = Option<Outbox>> + Send>>;
 /// The result of [`Service::call`]: what happens with a request and its response.
 pub enum RequestOutcome {
     /// The whole response is in the outbox, with its size field.
-    Answered,
+    Responded,
     /// The request gets no response (Produce with acks=0).
-    Unanswered,
+    NoResponse,
     /// The request cannot be handled yet, and has had no effect. Once this future completes, the connection
     /// passes the same frame to the service again.
     Early(Pin<Box<dyn Future<Output = ()> + Send>>),
@@ -38,7 +38,7 @@ pub enum RequestOutcome {
 /// A handle to a delayed request that can be completed at any time, such as a fetch.
 pub trait EarlyResponse: Send + Sync {
     /// Completes the request with the data that is available now.
-    fn answer_now(&self);
+    fn respond_now(&self);
 
     /// Reports that the peer has disconnected. The request must end without acquiring or recording anything
     /// more.
@@ -50,7 +50,7 @@ pub trait EarlyResponse: Send + Sync {
 
 /// The resources that a request holds while it is parked.
 #[derive(Default)]
-pub struct Kept {
+pub struct RetainedMemory {
     /// The memory that the request holds. If other requests need the memory, this request completes early or
     /// its connection is closed.
     pub bytes: usize,
@@ -61,13 +61,13 @@ pub struct Kept {
     pub has_records: bool,
 }
 
-impl Kept {
+impl RetainedMemory {
     /// Describes a request that holds only memory.
     pub fn bytes(bytes: usize) -> Self {
         Self { bytes, ..Self::default() }
     }
 
-    pub(crate) fn can_be_answered_early(&self) -> bool {
+    pub(crate) fn can_complete_early(&self) -> bool {
         self.wait.as_ref().is_some_and(|wait| !wait.is_ended())
     }
 }
@@ -91,8 +91,8 @@ pub trait Service: Send + Sync + 'static {
 
     /// Returns the resources held by the request last passed to [`Service::call`]. Called each time a request
     /// is parked, or is postponed with [`RequestOutcome::Early`].
-    fn kept(&self, _session: &mut Self::ConnectionState) -> Kept {
-        Kept::default()
+    fn retained(&self, _session: &mut Self::ConnectionState) -> RetainedMemory {
+        RetainedMemory::default()
     }
 
     /// Returns whether [`RequestOutcome::Close`] for the last request sends a TCP reset, as a port without a
@@ -123,7 +123,7 @@ pub trait Service: Send + Sync + 'static {
 }
 
 /// A [`Service`] that also sets up the state of new connections and supports their authentication.
-pub trait Reception: Service {
+pub trait ConnectionSetup: Service {
     /// Creates the state for a new connection.
     fn open(&self, info: &ConnectionInfo) -> Self::ConnectionState;
 

@@ -151,7 +151,7 @@ impl Tasks {
 ///
 /// Unlike `block_in_place`, this may also be called on a current-thread runtime, such as the one that serves
 /// metrics. There, `f` simply blocks the thread.
-pub fn aside<T>(f: impl FnOnce() -> T) -> T {
+pub fn run_blocking<T>(f: impl FnOnce() -> T) -> T {
     let (mut f, mut result) = (Some(f), None);
     block_if_possible(&mut || result = f.take().map(|f| f()));
     result.expect("the closure has been called")

@@ -192,7 +192,7 @@ impl MoveOptions {
 
 fn failed(failure: &Failure) -> (u8, Value) {
     Output::new(true).line(failure);
-    let code = if matches!(failure, Failure::Refused(_)) { NO } else { UNKNOWN };
+    let code = if matches!(failure, Failure::Rejected(_)) { NO } else { UNKNOWN };
     (code, json!({"error": failure.to_string()}))
 }
 
@@ -205,7 +205,7 @@ async fn check_health(admin: &Admin, without: &BTreeSet<i32>, wait: Duration, is
             Ok(snapshot) => health::check(snapshot, without),
             Err(error) => vec![Finding::new(Kind::NoResponse, vec![error.to_string()])],
         };
-        if health::verdict(&findings) == Some(true) || began.elapsed() >= wait {
+        if health::overall_health(&findings) == Some(true) || began.elapsed() >= wait {
             break (snapshot.ok(), findings);
         }
 
@@ -219,7 +219,7 @@ async fn check_health(admin: &Admin, without: &BTreeSet<i32>, wait: Duration, is
         output.findings(&findings, without);
     }
 
-    let is_healthy = health::verdict(&findings);
+    let is_healthy = health::overall_health(&findings);
     let snapshot = snapshot.unwrap_or_default();
     let disks = space::disks(&snapshot.brokers, false);
     let brokers = snapshot.brokers.iter().map(|(id, broker)| {

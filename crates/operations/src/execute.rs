@@ -25,7 +25,7 @@ use self::mover::Mover;
 use self::throttle::Throttle;
 use self::watchdog::Watchdog;
 use crate::health::doubts;
-use crate::plan::{Goal, Move, Plan, Refusal, plan};
+use crate::plan::{Goal, Move, Plan, Rejection, plan};
 use crate::report::Output;
 use crate::snapshot::{Broker, BrokerState, CORDONED_DIRS, Snapshot};
 use crate::space::Shortage;
@@ -59,7 +59,7 @@ impl Default for Pace {
 pub enum Failure {
     /// The goal is impossible.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Rejected(#[from] Rejection),
     /// A request has failed.
     #[error(transparent)]
     Request(#[from] client::Error),
@@ -98,7 +98,7 @@ impl Failure {
     /// Whether it can end by itself, for example when a node has restarted.
     fn is_temporary(&self) -> bool {
         match self {
-            Self::Refused(reason) => matches!(reason, Refusal::BrokerDown(_) | Refusal::Offline(_)),
+            Self::Rejected(reason) => matches!(reason, Rejection::BrokerDown(_) | Rejection::Offline(_)),
             // A broker that the plan relies on has just stopped.
             Self::Request(error) if error.code() == Some(ErrorCode::INVALID_REPLICA_ASSIGNMENT) => true,
             Self::Request(error) => error.is_retriable(),
@@ -138,7 +138,7 @@ pub(crate) async fn show_plan(
     let is_unfinished =
         snapshot.moving.is_empty() && snapshot.brokers.values().any(Broker::has_temporary_throttle);
     if let Some(id) = goal.drained.iter().find(|id| !snapshot.brokers.contains_key(id) && !is_unfinished) {
-        return Err(Refusal::UnknownBroker(*id).into());
+        return Err(Rejection::UnknownBroker(*id).into());
     }
 
     let mut plan = plan(&snapshot, goal)?;

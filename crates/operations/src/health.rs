@@ -168,7 +168,7 @@ pub fn check(snapshot: &Snapshot, without: &BTreeSet<i32>) -> Vec<Finding> {
 }
 
 /// Yes, no, or `None` if it is unknown.
-pub fn verdict(findings: &[Finding]) -> Option<bool> {
+pub fn overall_health(findings: &[Finding]) -> Option<bool> {
     match findings.iter().map(|finding| finding.severity).max() {
         None | Some(Severity::Warning) => Some(true),
         Some(Severity::Unknown) => None,

@@ -116,7 +116,7 @@ pub struct Load {
 /// Why a goal cannot be reached.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
-pub enum Refusal {
+pub enum Rejection {
     #[error("Topic {0} does not exist")]
     UnknownTopic(String),
     #[error("Broker {0} is not part of the cluster: it is not registered, and has no replicas")]
@@ -162,9 +162,9 @@ pub enum Refusal {
 /// # Errors
 ///
 /// The goal cannot be reached, or not safely.
-pub fn plan(snapshot: &Snapshot, goal: &Goal) -> Result<Plan, Refusal> {
+pub fn plan(snapshot: &Snapshot, goal: &Goal) -> Result<Plan, Rejection> {
     if let Some(unknown) = goal.topics.iter().find(|name| !snapshot.topics.contains_key(*name)) {
-        return Err(Refusal::UnknownTopic(unknown.clone()));
+        return Err(Rejection::UnknownTopic(unknown.clone()));
     }
     let mut topics = unchanged_partitions(snapshot);
     let before = loads(topics.iter().flatten());
@@ -200,7 +200,7 @@ pub fn plan(snapshot: &Snapshot, goal: &Goal) -> Result<Plan, Refusal> {
         topics.into_iter().flatten().filter(|partition| partition.from != partition.to).collect();
     moves.sort_by_cached_key(|step| (step.from.iter().all(|id| snapshot.is_live(*id)), step.copied_bytes()));
     check_moves(snapshot, goal, &moves)?;
-    allot_space(snapshot, Allotment::new(disks), &mut moves).map_err(Refusal::NoSpace)?;
+    allot_space(snapshot, Allotment::new(disks), &mut moves).map_err(Rejection::NoSpace)?;
     Ok(Plan { brokers, moves, notes })
 }
 
@@ -252,14 +252,14 @@ fn usable_racks(
     holders: &BTreeSet<i32>,
     loads: &BTreeMap<i32, Load>,
     notes: &mut Vec<String>,
-) -> Result<Vec<Vec<i32>>, Refusal> {
+) -> Result<Vec<Vec<i32>>, Rejection> {
     let mut racks: BTreeMap<Option<&String>, Vec<i32>> = BTreeMap::new();
     for (&id, broker) in snapshot.brokers.iter().filter(|(id, _)| !goal.drained.contains(id)) {
         let is_uncordoned = goal.uncordons && broker.overrides.contains(CORDONED_DIRS);
         let (rejection, reason) = if !snapshot.is_live(id) {
-            (Refusal::BrokerDown(id), "it is down")
+            (Rejection::BrokerDown(id), "it is down")
         } else if broker.is_cordoned && !is_uncordoned {
-            (Refusal::Cordoned(id), "it is cordoned. `cluster balance --uncordon` puts it back into use")
+            (Rejection::Cordoned(id), "it is cordoned. `cluster balance --uncordon` puts it back into use")
         } else {
             racks.entry(broker.rack.as_ref().filter(|_| !goal.ignores_racks)).or_default().push(id);
             continue;
@@ -272,7 +272,7 @@ fn usable_racks(
     }
 
     if let Some(without_rack) = racks.get(&None).filter(|_| racks.len() > 1) {
-        return Err(Refusal::MissingRack(without_rack[0]));
+        return Err(Rejection::MissingRack(without_rack[0]));
     }
 
     let replicas = |id: &i32| loads.get(id).map_or(0, |load| load.replicas);
@@ -288,24 +288,24 @@ fn assign(
     goal: &Goal,
     racks: &[Vec<i32>],
     topics: &mut [&mut Vec<Move>],
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     let brokers = racks.concat();
     let placement = |Move { topic, from, .. }: &Move| {
         let factor = goal.replicas.unwrap_or(from.len());
         let min_isr = snapshot.topics[topic].min_isr;
         if factor > brokers.len() {
-            return Err(Refusal::TooFewBrokers { topic: topic.clone(), factor, brokers: brokers.len() });
+            return Err(Rejection::TooFewBrokers { topic: topic.clone(), factor, brokers: brokers.len() });
         }
         if factor < from.len().min(min_isr) {
-            return Err(Refusal::BelowMinIsr { topic: topic.clone(), min_isr });
+            return Err(Rejection::BelowMinIsr { topic: topic.clone(), min_isr });
         }
         Ok(Placement { replicas: from.clone(), factor })
     };
     let mut placements: Vec<Vec<Placement>> =
         topics.iter().map(|topic| topic.iter().map(placement).collect()).collect::<Result<_, _>>()?;
 
-    assign::spread_replicas(racks, &mut placements).ok_or(Refusal::Unsolved)?;
-    assign::spread_leaders(&brokers, &mut placements).ok_or(Refusal::Unsolved)?;
+    assign::spread_replicas(racks, &mut placements).ok_or(Rejection::Unsolved)?;
+    assign::spread_leaders(&brokers, &mut placements).ok_or(Rejection::Unsolved)?;
 
     for (partition, placement) in
         topics.iter_mut().flat_map(|topic| topic.iter_mut()).zip(placements.into_iter().flatten())
@@ -333,21 +333,21 @@ fn explain_racks(snapshot: &Snapshot, racks: &[Vec<i32>], topics: &[&mut Vec<Mov
     })
 }
 
-fn check_moves(snapshot: &Snapshot, goal: &Goal, moves: &[Move]) -> Result<(), Refusal> {
+fn check_moves(snapshot: &Snapshot, goal: &Goal, moves: &[Move]) -> Result<(), Rejection> {
     let may_lose_racks = goal.allows_rack_loss || goal.ignores_racks || goal.drained.is_empty();
     for step in moves {
         if snapshot.topics[&step.topic].partitions[&step.partition].leader.is_none() {
-            return Err(Refusal::Offline(step.name()));
+            return Err(Rejection::Offline(step.name()));
         }
         if !may_lose_racks && snapshot.rack_count(&step.to) < snapshot.rack_count(&step.from) {
             let unknown = step.from.iter().find(|id| snapshot.brokers[id].rack.is_none());
             return Err(
-                unknown.map_or_else(|| Refusal::RackLoss(step.name()), |id| Refusal::UnknownRack(*id))
+                unknown.map_or_else(|| Rejection::RackLoss(step.name()), |id| Rejection::UnknownRack(*id))
             );
         }
         // A leader requires no more in-sync replicas than the partition has, and the new replica raises that number.
         if step.copied_bytes() > 0 && step.from.len() < snapshot.topics[&step.topic].min_isr {
-            return Err(Refusal::BlockedWhileCopied { topic: step.topic.clone(), factor: step.from.len() });
+            return Err(Rejection::BlockedWhileCopied { topic: step.topic.clone(), factor: step.from.len() });
         }
     }
     Ok(())

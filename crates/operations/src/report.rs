@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{Write, stderr, stdout};
 
-use crate::health::{Finding, Severity, verdict};
+use crate::health::{Finding, Severity, overall_health};
 use crate::plan::{Move, Plan};
 use crate::snapshot::Snapshot;
 use crate::words::{count, list, size};
@@ -103,7 +103,7 @@ impl Output {
         }
 
         let nodes = format!("node{} {}", if without.len() == 1 { "" } else { "s" }, list(without));
-        self.line(match (without.is_empty(), verdict(findings)) {
+        self.line(match (without.is_empty(), overall_health(findings)) {
             (true, Some(true)) => "The cluster is healthy.".to_owned(),
             (true, Some(false)) => "The cluster is not healthy.".to_owned(),
             (true, None) => "The health of the cluster is unknown.".to_owned(),

@@ -23,7 +23,7 @@ const RECORDS: &str = "/records.json";
 pub const DATA_PATHS: [&str; 2] = [CLUSTER, RECORDS];
 
 /// Answers a request that has come to `reached`. Events name topics whatever their ACLs, so not everybody gets them.
-pub async fn answer(request: &Parts, page: &Page, reached: SocketAddr, with_events: bool) -> Response<Bytes> {
+pub async fn handle(request: &Parts, page: &Page, reached: SocketAddr, with_events: bool) -> Response<Bytes> {
     let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !page.is_own_host(host) {
         let reason = "open the dashboard using an IP address or a hostname without dots, such as localhost\n";

@@ -29,12 +29,12 @@ use metadata::delta::MetadataDelta;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-pub use anonymous::{DATA_PATHS, answer};
+pub use anonymous::{DATA_PATHS, handle};
 pub use http::response;
 pub use remote::{CLIENT_DEFAULTS, Remote};
 pub use standalone::Standalone;
 use timeline::Timeline;
-pub use timeline::told;
+pub use timeline::events_of;
 
 /// How many requests for the [`DATA_PATHS`] read the cluster at a time.
 const MAX_READERS: usize = 2;
@@ -67,8 +67,8 @@ impl Page {
     }
 
     /// Notes what a change of the metadata means for people. `now_ms` is the time since 1970.
-    pub fn note(&self, now_ms: i64, delta: &MetadataDelta) {
-        self.timeline.lock().note(now_ms, delta);
+    pub fn record(&self, now_ms: i64, delta: &MetadataDelta) {
+        self.timeline.lock().record(now_ms, delta);
     }
 
     /// Forgets all events, at a reset. Their numbers keep rising.

@@ -14,7 +14,7 @@ use operations::Snapshot;
 use registry::{Request, Response, Schemas, Style, Transport};
 
 use crate::problem::Problem;
-use crate::source::{Change, Decode, GroupState, Logs, Reply, Source};
+use crate::source::{Change, Decode, GroupState, Logs, Source, SourceFuture};
 
 /// Client properties with which a dead broker delays the page only briefly, and leaves time to ask another one.
 pub const CLIENT_DEFAULTS: [(&str, &str); 5] = [
@@ -67,7 +67,7 @@ impl Transport for Remote {
 }
 
 impl Source for Remote {
-    fn list_topics(&self, names: Option<BTreeSet<String>>) -> Reply<'_, Vec<Topic>> {
+    fn list_topics(&self, names: Option<BTreeSet<String>>) -> SourceFuture<'_, Vec<Topic>> {
         Box::pin(async move {
             let mut topics = self.admin.list_topics().await?;
             topics.retain(|topic| names.as_ref().is_none_or(|names| names.contains(&topic.name)));
@@ -75,7 +75,7 @@ impl Source for Remote {
         })
     }
 
-    fn find_topic<'a>(&'a self, name: &'a str) -> Reply<'a, Topic> {
+    fn find_topic<'a>(&'a self, name: &'a str) -> SourceFuture<'a, Topic> {
         Box::pin(async move {
             match self.admin.describe_topics(&[name]).await?.into_iter().next() {
                 Some((_, Ok(topic))) => Ok(topic),
@@ -91,22 +91,22 @@ impl Source for Remote {
         log::find(&self.admin, topics).boxed()
     }
 
-    fn configs<'a>(&'a self, topic: &'a str) -> Reply<'a, Vec<ConfigEntry>> {
+    fn configs<'a>(&'a self, topic: &'a str) -> SourceFuture<'a, Vec<ConfigEntry>> {
         Box::pin(async {
             let described = self.admin.describe_configs(&[Resource::Topic(topic.to_owned())]).await?.all()?;
             Ok(described.into_iter().flat_map(|(_, entries)| entries).collect())
         })
     }
 
-    fn group_states(&self) -> Reply<'_, Vec<GroupState>> {
+    fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>> {
         Box::pin(async { Ok(groups::read_all(&self.admin).await?) })
     }
 
-    fn survey(&self) -> Reply<'_, Snapshot> {
+    fn survey(&self) -> SourceFuture<'_, Snapshot> {
         Box::pin(async { Ok(operations::quick_survey(&self.surveyor).await?) })
     }
 
-    fn acls(&self) -> Reply<'_, Option<Vec<Acl>>> {
+    fn acls(&self) -> SourceFuture<'_, Option<Vec<Acl>>> {
         Box::pin(async {
             match self.admin.describe_acls(&AclFilter::default()).await {
                 Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => Ok(None),
@@ -131,7 +131,7 @@ impl Source for Remote {
         async { decode }.boxed()
     }
 
-    fn apply(&self, change: Change) -> Reply<'_, ()> {
+    fn apply(&self, change: Change) -> SourceFuture<'_, ()> {
         changes::apply(self.admin.client().config().clone(), change).boxed()
     }
 }

@@ -16,7 +16,7 @@ use crate::log::Log;
 use crate::problem::Problem;
 
 /// The result of a call to a [`Source`].
-pub type Reply<'a, T> = BoxFuture<'a, Result<T, Problem>>;
+pub type SourceFuture<'a, T> = BoxFuture<'a, Result<T, Problem>>;
 /// A partition is missing if its leader does not respond.
 pub type Logs = BTreeMap<TopicPartition, Log>;
 /// Decodes a key or a value, given the header that may name its schema. It may block.
@@ -25,31 +25,31 @@ pub type Decode = Box<dyn FnMut(&[u8], Option<&[u8]>) -> Option<Decoded> + Send>
 /// A cluster, and its Schema Registry.
 pub trait Source: Transport {
     /// All topics, or those of the named ones that exist, sorted by name.
-    fn list_topics(&self, names: Option<BTreeSet<String>>) -> Reply<'_, Vec<Topic>>;
+    fn list_topics(&self, names: Option<BTreeSet<String>>) -> SourceFuture<'_, Vec<Topic>>;
 
     /// A topic that must exist.
-    fn find_topic<'a>(&'a self, name: &'a str) -> Reply<'a, Topic>;
+    fn find_topic<'a>(&'a self, name: &'a str) -> SourceFuture<'a, Topic>;
 
     /// The logs of the partitions that these topics list.
     fn logs<'a>(&'a self, topics: &'a [Topic]) -> BoxFuture<'a, Logs>;
 
     /// The configuration of a topic.
-    fn configs<'a>(&'a self, topic: &'a str) -> Reply<'a, Vec<ConfigEntry>>;
+    fn configs<'a>(&'a self, topic: &'a str) -> SourceFuture<'a, Vec<ConfigEntry>>;
 
     /// All groups, sorted by id.
-    fn group_states(&self) -> Reply<'_, Vec<GroupState>>;
+    fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>>;
 
     /// What the health of the cluster is judged by.
-    fn survey(&self) -> Reply<'_, Snapshot>;
+    fn survey(&self) -> SourceFuture<'_, Snapshot>;
 
     /// All ACLs, or `None` without an authorizer.
-    fn acls(&self) -> Reply<'_, Option<Vec<Acl>>>;
+    fn acls(&self) -> SourceFuture<'_, Option<Vec<Acl>>>;
 
     /// A decoder for one page of records.
     fn decoder(&self, style: Style) -> BoxFuture<'_, Decode>;
 
     /// Changes the cluster.
-    fn apply(&self, change: Change) -> Reply<'_, ()>;
+    fn apply(&self, change: Change) -> SourceFuture<'_, ()>;
 }
 
 /// What a coordinator knows about a group.

@@ -8,7 +8,7 @@ use hyper::body::Incoming;
 use hyper::header::{HOST, HeaderName, HeaderValue, LOCATION, ORIGIN, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Request, Response, StatusCode};
-use registry::http::{Site, Users, read_body};
+use registry::http::{RequestHandler, Users, read_body};
 
 use crate::api::{self, About};
 use crate::http::{JSON, TEXT, file, host_name, is_own_host, response};
@@ -40,7 +40,7 @@ pub struct Standalone {
     pub base_path: String,
 }
 
-impl Site for Standalone {
+impl RequestHandler for Standalone {
     fn respond(&self, request: Request<Incoming>) -> BoxFuture<'_, Response<Bytes>> {
         Box::pin(async {
             let (head, body) = request.into_parts();

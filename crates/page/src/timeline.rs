@@ -31,8 +31,8 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    pub(crate) fn note(&mut self, now_ms: i64, delta: &MetadataDelta) {
-        for (kind, text) in told(delta) {
+    pub(crate) fn record(&mut self, now_ms: i64, delta: &MetadataDelta) {
+        for (kind, text) in events_of(delta) {
             self.events.push_back(Event { number: self.next, at: now_ms, kind, text });
             self.next += 1;
         }
@@ -50,7 +50,7 @@ impl Timeline {
 }
 
 /// The kind and the text of each event in one change.
-pub fn told(delta: &MetadataDelta) -> Vec<(&'static str, String)> {
+pub fn events_of(delta: &MetadataDelta) -> Vec<(&'static str, String)> {
     let (before, after) = (delta.before(), delta.after());
     let mut events = Vec::new();
     // The first change has everything that was there before the process.

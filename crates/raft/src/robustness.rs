@@ -253,13 +253,13 @@ fn second_leader_for_the_same_epoch_is_ignored() {
         _ => None,
     });
     let endpoint = Endpoint { name: "CONTROLLER".into(), host: "h".into(), port: 2 };
-    let answer = VoteResponse {
+    let response = VoteResponse {
         top_level_error: ErrorCode::NONE,
         error: ErrorCode::FENCED_LEADER_EPOCH,
         leader: CurrentLeader { id: Some(2), epoch: 5, endpoint: Some(endpoint) },
         vote_granted: false,
     };
-    node.step(Input::Response { id: sent.unwrap(), result: Ok(Response::Vote(answer)) }, 10_001);
+    node.step(Input::Response { id: sent.unwrap(), result: Ok(Response::Vote(response)) }, 10_001);
     assert_eq!((node.epoch(), node.leader_id()), (5, Some(87)));
 }
 

@@ -124,7 +124,7 @@ impl Request {
     }
 
     /// This is the only request that is not answered from the topic.
-    pub(crate) fn asks_for_cluster_id(&self) -> bool {
+    pub(crate) fn is_cluster_id_request(&self) -> bool {
         self.method == "GET" && self.segments() == ["v1", "metadata", "id"]
     }
 

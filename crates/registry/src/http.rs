@@ -35,7 +35,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 static LARGE_BODIES: Semaphore = Semaphore::const_new(8);
 
 /// What a server serves.
-pub trait Site: Send + Sync {
+pub trait RequestHandler: Send + Sync {
     /// Handles a request.
     fn respond(&self, request: Request<Incoming>) -> BoxFuture<'_, Response<Bytes>>;
 }
@@ -50,15 +50,20 @@ pub fn tls(properties: Lookup<'_>) -> Result<Arc<TlsListener>, String> {
 }
 
 /// Serves a site on a listener.
-pub async fn serve(site: Arc<dyn Site>, listener: TcpListener, tls: Option<Arc<TlsListener>>) -> Infallible {
+pub async fn serve(
+    http_handler: Arc<dyn RequestHandler>,
+    listener: TcpListener,
+    tls: Option<Arc<TlsListener>>,
+) -> Infallible {
     loop {
         match listener.accept().await {
             Ok((socket, peer)) => {
-                let served = connection(site.clone(), socket, tls.clone()).boxed().map(move |result| {
-                    result.unwrap_or_else(|error| {
-                        tracing::debug!("The HTTP connection from {peer} failed: {error}")
+                let served =
+                    connection(http_handler.clone(), socket, tls.clone()).boxed().map(move |result| {
+                        result.unwrap_or_else(|error| {
+                            tracing::debug!("The HTTP connection from {peer} failed: {error}")
+                        });
                     });
-                });
                 tokio::spawn(net::tasks::contained(served));
             }
             Err(error) => {
@@ -70,7 +75,7 @@ pub async fn serve(site: Arc<dyn Site>, listener: TcpListener, tls: Option<Arc<T
 }
 
 async fn connection(
-    site: Arc<dyn Site>,
+    http_handler: Arc<dyn RequestHandler>,
     socket: TcpStream,
     tls: Option<Arc<TlsListener>>,
 ) -> std::io::Result<()> {
@@ -81,7 +86,7 @@ async fn connection(
     };
 
     let service = service_fn(|request| {
-        site.respond(request).map(|response| Ok::<_, Infallible>(response.map(Full::new)))
+        http_handler.respond(request).map(|response| Ok::<_, Infallible>(response.map(Full::new)))
     });
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())

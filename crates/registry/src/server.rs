@@ -10,7 +10,7 @@ use hyper::http::request::Parts;
 
 use crate::access::Access;
 use crate::api::{MEDIA_TYPE, Request, Response};
-use crate::http::{Site, discard, read_body};
+use crate::http::{RequestHandler, discard, read_body};
 use crate::limits::BODY_BYTES;
 use crate::service::Registry;
 
@@ -21,7 +21,7 @@ pub struct Server {
     pub(crate) access: Access,
 }
 
-impl Site for Server {
+impl RequestHandler for Server {
     fn respond(&self, request: hyper::Request<Incoming>) -> BoxFuture<'_, hyper::Response<Bytes>> {
         let respond = async {
             let (head, body) = request.into_parts();

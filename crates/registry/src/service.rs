@@ -258,7 +258,7 @@ impl Registry {
         request: &Arc<Request>,
         progress: &Mutex<Progress>,
     ) -> Result<Response, TopicError> {
-        if request.asks_for_cluster_id() {
+        if request.is_cluster_id_request() {
             return Ok(Response::with_cluster_ids(&self.topic.cluster_id().await?, &self.cluster_id));
         }
 

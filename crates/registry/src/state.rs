@@ -22,7 +22,7 @@ use crate::schema::{Format, Import, Parsed};
 const STAND_IN: &str = "__minikafka_id_";
 
 /// A subject and a version.
-pub(crate) type Place = (Arc<str>, i32);
+pub(crate) type VersionKey = (Arc<str>, i32);
 
 /// What makes two schemas the same one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,11 +53,11 @@ pub(crate) struct Version {
 #[derive(Clone, Default)]
 pub(crate) struct State {
     ids: Ids,
-    versions: OrdMap<Place, Version>,
+    versions: OrdMap<VersionKey, Version>,
     /// The versions that have each id.
-    uses: OrdSet<(i32, Place)>,
+    uses: OrdSet<(i32, VersionKey)>,
     /// A version, and one that refers to it.
-    referrers: OrdSet<(Place, Place)>,
+    referrers: OrdSet<(VersionKey, VersionKey)>,
     pub(crate) configs: OrdMap<Option<String>, ConfigValue>,
     pub(crate) modes: OrdMap<Option<String>, Mode>,
     /// The level that applies unless one is stored.
@@ -117,11 +117,11 @@ impl Version {
         })
     }
 
-    fn place(&self) -> Place {
+    fn version_key(&self) -> VersionKey {
         (self.subject.clone(), self.number)
     }
 
-    fn targets(&self) -> impl Iterator<Item = Place> {
+    fn targets(&self) -> impl Iterator<Item = VersionKey> {
         self.schema
             .content
             .references
@@ -130,7 +130,7 @@ impl Version {
     }
 }
 
-fn version_keys_of(subject: &str) -> RangeInclusive<Place> {
+fn version_keys_of(subject: &str) -> RangeInclusive<VersionKey> {
     let subject: Arc<str> = subject.into();
     (subject.clone(), i32::MIN)..=(subject, i32::MAX)
 }
@@ -199,7 +199,7 @@ impl State {
     }
 
     pub(crate) fn referrers(&self, version: &Version) -> impl Iterator<Item = &Version> + use<'_> {
-        let version_key = version.place();
+        let version_key = version.version_key();
         let from = self.referrers.range((version_key.clone(), version_keys_of("").start().clone())..);
         from.take_while(move |(target, _)| *target == version_key)
             .filter_map(|(_, version_key)| self.versions.get(version_key))
@@ -379,7 +379,7 @@ impl State {
                 for version in
                     Vec::from_iter(self.versions(&subject).filter(|one| one.number <= last).cloned())
                 {
-                    self.versions.insert(version.place(), Version { is_deleted: true, ..version });
+                    self.versions.insert(version.version_key(), Version { is_deleted: true, ..version });
                 }
             }
             (Key::ClearSubject { subject }, Some(_)) => {
@@ -387,7 +387,7 @@ impl State {
                 let cleared = all.filter(|one| {
                     one.is_deleted && subject.as_ref().is_none_or(|name| **name == *one.subject)
                 });
-                Vec::from_iter(cleared.map(Version::place))
+                Vec::from_iter(cleared.map(Version::version_key))
                     .iter()
                     .for_each(|version_key| self.remove(version_key));
             }
@@ -416,7 +416,7 @@ impl State {
         let version =
             Version { subject: subject.into(), number, schema, timestamp, is_deleted: value.deleted };
 
-        let version_key = version.place();
+        let version_key = version.version_key();
         self.remove(&version_key);
         self.ids.by_guid.insert((version.schema.guid, value.id));
         self.ids.schemas.insert(value.id, version.schema.clone());
@@ -426,7 +426,7 @@ impl State {
         Ok(())
     }
 
-    fn remove(&mut self, version_key: &Place) {
+    fn remove(&mut self, version_key: &VersionKey) {
         let Some(version) = self.versions.remove(version_key) else { return };
         let Schema { id, guid, .. } = *version.schema;
 

@@ -14,7 +14,7 @@ use std::{fmt, io};
 mod words;
 
 use text::{CURLY_QUOTES, Warning};
-use words::{Token, Words};
+use words::{Token, Tokenizer};
 
 use crate::java_options;
 
@@ -81,7 +81,7 @@ const DISALLOWED_MODULES: [&str; 2] =
 ///
 /// The text is invalid. The message follows Kafka's wording.
 pub fn parse_entry(text: &str) -> Result<JaasEntry, JaasError> {
-    let mut tokenizer = Words::new(text);
+    let mut tokenizer = Tokenizer::new(text);
     let mut entries = Vec::new();
     loop {
         match tokenizer.next() {
@@ -106,7 +106,7 @@ pub fn parse_entry(text: &str) -> Result<JaasEntry, JaasError> {
 }
 
 /// Parses the rest of an entry in a property value: the control flag, the options and the final semicolon.
-fn entry(module: &Token, tokenizer: &mut Words<'_>) -> Result<JaasEntry, JaasError> {
+fn entry(module: &Token, tokenizer: &mut Tokenizer<'_>) -> Result<JaasEntry, JaasError> {
     let flag_token = tokenizer.next();
     if flag_token == Token::End {
         return reject("Login module control flag not specified in JAAS config");
@@ -149,7 +149,7 @@ pub type JaasFile = BTreeMap<String, Vec<JaasEntry>>;
 ///
 /// The text is invalid. For a syntax error, the message includes the line number.
 pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<JaasFile, JaasError> {
-    let mut file = FileReader { tokenizer: Words::new(text), property };
+    let mut file = FileReader { tokenizer: Tokenizer::new(text), property };
     let mut blocks = JaasFile::new();
     loop {
         // Each block has the form `name { entry... };`.
@@ -176,7 +176,7 @@ pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
 
 /// Returns a warning for each line that uses curly quotes instead of `"`. Java treats them as letters, so they become part of the password.
 pub fn warnings(text: &str) -> Vec<Warning> {
-    let (mut tokenizer, mut warnings) = (Words::new(text), Vec::new());
+    let (mut tokenizer, mut warnings) = (Tokenizer::new(text), Vec::new());
     loop {
         match tokenizer.next() {
             Token::End => break,
@@ -220,7 +220,7 @@ pub fn named_file(options: &str, read: impl Fn(&str) -> io::Result<String>) -> R
 }
 
 struct FileReader<'a> {
-    tokenizer: Words<'a>,
+    tokenizer: Tokenizer<'a>,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 

@@ -90,16 +90,16 @@ impl Proof {
 
 /// Why authentication failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Refusal {
+enum AuthFailure {
     /// The reason is sent to the client.
-    Told(String),
+    Public(String),
     /// The reason is only logged. The client gets a generic message.
-    Hidden(&'static str),
+    LogOnly(&'static str),
 }
 
 /// The error for an authorization id that differs from the user name.
-fn other_authorization_id() -> Refusal {
+fn other_authorization_id() -> AuthFailure {
     let reason =
         "Authentication failed: Client requested an authorization id that is different from username";
-    Refusal::Told(reason.to_owned())
+    AuthFailure::Public(reason.to_owned())
 }

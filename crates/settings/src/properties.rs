@@ -70,7 +70,7 @@ pub enum SourceError {
 }
 
 /// The keys that name directories with data, of a node and of a ZooKeeper server.
-const FOLDER_KEYS: [&str; 5] = ["log.dirs", "log.dir", "metadata.log.dir", "dataDir", "dataLogDir"];
+const DIR_KEYS: [&str; 5] = ["log.dirs", "log.dir", "metadata.log.dir", "dataDir", "dataLogDir"];
 
 /// Warns once, however often a file is read. Commands without a log, such as `storage format`, use standard error.
 fn warn(message: String) {
@@ -106,9 +106,9 @@ pub fn read_file(path: &Path) -> io::Result<Pairs> {
     let text = File::open(path).and_then(Text::read)?;
     let (mut pairs, warnings) = properties::parse(&text).map_err(io::Error::other)?;
     warnings.iter().for_each(|warning| warn(warning.in_file(path.display())));
-    for key in FOLDER_KEYS {
-        if let Some(folders) = pairs.get_mut(key).filter(|folders| !folders.is_ascii()) {
-            *folders = folders.split(',').map(where_the_data_is).collect::<Vec<_>>().join(",");
+    for key in DIR_KEYS {
+        if let Some(dirs) = pairs.get_mut(key).filter(|dirs| !dirs.is_ascii()) {
+            *dirs = dirs.split(',').map(where_the_data_is).collect::<Vec<_>>().join(",");
         }
     }
     Ok(pairs)
@@ -116,16 +116,16 @@ pub fn read_file(path: &Path) -> io::Result<Pairs> {
 
 /// Java and earlier releases read UTF-8 as ISO 8859-1: for `données` they make the directory `donnÃ©es`. Data that is there
 /// must not be left behind.
-fn where_the_data_is(folder: &str) -> String {
-    let has_data = |folder: &str| {
-        ["meta.properties", "version-2"].iter().any(|name| Path::new(folder.trim()).join(name).exists())
+fn where_the_data_is(dir: &str) -> String {
+    let has_data = |dir: &str| {
+        ["meta.properties", "version-2"].iter().any(|name| Path::new(dir.trim()).join(name).exists())
     };
-    let misread = latin1(folder.as_bytes());
-    if has_data(folder) || !has_data(&misread) {
-        return folder.to_owned();
+    let misread = latin1(dir.as_bytes());
+    if has_data(dir) || !has_data(&misread) {
+        return dir.to_owned();
     }
     warn(format!(
-        "Using {misread} instead of {folder}, because the data is there. It is the same name decoded as ISO \
+        "Using {misread} instead of {dir}, because the data is there. It is the same name decoded as ISO \
          8859-1. To silence this warning, stop the server and rename the directory"
     ));
     misread

@@ -33,7 +33,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 use broker::BrokerService;
-use net::Visit;
+use net::HttpConnection;
 use page::Page;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, mpsc, watch};
@@ -112,12 +112,12 @@ pub struct Cluster {
     /// The runtime that accepts connections, so it must only get light work. It is independent of the nodes.
     runtime: Handle,
     slots: Vec<Arc<Slot>>,
-    site: Arc<port::Visits>,
+    http_handler: Arc<port::HttpQueue>,
     launcher: OnceLock<Arc<Launcher>>,
     /// Set when the cluster shuts down. No node may start after that.
-    is_ended: AtomicBool,
+    is_shut_down: AtomicBool,
     /// Serializes the calls that start or stop nodes, and those that must not overlap with them, such as taking a snapshot.
-    turn: Mutex<()>,
+    lifecycle_lock: Mutex<()>,
     /// Notified whenever something has happened that a test may wait for.
     changed: Arc<Notify>,
     /// The failure of a node, which shuts the cluster down. It is not set for a node that fails after a test has injected a fault.
@@ -130,7 +130,7 @@ pub struct Cluster {
     events: events::Events,
     links: links::Links,
     first_coordinators: first_coordinators::FirstCoordinators,
-    partition_turns: leaders::Turns,
+    partition_locks: leaders::PartitionLocks,
     leader_moves: leaders::MoveLocks,
     zookeeper: zookeeper_server::BuiltInServer,
     clock: clock::Clock,
@@ -139,18 +139,18 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn new(setup: Setup, runtime: Handle, visits: mpsc::Sender<Visit>) -> Arc<Self> {
+    pub(crate) fn new(setup: Setup, runtime: Handle, connections: mpsc::Sender<HttpConnection>) -> Arc<Self> {
         let changed = Arc::new(Notify::new());
         let cluster = Arc::new_cyclic(|cluster: &Weak<Self>| Self {
             slots: setup.nodes.iter().map(|(id, dir)| Slot::new(*id, dir.clone(), cluster.clone())).collect(),
-            site: port::Visits::new(visits, &setup),
+            http_handler: port::HttpQueue::new(connections, &setup),
             page: Page::new(&setup.host),
             schemas: schema_registry::SchemaRegistry::new(cluster.clone(), setup.capacity.process_memory),
             setup,
             runtime,
             launcher: OnceLock::new(),
-            is_ended: AtomicBool::new(false),
-            turn: Mutex::default(),
+            is_shut_down: AtomicBool::new(false),
+            lifecycle_lock: Mutex::default(),
             changed: changed.clone(),
             failure: watch::Sender::default(),
             scram: ScramUsers::default(),
@@ -160,7 +160,7 @@ impl Cluster {
             events: events::Events::default(),
             links: links::Links::default(),
             first_coordinators: first_coordinators::FirstCoordinators::default(),
-            partition_turns: leaders::Turns::default(),
+            partition_locks: leaders::PartitionLocks::default(),
             leader_moves: leaders::MoveLocks::default(),
             zookeeper: zookeeper_server::BuiltInServer::default(),
             clock: clock::Clock::default(),

@@ -24,7 +24,7 @@ use hyper::http::request::Parts;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use net::Visit;
+use net::HttpConnection;
 use tokio::sync::mpsc;
 
 use self::memory::{Lease, Memory};
@@ -72,16 +72,20 @@ struct Connection {
 type BodyLeases = [Lease; 2];
 
 /// Serves the HTTP connections of all ports, each in its own task.
-pub(crate) async fn serve(cluster: Arc<Cluster>, mut visits: mpsc::Receiver<Visit>) {
-    let most = CONNECTIONS_MAX.min(visits.max_capacity());
+pub(crate) async fn serve(cluster: Arc<Cluster>, mut connections: mpsc::Receiver<HttpConnection>) {
+    let most = CONNECTIONS_MAX.min(connections.max_capacity());
     let [local_pool, remote_pool] = [1, REMOTE_SHARE]
         .map(|share| Pool::new((most / share as usize).max(8), Memory::new(MEMORY_BYTES / share)));
-    while let Some(visit) = visits.recv().await {
-        let is_local = visit.visitor().is_local();
+    while let Some(http_connection) = connections.recv().await {
+        let is_local = http_connection.peer().is_local();
         let pool =
             if is_local || cluster.setup.steer == Some(Steer::All) { &local_pool } else { &remote_pool };
         // If the pool is full and no connection in it is idle, the new connection is dropped, which closes it.
-        let Some(entry) = visit.on_this_runtime().ok().and_then(|visit| pool.take(visit)) else { continue };
+        let Some(entry) =
+            http_connection.on_this_runtime().ok().and_then(|http_connection| pool.take(http_connection))
+        else {
+            continue;
+        };
         let connection = Connection { cluster: cluster.clone(), is_local, entry };
         tokio::spawn(net::tasks::contained(async move {
             connection.entry.lost.run_until_cancelled(serve_connection(&connection)).await;
@@ -156,7 +160,7 @@ async fn dispatch(
     body: &mut Incoming,
     leases: &mut BodyLeases,
 ) -> Result<Response<Bytes>, Problem> {
-    guard::settle_host(head)?;
+    guard::normalize_host(head)?;
     let path = head.uri.path();
 
     // Some clients drop the path of the registry's URL, so its routes are also recognized without the prefix. Errors use the registry's own format.
@@ -218,7 +222,7 @@ async fn handle_registry(
     let content_type =
         head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let request = registry::Request::new(head.method.as_str(), target, content_type, body.into());
-    if let Some(response) = cluster.ask_registry(request).await {
+    if let Some(response) = cluster.handle_registry_request(request).await {
         return Ok(response);
     }
 
@@ -238,13 +242,13 @@ async fn handle_dashboard_api(
     guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
 
     // A client that may not read through the control API gets the view of an anonymous Kafka client instead, so that the dashboard cannot bypass the cluster's security.
-    let [refusal, read_only] = [false, true]
+    let [injected_error, read_only] = [false, true]
         .map(|is_write| guard::check_access(&cluster.setup, *is_local, is_write).err().map(|why| why.detail));
-    let source: Arc<dyn page::source::Source> = match refusal {
+    let source: Arc<dyn page::source::Source> = match injected_error {
         None => cluster.clone(),
         Some(_) => {
             guard::check_client_view(*is_local)?;
-            cluster.page.remote(entry.visit.lock().visitor().local)?
+            cluster.page.remote(entry.connection.lock().peer().local)?
         }
     };
 
@@ -256,8 +260,8 @@ async fn handle_dashboard_api(
         name: cluster.bootstrap(),
         release: protocol::RELEASE,
         is_dev: true,
-        has_registry: refusal.is_none(),
-        refusal,
+        has_registry: injected_error.is_none(),
+        refusal: injected_error,
         read_only,
     };
     page::api::respond(source, &about, route, head, &body).await
@@ -274,8 +278,8 @@ async fn serve_dashboard(connection: &Connection, head: &Parts) -> Result<Respon
         Some(path) => Some(entry.begin(("GET", path)).await?),
         None => None,
     };
-    let reached = entry.visit.lock().visitor().local;
-    Ok(Box::pin(page::answer(head, &cluster.page, reached, may_read)).await)
+    let reached = entry.connection.lock().peer().local;
+    Ok(Box::pin(page::handle(head, &cluster.page, reached, may_read)).await)
 }
 
 async fn handle_control_api(
@@ -294,7 +298,7 @@ async fn handle_control_api(
 
     // Check access before reading the body. Downloading a snapshot archive exposes all of the cluster's data, so it needs the same permission as a write.
     let (route, in_path) = find(&method, path)?;
-    let is_write = method != Method::GET || route.answer.0 != JSON;
+    let is_write = method != Method::GET || route.response.0 != JSON;
     guard::check_access(&cluster.setup, *is_local, is_write)?;
 
     let limit = match route.body {
@@ -309,7 +313,7 @@ async fn handle_control_api(
     route.narrowing.as_ref().map_or(Ok(()), |narrowing| narrowing.check(cluster, &body))?;
     let work = (route.call)(cluster.clone(), &format!("{in_path}&{query}"), &body)?;
     drop(body);
-    cluster.note_call(route);
+    cluster.record_call(route);
 
     let result;
     if is_write && !route.path.ends_with("/expect") {
@@ -331,7 +335,7 @@ async fn handle_control_api(
         };
         leases[0] = received;
     }
-    Ok((route.answer.0, result?))
+    Ok((route.response.0, result?))
 }
 
 /// Returns the routes of the first path template that matches `path`, each with its path parameters encoded as a query.

@@ -30,8 +30,8 @@ pub fn cluster(setup: Setup, runtime: &Handle) -> Arc<Cluster> {
 
 /// Like [`cluster()`], but with a separate runtime for HTTP, so that a slow response does not delay Kafka clients.
 pub fn cluster_with_runtimes(setup: Setup, ports: &Handle, http: &Handle) -> Arc<Cluster> {
-    let (sender, visits) = mpsc::channel(setup.connections_per_stage());
+    let (sender, connections) = mpsc::channel(setup.connections_per_stage());
     let cluster = Cluster::new(setup, ports.clone(), sender);
-    http.spawn(http::serve(cluster.clone(), visits));
+    http.spawn(http::serve(cluster.clone(), connections));
     cluster
 }

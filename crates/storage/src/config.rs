@@ -32,7 +32,7 @@ pub struct LogConfig {
     pub cleanup_compact: bool,
     /// The topic's configuration is not known for certain, so neither retention nor compaction may delete records.
     pub is_cleanup_suspended: bool,
-    /// `file.delete.delay.ms`: the caller removes [`crate::log::DoomedFiles`] after this time.
+    /// `file.delete.delay.ms`: the caller removes [`crate::log::PendingDeletion`] after this time.
     pub file_delete_delay_ms: i64,
     /// `flush.messages`: the caller flushes the log when it has this many unflushed records.
     pub flush_messages: i64,

@@ -228,8 +228,8 @@ impl LogDir {
         // List the directory, because that is the only way to see the letter case with which a name was created.
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.map_err(StorageError::of("list", &self.path))?;
-        let folders = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-        let names = folders.filter_map(|entry| entry.file_name().into_string().ok());
+        let dirs = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        let names = dirs.filter_map(|entry| entry.file_name().into_string().ok());
         let mut alike: Vec<_> = names.filter(|name| name.eq_ignore_ascii_case(&dir_name)).collect();
         Ok(if alike.contains(&dir_name) { None } else { alike.pop() })
     }
@@ -252,18 +252,18 @@ impl LogDir {
         Ok(to)
     }
 
-    /// Copies a replica's entry from `log-start-offset-checkpoint` to a file in the replica's own directory, `folder`.
+    /// Copies a replica's entry from `log-start-offset-checkpoint` to a file in the replica's own directory, `dir`.
     /// This preserves the log start offset of a stray replica, which is about to be dropped from the shared checkpoint.
-    pub fn save_log_start(&self, folder: &Path, partition: &TopicPartition) -> Result<(), DirError> {
+    pub fn save_log_start(&self, dir: &Path, partition: &TopicPartition) -> Result<(), DirError> {
         let log_starts = self.read_checkpoint(Checkpoint::LogStart).unwrap_or_default();
         let Some(&offset) = log_starts.get(partition) else { return Ok(()) };
         let text = offset_checkpoint::encode([(partition, offset)]);
-        Ok(durable::replace(&folder.join(Checkpoint::LogStart.file_name()), text.as_bytes())?)
+        Ok(durable::replace(&dir.join(Checkpoint::LogStart.file_name()), text.as_bytes())?)
     }
 
     /// Returns and removes the offset that [`LogDir::save_log_start`] left in a replica's directory.
-    pub fn take_log_start(folder: &Path, partition: &TopicPartition) -> Result<Option<i64>, DirError> {
-        let path = folder.join(Checkpoint::LogStart.file_name());
+    pub fn take_log_start(dir: &Path, partition: &TopicPartition) -> Result<Option<i64>, DirError> {
+        let path = dir.join(Checkpoint::LogStart.file_name());
         let Some(offset) = offset_checkpoint::read(&path).unwrap_or_default().remove(partition) else {
             return Ok(None);
         };
@@ -273,15 +273,15 @@ impl LogDir {
 
     /// Syncs the logs of all replicas at once. At shutdown, this is faster than syncing each file.
     pub fn sync_filesystem(&self) -> Result<(), DirError> {
-        if durable::is_kept(&self.path) { Ok(self.lock.sync_logs(&self.path)?) } else { Ok(()) }
+        if durable::is_persistent(&self.path) { Ok(self.lock.sync_logs(&self.path)?) } else { Ok(()) }
     }
 
     /// Whether [`LogDir::sync_filesystem`] is a single system call, regardless of the number of logs.
     pub const SYNCS_IN_ONE_CALL: bool = DirLock::SYNCS_IN_ONE_CALL;
 
     /// Like [`write_partition_metadata`] for many replicas. Syncs the whole file system instead of each file.
-    pub fn write_topic_ids(&self, folders: &[(PathBuf, Uuid)]) -> Result<(), DirError> {
-        partition_metadata::write_many(folders, || self.sync_filesystem())
+    pub fn write_topic_ids(&self, dirs: &[(PathBuf, Uuid)]) -> Result<(), DirError> {
+        partition_metadata::write_many(dirs, || self.sync_filesystem())
     }
 
     /// Makes the creation, renaming and removal of subdirectories durable.

@@ -39,18 +39,18 @@ impl Drop for ThrowAway {
 
 /// Whether the file or directory at `path` must survive a machine crash, that is, whether it is outside all
 /// [`ThrowAway`] directories.
-pub fn is_kept(path: &Path) -> bool {
+pub fn is_persistent(path: &Path) -> bool {
     !THROW_AWAY.read().unwrap_or_else(PoisonError::into_inner).iter().any(|root| path.starts_with(root))
 }
 
 /// Calls [`File::sync_all`], unless `path` (the file or its directory) is in a throwaway directory.
 pub fn sync_all(file: &File, path: &Path) -> io::Result<()> {
-    if is_kept(path) { file.sync_all() } else { Ok(()) }
+    if is_persistent(path) { file.sync_all() } else { Ok(()) }
 }
 
 /// Calls [`File::sync_data`], unless `path` (the file or its directory) is in a throwaway directory.
 pub fn sync_data(file: &File, path: &Path) -> io::Result<()> {
-    if is_kept(path) { file.sync_data() } else { Ok(()) }
+    if is_persistent(path) { file.sync_data() } else { Ok(()) }
 }
 
 /// Syncs a file written by an earlier process, and makes sure that the disk matches the page cache.
@@ -60,7 +60,7 @@ pub fn sync_data(file: &File, path: &Path) -> io::Result<()> {
 /// disk. If the two differ, it writes the cached copy to the file again. Evicting the pages without this comparison
 /// would lose their data.
 pub fn sync_and_verify(path: &Path) -> io::Result<()> {
-    if !is_kept(path) {
+    if !is_persistent(path) {
         return Ok(());
     }
 
@@ -117,13 +117,13 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
 
     // The parent of a relative path like `data` is the empty path, which cannot be opened. Joining it to `.` fixes
     // that.
-    let mut parents = missing.iter().filter(|dir| is_kept(dir)).filter_map(|dir| dir.parent());
+    let mut parents = missing.iter().filter(|dir| is_persistent(dir)).filter_map(|dir| dir.parent());
     parents.try_for_each(|parent| File::open(Path::new(".").join(parent))?.sync_all())
 }
 
 /// Syncs a directory, so that creations, renames and deletions in it survive a crash.
 pub fn sync_dir(path: &Path) -> Result<(), StorageError> {
-    if !is_kept(path) {
+    if !is_persistent(path) {
         return Ok(());
     }
 
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn syncs_are_skipped_only_inside_a_throw_away_directory() {
         let persistence =
-            || ["/gone/a", "/gone/a/1/x.log", "/gone/ab", "/gone"].map(|path| is_kept(Path::new(path)));
+            || ["/gone/a", "/gone/a/1/x.log", "/gone/ab", "/gone"].map(|path| is_persistent(Path::new(path)));
         let root = ThrowAway::at(Path::new("/gone/a"));
         assert_eq!(persistence(), [false, false, true, true]);
         drop(root);

@@ -34,7 +34,7 @@ pub use cold::ColdPart;
 pub use config::LogConfig;
 pub use error::{ReadError, StorageError, is_shortage};
 pub use log::{
-    AppendArgs, AppendError, AppendInfo, DoomedFiles, FlushJob, Log, LogSlice, OpenArgs, OpenError,
+    AppendArgs, AppendError, AppendInfo, FlushJob, Log, LogSlice, OpenArgs, OpenError, PendingDeletion,
     RecoveryReport,
 };
 pub use names::TopicPartition;

@@ -64,9 +64,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-pub use ages::{AgeNote, LogAges};
+pub use ages::{AgeMark, LogAges};
 pub use api::{
-    AppendArgs, AppendInfo, DoomedFiles, LogSlice, OffsetPosition, OpenArgs, Quarantined, RecoveryReport,
+    AppendArgs, AppendInfo, LogSlice, OffsetPosition, OpenArgs, PendingDeletion, Quarantined, RecoveryReport,
     TimestampOffset,
 };
 pub use clean::clean;

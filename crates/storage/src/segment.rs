@@ -184,7 +184,7 @@ impl Segment {
 
     /// Like [`Segment::path`], but the result shares the directory's path instead of copying it.
     fn shared_path(&self, kind: FileKind) -> FilePath {
-        FilePath::InFolder { dir: self.dir.clone(), base_offset: self.base_offset, kind }
+        FilePath::InDir { dir: self.dir.clone(), base_offset: self.base_offset, kind }
     }
 
     /// The open `.log` file.
@@ -332,7 +332,7 @@ impl Segment {
         let lazy = self.lazy.get_mut();
         if let Some(indexes) = &mut lazy.indexes {
             let largest = lazy.largest.get_or_insert(Largest { timestamp: -1, offset: base_offset });
-            indexes.note(base_offset, interval, header, position, largest);
+            indexes.record(base_offset, interval, header, position, largest);
         }
         self.tail.push(header.base_offset, header.last_offset(), position);
     }

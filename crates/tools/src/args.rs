@@ -24,7 +24,7 @@ pub(crate) enum Syntax {
     /// Options and possibly subcommands, parsed like argparse4j.
     Commands(Commands),
     /// Positional arguments that the tool parses itself.
-    Words,
+    Positional,
 }
 
 impl Syntax {
@@ -33,7 +33,7 @@ impl Syntax {
         match self {
             Syntax::Options(usage) => usage.options,
             Syntax::Commands(commands) => commands.options,
-            Syntax::Words => &[],
+            Syntax::Positional => &[],
         }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn complete(syntax: Syntax, arguments: &[String]) -> Vec<Candidate> {
 
     let commands: &[Command] = match syntax {
         Syntax::Commands(tool) => tool.commands,
-        Syntax::Options(_) | Syntax::Words => &[],
+        Syntax::Options(_) | Syntax::Positional => &[],
     };
     let chosen = commands.iter().find(|command| before.iter().any(|word| word == command.name));
     let command_options = chosen.map_or(&[][..], |command| command.options);

@@ -74,7 +74,7 @@ macro_rules! tools {
 
         /// How the tool with this name reads its arguments.
         fn syntax(name: &str) -> Option<Syntax> {
-            use Syntax::{Commands, Options, Words};
+            use Syntax::{Commands, Options, Positional};
             match without_ending(name) {
                 $($name => Some($syntax),)+
                 _ => None,
@@ -115,7 +115,7 @@ tools! {
     "kafka-protobuf-console-producer" => clients::with_schemas::protobuf::produce, Options(clients::with_schemas::protobuf::PRODUCER);
     "kafka-reassign-partitions" => admin::reassign_partitions::run, Options(admin::reassign_partitions::USAGE);
     "kafka-replica-verification" => admin::replica_verification::run, Options(admin::replica_verification::USAGE);
-    "kafka-run-class" => run_class::run, Words;
+    "kafka-run-class" => run_class::run, Positional;
     "kafka-share-groups" => group_admin::share_groups::run, Options(group_admin::share_groups::USAGE);
     "kafka-streams-application-reset" => group_admin::streams_application_reset::run, Options(group_admin::streams_application_reset::USAGE);
     "kafka-streams-groups" => group_admin::streams_groups::run, Options(group_admin::streams_groups::USAGE);

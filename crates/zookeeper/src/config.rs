@@ -235,13 +235,13 @@ fn allowed_commands(commands: &str) -> Option<BTreeSet<String>> {
 }
 
 fn describe(port: u16, tick_time: i32, data: Option<&DataSettings>, settings: &Settings) -> String {
-    let folder =
+    let directory =
         |dir: Option<&PathBuf>| dir.map(|dir| format!("{}/version-2", dir.display())).unwrap_or_default();
     format!(
         "clientPort={port}\nsecureClientPort=-1\ndataDir={}\ndataLogDir={}\ntickTime={tick_time}\n\
          maxClientCnxns={}\nminSessionTimeout={}\nmaxSessionTimeout={}\nclientPortListenBacklog=-1\nserverId=0\n",
-        folder(data.map(|data| &data.data_dir)),
-        folder(data.map(|data| &data.log_dir)),
+        directory(data.map(|data| &data.data_dir)),
+        directory(data.map(|data| &data.log_dir)),
         settings.max_client_connections,
         settings.min_session_timeout,
         settings.max_session_timeout,

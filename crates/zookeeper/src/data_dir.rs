@@ -21,7 +21,7 @@ use crate::transaction::{Header, Transaction};
 use crate::{log_file, snapshot};
 
 /// The folder inside of `dataDir` and `dataLogDir` that has the files.
-const FOLDER: &str = "version-2";
+const DIR: &str = "version-2";
 
 /// Why the data cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +72,7 @@ impl DataDir {
     /// Another process uses the folders, a file cannot be read, or the data is not complete.
     pub(crate) fn open(mut settings: DataSettings) -> Result<(Self, Database), DataError> {
         for dir in [&mut settings.data_dir, &mut settings.log_dir] {
-            dir.push(FOLDER);
+            dir.push(DIR);
             durable::create_dir_all(dir).map_err(DataError::of(dir))?;
             // A killed server may have renamed a snapshot without syncing the folder.
             sync_dir(dir)?;

@@ -64,7 +64,7 @@ pub(crate) struct Now {
     /// The wall clock, since 1970. It can jump.
     pub(crate) wall: i64,
     /// A clock that never jumps.
-    pub(crate) steady: i64,
+    pub(crate) monotonic: i64,
 }
 
 /// What happens at a connection.
@@ -158,13 +158,13 @@ impl Server {
     pub(crate) fn new(settings: Settings, database: Database, now: Now) -> Self {
         let mut deadlines = Deadlines::default();
         for (session, timeout) in &database.sessions {
-            deadlines.set(*session, if settings.keeps_stored_sessions { *timeout } else { 0 }, now.steady);
+            deadlines.set(*session, if settings.keeps_stored_sessions { *timeout } else { 0 }, now.monotonic);
         }
         Self {
             next_session: sessions::first_id(now.wall),
-            next_container_check: now.steady + settings.container_interval,
-            next_tick: now.steady,
-            started: now.steady,
+            next_container_check: now.monotonic + settings.container_interval,
+            next_tick: now.monotonic,
+            started: now.monotonic,
             settings,
             database,
             deadlines,
@@ -199,7 +199,7 @@ impl Server {
                     None => {}
                     Some(0) => self.connect(id, frame, now, out),
                     Some(session) => {
-                        self.deadlines.heard_of(session, now.steady);
+                        self.deadlines.heard_of(session, now.monotonic);
                         self.request(id, session, frame, now, out);
                     }
                 }
@@ -208,7 +208,7 @@ impl Server {
     }
 
     /// Notes how many milliseconds a request took, with the sync of the log.
-    pub(crate) fn note_latency(&mut self, latency: i64) {
+    pub(crate) fn record_latency(&mut self, latency: i64) {
         let totals = &mut self.totals;
         totals.latencies += 1;
         totals.all_latencies += latency;
@@ -224,7 +224,7 @@ impl Server {
     /// Ends expired sessions, connections without a session, and nodes that the server must delete.
     pub(crate) fn tick(&mut self, now: Now, out: &mut Output) {
         self.excuse_slow_nodes(now);
-        for session in self.deadlines.expired(now.steady) {
+        for session in self.deadlines.expired(now.monotonic) {
             tracing::info!("Expiring session 0x{session:x}, timeout exceeded");
             self.end_session(session, 0, now, out);
             if let Some(id) = self.connection_of(session) {
@@ -232,7 +232,7 @@ impl Server {
             }
         }
         let is_silent =
-            |c: &Connection| c.session == 0 && now.steady - c.since.steady >= HANDSHAKE_TIMEOUT_MS;
+            |c: &Connection| c.session == 0 && now.monotonic - c.since.monotonic >= HANDSHAKE_TIMEOUT_MS;
         let silent: Vec<ConnectionId> = self
             .connections
             .iter()
@@ -242,8 +242,8 @@ impl Server {
         for id in silent {
             self.close(id, out);
         }
-        if now.steady >= self.next_container_check {
-            self.next_container_check = now.steady + self.settings.container_interval;
+        if now.monotonic >= self.next_container_check {
+            self.next_container_check = now.monotonic + self.settings.container_interval;
             for path in self.database.tree.outlived(now.wall) {
                 let header = self.next_header(0, 0, now);
                 self.commit(header, Transaction::Delete(path), out);
@@ -253,7 +253,7 @@ impl Server {
             .connections
             .values()
             .filter(|c| c.session == 0)
-            .map(|c| c.since.steady + HANDSHAKE_TIMEOUT_MS)
+            .map(|c| c.since.monotonic + HANDSHAKE_TIMEOUT_MS)
             .min();
         let others = [self.deadlines.next(), of_connections];
         self.next_tick = others.into_iter().flatten().fold(self.next_container_check, i64::min);
@@ -275,7 +275,7 @@ impl Server {
             id,
             Connection { address, ids, session: 0, node: None, since: now, received: 0, sent: 0 },
         );
-        self.next_tick = self.next_tick.min(now.steady + HANDSHAKE_TIMEOUT_MS);
+        self.next_tick = self.next_tick.min(now.monotonic + HANDSHAKE_TIMEOUT_MS);
     }
 
     fn forget(&mut self, id: ConnectionId) {
@@ -337,8 +337,8 @@ impl Server {
             session.map(|stored| *stored = timeout).map(|()| connect.session)
         };
         if let Some(session) = session {
-            self.deadlines.set(session, timeout, now.steady);
-            self.next_tick = self.next_tick.min(now.steady + i64::from(timeout));
+            self.deadlines.set(session, timeout, now.monotonic);
+            self.next_tick = self.next_tick.min(now.monotonic + i64::from(timeout));
             if let Some(connection) = self.connections.get_mut(&id) {
                 connection.session = session;
                 self.owners.extend(connection.node.clone().map(|node| (session, node)));
@@ -363,17 +363,17 @@ impl Server {
         let mut reader = Reader::new(frame);
         let (Ok(xid), Ok(opcode)) = (reader.int(), reader.int()) else { return self.close(id, out) };
         let response = match Request::read(opcode, &mut reader) {
-            Ok(Request::Ping) => Response { xid: PING_XID, ..self.answered(xid) },
+            Ok(Request::Ping) => Response { xid: PING_XID, ..self.empty_response(xid) },
             Ok(Request::CloseSession) => {
                 self.end_session(session, xid, now, out);
-                let response = self.answered(xid);
+                let response = self.empty_response(xid);
                 self.deliver(id, Delivery::Response(response.encode()), out);
                 return self.close(id, out);
             }
             Ok(Request::Auth(scheme, credentials)) => match self.authenticate(id, &scheme, &credentials) {
-                Ok(()) => Response { zxid: 0, ..self.answered(xid) },
+                Ok(()) => Response { zxid: 0, ..self.empty_response(xid) },
                 Err(code) => {
-                    let response = Response { zxid: 0, ..self.refused(xid, code) };
+                    let response = Response { zxid: 0, ..self.error_response(xid, code) };
                     self.deliver(id, Delivery::Response(response.encode()), out);
                     return self.close(id, out);
                 }
@@ -382,10 +382,10 @@ impl Server {
             Ok(Request::Sasl) => {
                 let mut record = Writer::new();
                 record.buffer(None);
-                Response { zxid: 0, ..self.answered_with(xid, record) }
+                Response { zxid: 0, ..self.response_with(xid, record) }
             }
             Ok(Request::Unknown) => {
-                let response = Response { zxid: -1, ..self.refused(xid, Code::Unimplemented) };
+                let response = Response { zxid: -1, ..self.error_response(xid, Code::Unimplemented) };
                 self.deliver(id, Delivery::Response(response.encode()), out);
                 return self.close(id, out);
             }
@@ -394,15 +394,15 @@ impl Server {
             Ok(Request::Multi(writes)) => self.multi(id, self.next_header(session, xid, now), writes, out),
             Ok(Request::Reconfig) => {
                 let header = self.next_header(session, xid, now);
-                self.refuse_write(header, Code::ReconfigDisabled, out)
+                self.reject_write(header, Code::ReconfigDisabled, out)
             }
             Ok(request) => self.read(id, xid, request, out),
             // A multi that cannot be decoded has a zxid, other requests do not.
             Err(code) if opcode == MULTI => {
                 let header = self.next_header(session, xid, now);
-                self.refuse_write(header, code, out)
+                self.reject_write(header, code, out)
             }
-            Err(code) => self.refused(xid, code),
+            Err(code) => self.error_response(xid, code),
         };
         self.deliver(id, Delivery::Response(response.encode()), out);
     }

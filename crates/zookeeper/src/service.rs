@@ -63,12 +63,12 @@ struct Clock(Instant);
 impl Clock {
     fn now(self) -> Now {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        Now { wall: wall as i64, steady: self.0.elapsed().as_millis() as i64 }
+        Now { wall: wall as i64, monotonic: self.0.elapsed().as_millis() as i64 }
     }
 
     /// The moment of a time of this clock.
-    fn moment(self, steady: i64) -> Instant {
-        self.0 + Duration::from_millis(u64::try_from(steady).unwrap_or(0))
+    fn moment(self, monotonic: i64) -> Instant {
+        self.0 + Duration::from_millis(u64::try_from(monotonic).unwrap_or(0))
     }
 }
 
@@ -217,13 +217,13 @@ impl Core {
             let now = self.clock.now();
             let received: Vec<Instant> =
                 batch.drain(..).filter_map(|message| self.handle(message, now, &mut out)).collect();
-            if now.steady >= self.server.next_tick() && self.is_up() && obeyed.is_none() {
+            if now.monotonic >= self.server.next_tick() && self.is_up() && obeyed.is_none() {
                 self.server.tick(now, &mut out);
             }
             if !out.log.is_empty() {
                 self.write(out.log).await?;
             }
-            received.iter().for_each(|at| self.server.note_latency(at.elapsed().as_millis() as i64));
+            received.iter().for_each(|at| self.server.record_latency(at.elapsed().as_millis() as i64));
             for (id, delivery) in out.deliveries {
                 self.deliver(id, delivery);
             }
@@ -244,7 +244,7 @@ impl Core {
             // The end of its queue closes the connection.
             Message::Opened(..) if !self.is_up() => None,
             Message::IsNode(id, node) => {
-                self.server.note_node(id, node);
+                self.server.record_node(id, node);
                 None
             }
             Message::Opened(id, address, queue) => {

@@ -65,7 +65,7 @@ static MISSING_SCRIPTS: &[(&str, &str)] = &[
 ];
 
 /// The action that the command line selects.
-pub(crate) enum Called {
+pub(crate) enum Invocation {
     /// Run the command line of `minikafka`.
     Minikafka(Vec<OsString>),
     /// Run another program.
@@ -83,7 +83,7 @@ pub(crate) fn scripts() -> impl Iterator<Item = (&'static str, bool)> {
 }
 
 /// Resolves a command line by the program's name, or else by its first argument.
-pub(crate) fn resolve(mut args: Vec<OsString>) -> Called {
+pub(crate) fn resolve(mut args: Vec<OsString>) -> Invocation {
     // Rewrite `minikafka help NAME` as `minikafka NAME --help`, because clap does not know these names.
     if let [program, help, name, ..] = args.as_slice()
         && help == "help"
@@ -93,7 +93,7 @@ pub(crate) fn resolve(mut args: Vec<OsString>) -> Called {
         args.remove(1);
         args.push("--help".into());
         if tools::is_tool(&name_of(&args[1])) {
-            return Called::Program(help_of_tool, args.split_off(1));
+            return Invocation::Program(help_of_tool, args.split_off(1));
         }
     }
 
@@ -104,17 +104,17 @@ pub(crate) fn resolve(mut args: Vec<OsString>) -> Called {
         args.remove(0);
     }
     match link.or(command) {
-        Some(Target::Program(program)) => Called::Program(program, args),
+        Some(Target::Program(program)) => Invocation::Program(program, args),
         Some(Target::Script(script)) => call(script, args),
         None if args.get(1).is_some_and(|arg| arg.to_string_lossy().starts_with("kafka-")) => {
-            Called::Program(report_unknown_tool, args)
+            Invocation::Program(report_unknown_tool, args)
         }
-        None => Called::Minikafka(args),
+        None => Invocation::Minikafka(args),
     }
 }
 
 /// Translates a script's command line into a `minikafka` command, or exits with the script's usage.
-fn call(script: &Script, mut args: Vec<OsString>) -> Called {
+fn call(script: &Script, mut args: Vec<OsString>) -> Invocation {
     let daemon = script.log_files.filter(|_| args.iter().any(|arg| arg == "-daemon"));
     if daemon.is_some() {
         args.retain(|arg| arg != "-daemon");
@@ -129,13 +129,13 @@ fn call(script: &Script, mut args: Vec<OsString>) -> Called {
         command.bin_name(format!("{name}{daemon}")).get_matches_from(&args);
     }
     if let Some(files) = daemon {
-        return Called::Daemon(args, files);
+        return Invocation::Daemon(args, files);
     }
 
     let log = script.log_files.zip(daemon::log_dir()).map(|(files, directory)| directory.join(files.log));
     let log = log.into_iter().flat_map(|path| ["--log-file".into(), path.into_os_string()]);
     args.splice(1..1, script.command.iter().map(OsString::from).chain(log));
-    Called::Minikafka(args)
+    Invocation::Minikafka(args)
 }
 
 /// Reports that minikafka lacks a script, and suggests an alternative.
@@ -217,10 +217,10 @@ mod tests {
     #[test]
     fn program_name_selects_the_command() {
         let args = |line: &str| match resolve(line.split(' ').map(OsString::from).collect()) {
-            Called::Minikafka(args) => {
+            Invocation::Minikafka(args) => {
                 args.iter().map(|arg| arg.to_string_lossy()).collect::<Vec<_>>().join(" ")
             }
-            Called::Program(..) | Called::Daemon(..) => "another program".to_owned(),
+            Invocation::Program(..) | Invocation::Daemon(..) => "another program".to_owned(),
         };
         assert_eq!(
             args("/opt/kafka/bin/kafka-storage.sh info -c x"),

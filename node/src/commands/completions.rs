@@ -55,7 +55,7 @@ pub(crate) fn print_script(shell: Shell) -> ExitCode {
 /// Prints the completions for a partial command line.
 pub(crate) fn complete(shell: Shell, line: &str) -> ExitCode {
     let line = Line::read(line);
-    for text in candidates(&line.words).iter().filter_map(|candidate| text(shell, &line, candidate)) {
+    for text in candidates(&line.args).iter().filter_map(|candidate| text(shell, &line, candidate)) {
         println!("{text}");
     }
     ExitCode::SUCCESS
@@ -64,7 +64,7 @@ pub(crate) fn complete(shell: Shell, line: &str) -> ExitCode {
 /// A command line up to the cursor.
 struct Line {
     /// The words without their quotes. `--option=value` is two words. The last word is the one to complete.
-    words: Vec<String>,
+    args: Vec<String>,
     /// The length in bytes of the last word's prefix that bash keeps. Bash replaces only the text after a colon, an
     /// equals sign or an open quote.
     prefix_len: usize,
@@ -75,7 +75,7 @@ struct Line {
 impl Line {
     /// Splits a command line into words, following the shell's rules for quotes and backslashes.
     fn read(text: &str) -> Self {
-        let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+        let (mut args, mut word, mut quote) = (Vec::new(), String::new(), None);
         let (mut after_break, mut after_quote) = (0, 0);
         let mut characters = text.chars();
         while let Some(character) = characters.next() {
@@ -85,7 +85,7 @@ impl Line {
                 (None, '"' | '\'') => (quote, after_quote) = (Some(character), word.len()),
                 (Some(open), _) if open == character => quote = None,
                 (None, _) if ends_word => {
-                    words.push(std::mem::take(&mut word));
+                    args.push(std::mem::take(&mut word));
                     after_break = 0;
                 }
                 (None, ':' | '=') => {
@@ -97,9 +97,9 @@ impl Line {
         }
 
         // Keep the last word even if it is empty, because the cursor is in it.
-        words.retain(|word| !word.is_empty());
-        words.push(word);
-        Self { words, prefix_len: if quote.is_some() { after_quote } else { after_break }, quote }
+        args.retain(|word| !word.is_empty());
+        args.push(word);
+        Self { args, prefix_len: if quote.is_some() { after_quote } else { after_break }, quote }
     }
 }
 
@@ -134,20 +134,20 @@ fn for_bash(word: &str, quote: Option<char>) -> Option<String> {
     (!word.contains(|character: char| special.contains(character))).then(|| word.to_owned())
 }
 
-fn candidates(words: &[String]) -> Vec<Candidate> {
-    let is_tool = |at: usize| words.len() > at + 1 && tools::is_tool(&names::name_of(words[at].as_ref()));
+fn candidates(args: &[String]) -> Vec<Candidate> {
+    let is_tool = |at: usize| args.len() > at + 1 && tools::is_tool(&names::name_of(args[at].as_ref()));
     let from = usize::from(!is_tool(0) && is_tool(1));
     if is_tool(from) {
-        let mut words = words[from..].to_vec();
-        words[0] = names::name_of(words[0].as_ref());
-        return tools::complete(&words);
+        let mut args = args[from..].to_vec();
+        args[0] = names::name_of(args[0].as_ref());
+        return tools::complete(&args);
     }
-    own_candidates(words)
+    own_candidates(args)
 }
 
 /// Returns the candidates for a command line of `minikafka` itself, rather than of a Kafka tool.
-fn own_candidates(words: &[String]) -> Vec<Candidate> {
-    let [_, before @ .., last] = words else { return Vec::new() };
+fn own_candidates(args: &[String]) -> Vec<Candidate> {
+    let [_, before @ .., last] = args else { return Vec::new() };
 
     // Descend to the innermost subcommand that has been typed.
     let root = Cli::command();
@@ -194,20 +194,20 @@ fn own_candidates(words: &[String]) -> Vec<Candidate> {
 mod tests {
     use super::*;
 
-    fn words(line: &str) -> Vec<String> {
-        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        candidates(&words).into_iter().map(|candidate| candidate.word).collect()
+    fn args(line: &str) -> Vec<String> {
+        let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        candidates(&args).into_iter().map(|candidate| candidate.word).collect()
     }
 
     #[test]
     fn commands_tools_and_options_are_completed() {
-        assert_eq!(words("minikafka zoo"), ["zookeeper"]);
-        assert_eq!(words("minikafka kafka-top"), ["kafka-topics"]);
-        assert_eq!(words("minikafka dev --bro"), ["--brokers"]);
-        assert_eq!(words("minikafka dev --log-format "), ["text", "json"]);
-        assert_eq!(words("minikafka completions z"), ["zsh"]);
-        let same = words("minikafka kafka-topics.sh --repl");
-        assert_eq!((same.len(), &same), (2, &words("/opt/bin/kafka-topics --repl")));
+        assert_eq!(args("minikafka zoo"), ["zookeeper"]);
+        assert_eq!(args("minikafka kafka-top"), ["kafka-topics"]);
+        assert_eq!(args("minikafka dev --bro"), ["--brokers"]);
+        assert_eq!(args("minikafka dev --log-format "), ["text", "json"]);
+        assert_eq!(args("minikafka completions z"), ["zsh"]);
+        let same = args("minikafka kafka-topics.sh --repl");
+        assert_eq!((same.len(), &same), (2, &args("/opt/bin/kafka-topics --repl")));
     }
 
     fn inserted(shell: Shell, line: &str, word: &str) -> Option<String> {
@@ -226,9 +226,9 @@ mod tests {
     #[test]
     fn command_line_is_split_into_words_with_shell_quoting_rules() {
         let line = Line::read(r#"tool  --server="a:1" --group my\ 'gr"#);
-        assert_eq!(line.words, ["tool", "--server", "a:1", "--group", "my gr"]);
+        assert_eq!(line.args, ["tool", "--server", "a:1", "--group", "my gr"]);
         assert_eq!((line.prefix_len, line.quote), (3, Some('\'')));
-        assert_eq!(Line::read("tool --topic=").words, ["tool", "--topic", ""]);
+        assert_eq!(Line::read("tool --topic=").args, ["tool", "--topic", ""]);
     }
 
     #[test]

@@ -101,7 +101,7 @@ async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
         .host
         .unwrap_or_else(|| if container::health::is_here() { "" } else { "127.0.0.1" }.to_owned());
     hosts.push(host.clone());
-    let site = Standalone {
+    let http_handler = Standalone {
         name: settings.name.unwrap_or_else(|| settings.client[SERVERS].clone()),
         remote: Arc::new(connect(settings.client)?),
         is_read_only: settings.is_read_only,
@@ -114,13 +114,13 @@ async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
     let listener =
         observe::bind(&host, port).map_err(|error| format!("Failed to bind to {host}:{port}: {error}"))?;
     let (scheme, address) = (if tls.is_some() { "https" } else { "http" }, listener.local_addr()?);
-    if site.users.is_none() && !address.ip().is_loopback() {
+    if http_handler.users.is_none() && !address.ip().is_loopback() {
         tracing::warn!(target: "minikafka", "The dashboard has no password, so anyone who can connect to it has the rights of its Kafka login");
     }
-    tracing::info!(target: "minikafka", "Dashboard: {scheme}://{address}{}/", site.base_path);
+    tracing::info!(target: "minikafka", "Dashboard: {scheme}://{address}{}/", http_handler.base_path);
 
     tokio::select! {
         stop = signals.next() => Ok(stop),
-        never = registry::http::serve(Arc::new(site), listener, tls) => match never {},
+        never = registry::http::serve(Arc::new(http_handler), listener, tls) => match never {},
     }
 }

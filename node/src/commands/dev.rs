@@ -72,13 +72,13 @@ pub(crate) struct Plan {
     /// Whether the cluster runs inside another program, such as a test, which handles its own signals.
     pub(crate) is_embedded: bool,
     /// The properties that the user has set. They apply to all nodes.
-    pub(crate) given: BTreeMap<String, String>,
+    pub(crate) properties: BTreeMap<String, String>,
 }
 
 impl Default for Plan {
     fn default() -> Self {
         let (host, data, brokers, zookeeper, metrics, steer) = Default::default();
-        let (racks, apis, given, from) = Default::default();
+        let (racks, apis, properties, from) = Default::default();
         Self {
             host,
             port: 0,
@@ -96,7 +96,7 @@ impl Default for Plan {
             security_protocol: SecurityProtocol::Plaintext,
             sasl_mechanism: None,
             is_embedded: false,
-            given,
+            properties,
         }
     }
 }
@@ -108,7 +108,7 @@ pub(crate) struct DevCluster {
     /// The first node. Its controller ports are still 0, because [`DevCluster::start`] binds them.
     first: Member,
     plan: Arc<Plan>,
-    place: Arc<DataDir>,
+    data_dir: Arc<DataDir>,
     /// The snapshot of `--from`.
     from: Option<Snapshot>,
     /// A notice to log before the bootstrap address.
@@ -128,12 +128,12 @@ impl DevCluster {
     pub(crate) fn new(mut plan: Plan) -> Result<Self, StartError> {
         // The snapshot and the security options modify the plan, so they come before the checks that read it.
         let from = read_snapshot(&mut plan)?;
-        let listeners = plan.given.get("listeners").map(String::as_str);
+        let listeners = plan.properties.get("listeners").map(String::as_str);
         let host = host_of(&plan, listeners)?;
         let notice = host::notice(&host, listeners);
         let (protocol, scram) = security::choose(plan.security_protocol, plan.sasl_mechanism.as_deref())
             .map_err(|why| StartError::Unsupported(format!("--sasl-mechanism: {why}")))?;
-        let access = security::protect(protocol, scram, &host, &mut plan.given)
+        let access = security::protect(protocol, scram, &host, &mut plan.properties)
             .map_err(|why| StartError::Unsupported(format!("--security-protocol: {why}")))?;
 
         // Without `--data`, use a temporary directory. An embedded cluster has no signal handler that could
@@ -151,7 +151,7 @@ impl DevCluster {
         data_dir.check_mode(plan.zookeeper.as_deref())?;
         let brokers = data_dir.brokers(plan.brokers)?;
         if brokers > 1
-            && let Some(why) = conflict(brokers, plan.port, &plan.given)
+            && let Some(why) = conflict(brokers, plan.port, &plan.properties)
         {
             return Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
         }
@@ -193,7 +193,7 @@ impl DevCluster {
             stops_cleanly: data_dir.is_durable(&config) || plan.zookeeper.is_some() && zookeeper.is_none(),
             first,
             plan: Arc::new(plan),
-            place: Arc::new(data_dir),
+            data_dir: Arc::new(data_dir),
             from,
             notice,
             runtime,
@@ -227,7 +227,7 @@ impl DevCluster {
         }
 
         // The control API keeps this closure, and also calls it to restart a node.
-        let (plan, data_dir) = (self.plan.clone(), self.place.clone());
+        let (plan, data_dir) = (self.plan.clone(), self.data_dir.clone());
         let launch = move |slot: &Arc<Slot>| {
             // A single node may take its id from `node.id`, so the id does not give its position.
             let index = if first.brokers == 1 { 0 } else { slot.id().abs_diff(first.first_id) };
@@ -238,7 +238,7 @@ impl DevCluster {
         self.steering.start_from(self.from.clone(), Arc::new(launch)).await
     }
 
-    fn stop_in_order(&mut self) {
+    fn stop_cleanly(&mut self) {
         self.stops_cleanly = true;
     }
 }
@@ -271,7 +271,7 @@ fn read_snapshot(plan: &mut Plan) -> Result<Option<Snapshot>, StartError> {
 fn first_id(plan: &Plan, stored: Option<i32>, brokers: u32) -> Result<i32, String> {
     let id = plan.first_broker_id.or(stored).unwrap_or(1);
     let highest = i32::MAX - (brokers - 1).cast_signed();
-    let property = ["node.id", "broker.id"].into_iter().find(|key| plan.given.contains_key(*key));
+    let property = ["node.id", "broker.id"].into_iter().find(|key| plan.properties.contains_key(*key));
     let why = match (property, stored) {
         (Some(_), _) if plan.first_broker_id.is_none() => return Ok(1),
         (Some(key), _) => format!("{key} is also set. Remove one of them"),
@@ -324,7 +324,7 @@ fn setup(
     access: Access,
 ) -> Result<(Setup, NodeConfig), StartError> {
     let data = data_dir.of_node(1).display().to_string();
-    let mut properties = properties_of(first, &data, plan.given.clone());
+    let mut properties = properties_of(first, &data, plan.properties.clone());
     let own = start::prepare(&mut properties, plan.metrics.as_deref())?;
     let mut config = NodeConfig::new(StaticConfig::new(properties)?)?;
     keep_data_dir_unsplit(&mut config, &data);
@@ -345,9 +345,12 @@ fn setup(
         && first.brokers > 1
         && is_throw_away
         && plan.from.is_none()
-        && security::lets_nobody_in(&plan.given)
+        && security::denies_anonymous(&plan.properties)
     {
-        return Err(StartError::Unsupported(format!("authorizer.class.name: {}", security::NOBODY)));
+        return Err(StartError::Unsupported(format!(
+            "authorizer.class.name: {}",
+            security::ANONYMOUS_DENIED
+        )));
     }
 
     let setup = Setup {
@@ -572,7 +575,7 @@ fn run_node(
     slot: Option<&Arc<Slot>>,
 ) -> Result<(), StartError> {
     let data = data_dir.of_node(member.number).display().to_string();
-    let mut properties = properties_of(member, &data, plan.given.clone());
+    let mut properties = properties_of(member, &data, plan.properties.clone());
     // Only one node can bind the address of `--metrics`, so the others keep their default. `off` applies to all.
     let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");
     let own = start::prepare(&mut properties, metrics)?;
@@ -783,8 +786,8 @@ mod tests {
             metadata: raft(),
         };
         let told = |listeners: Option<&str>| {
-            let given = listeners.map(|listeners| ("listeners".to_owned(), listeners.to_owned()));
-            defaults(&member, "data", &given.into_iter().collect())["advertised.listeners"].clone()
+            let properties = listeners.map(|listeners| ("listeners".to_owned(), listeners.to_owned()));
+            defaults(&member, "data", &properties.into_iter().collect())["advertised.listeners"].clone()
         };
         assert_eq!(told(None), "PLAINTEXT://localhost:9092");
         assert_eq!(told(Some("A://127.0.0.1:1,B://0.0.0.0:2")), "A://127.0.0.1:1,B://localhost:2");
@@ -803,8 +806,8 @@ mod tests {
             metadata: raft(),
         };
         let listeners = |key: &str, value: &str| {
-            let given = BTreeMap::from([(key.to_owned(), value.to_owned())]);
-            let config = configure(properties_of(&member, "data", given)).unwrap();
+            let properties = BTreeMap::from([(key.to_owned(), value.to_owned())]);
+            let config = configure(properties_of(&member, "data", properties)).unwrap();
             config.listeners.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
         };
         let both = "PLAINTEXT://:9092,CONTROLLER://127.0.0.1:0";
@@ -830,7 +833,7 @@ mod tests {
         for id in [-1, i32::MAX - 1] {
             assert!(first_id(&plan(Some(id)), None, 3).unwrap_err().contains("between 0 and"));
         }
-        let with_property = |id| Plan { given: [("broker.id".into(), "5".into())].into(), ..plan(id) };
+        let with_property = |id| Plan { properties: [("broker.id".into(), "5".into())].into(), ..plan(id) };
         assert!(first_id(&with_property(None), Some(5), 1).is_ok());
         assert!(first_id(&with_property(Some(0)), None, 1).unwrap_err().contains("broker.id is also set"));
     }

@@ -29,14 +29,14 @@ use crate::node::random_id;
 pub(crate) enum FormatError {
     /// The options are invalid, or the directories belong to another node.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// A file cannot be read or written.
     #[error(transparent)]
     Io(#[from] StorageError),
 }
 
 fn reject<T>(why: impl Into<String>) -> Result<T, FormatError> {
-    Err(FormatError::Refused(why.into()))
+    Err(FormatError::Rejected(why.into()))
 }
 
 /// Every directory of a node, sorted by name.
@@ -65,7 +65,7 @@ pub(crate) fn by_options(
 
     let mut credentials = Vec::new();
     for text in &options.add_scram {
-        credentials.push(scram::parse(text, random_id().as_bytes()).map_err(FormatError::Refused)?);
+        credentials.push(scram::parse(text, random_id().as_bytes()).map_err(FormatError::Rejected)?);
     }
     if !credentials.is_empty() && !version.is_scram_supported() {
         return reject("SCRAM is only supported in metadata.version 3.5-IV2 or later.");
@@ -117,7 +117,7 @@ pub(crate) fn id_on_disk(directories: &[PathBuf]) -> Result<Option<String>, Form
         match std::fs::read(&file) {
             Ok(text) => {
                 let properties = MetaProperties::parse(&text)
-                    .map_err(|reason| FormatError::Refused(format!("{}: {reason}", file.display())))?;
+                    .map_err(|reason| FormatError::Rejected(format!("{}: {reason}", file.display())))?;
                 if properties.cluster_id.is_some() {
                     return Ok(properties.cluster_id);
                 }
@@ -271,7 +271,7 @@ fn voter(id: i32, host: &str, port: u16, directory_id: Uuid, listener: &str) -> 
 fn parse_voters(text: &str, listener: &str) -> Result<VoterSet, FormatError> {
     let mut voters: Vec<Voter> = Vec::new();
     for entry in text.trim().split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
-        let parsed = parse_voter(entry, listener).map_err(|why| FormatError::Refused(why.to_owned()))?;
+        let parsed = parse_voter(entry, listener).map_err(|why| FormatError::Rejected(why.to_owned()))?;
         if voters.iter().any(|other| other.key.id == parsed.key.id) {
             return reject(format!("Node id {} was specified more than once.", parsed.key.id));
         }
@@ -414,7 +414,7 @@ fn check_directories<'a>(
 
         // Check the ids even with `ignore`, so that one node's directories never belong to different clusters.
         let properties = MetaProperties::parse(&text)
-            .map_err(|reason| FormatError::Refused(format!("{}: {reason}", file.display())))?;
+            .map_err(|reason| FormatError::Rejected(format!("{}: {reason}", file.display())))?;
         if let Some(read) = properties.cluster_id.filter(|read| read != cluster_id) {
             return reject(format!(
                 "Invalid cluster.id in: {}. Expected {cluster_id}, but read {read}",

@@ -52,7 +52,7 @@ enum MigrateError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     #[error(transparent)]
     Dirs(#[from] OpenError),
     #[error(transparent)]
@@ -95,7 +95,7 @@ fn ensemble(options: &MigrateOptions, config: &NodeConfig) -> Result<(Ensemble, 
     let ensemble = Ensemble {
         connect: parse_connect(&options.zookeeper)?,
         session_timeout: SESSION_TIMEOUT,
-        security: security.map_err(MigrateError::Refused)?,
+        security: security.map_err(MigrateError::Rejected)?,
     };
     Ok((ensemble, tokio::runtime::Builder::new_current_thread().enable_all().build()?))
 }
@@ -103,10 +103,10 @@ fn ensemble(options: &MigrateOptions, config: &NodeConfig) -> Result<(Ensemble, 
 fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     let config = read_config(&options.config)?;
     if config.mode != Mode::KRaft {
-        return Err(MigrateError::Refused(needs_kraft(&config)));
+        return Err(MigrateError::Rejected(needs_kraft(&config)));
     }
     let voters =
-        initial_voters(&config, &options.quorum).map_err(|e| MigrateError::Refused(e.to_string()))?;
+        initial_voters(&config, &options.quorum).map_err(|e| MigrateError::Rejected(e.to_string()))?;
     let dirs = Dirs::open(&config)?;
 
     let (ensemble, runtime) = ensemble(options, &config)?;
@@ -183,10 +183,10 @@ fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<
         let why = format!(
             "node.id={id} belongs to a broker with data. A controller-only node needs a different id."
         );
-        return Err(MigrateError::Refused(why));
+        return Err(MigrateError::Rejected(why));
     }
     if let Some(path) = config.log_dirs.iter().find(|path| !dirs.is_known(path)) {
-        return Err(MigrateError::Refused(format!(
+        return Err(MigrateError::Rejected(format!(
             "Broker {id} has data, but not in {path}. Check log.dirs. If the directory's disk is not \
              mounted, mount it. If the directory is new, add it after the migration."
         )));
@@ -197,11 +197,11 @@ fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<
     if missing.is_empty() {
         return Ok(());
     }
-    Err(MigrateError::Refused(format!(
+    Err(MigrateError::Rejected(format!(
         "Broker {id} has partitions that are in none of its directories: {}. log.dirs must list every \
          directory that the broker used in ZooKeeper mode. If one is permanently lost, start the broker \
          without it in ZooKeeper mode before the migration.",
-        replicas::name_some(&missing)
+        replicas::summarize(&missing)
     )))
 }
 
@@ -273,7 +273,7 @@ fn undo(options: &MigrateOptions) -> Result<(), MigrateError> {
     if config.mode != Mode::KRaft {
         let why = "The properties file is for ZooKeeper mode. Use the one for KRaft mode, which names the \
              controllers: a rollback is possible only if none of them is running.";
-        return Err(MigrateError::Refused(why.to_owned()));
+        return Err(MigrateError::Rejected(why.to_owned()));
     }
 
     // Before changing anything, check that this is the right cluster and that it has not started in KRaft mode.
@@ -281,7 +281,7 @@ fn undo(options: &MigrateOptions) -> Result<(), MigrateError> {
     let (ensemble, runtime) = ensemble(options, &config)?;
     dirs.verify(&runtime.block_on(migration::cluster_id(&ensemble))?, None)?;
     if let Some(address) = runtime.block_on(controllers::running(&config)) {
-        return Err(MigrateError::Refused(format!(
+        return Err(MigrateError::Rejected(format!(
             "The controller at {address} is running, so the cluster has already started in KRaft mode. \
              Rolling this node back would create a second cluster with the same topics. Start it in KRaft \
              mode too."

@@ -18,7 +18,7 @@ use settings::{own_keys, providers};
 use crate::cli::StartOptions;
 use crate::commands::format::FormatError;
 use crate::config::certificate_watcher::CertificateWatcher;
-use crate::config::own_keys::{OwnKeys, take_auto_create_wait, take_memory_limit, take_reserved_space};
+use crate::config::own_keys::{OwnProperties, take_auto_create_wait, take_memory_limit, take_reserved_space};
 use crate::config::typos;
 use crate::listener_security::{classes, ignored_keys};
 use crate::log_dirs::{self, OpenDirs, OpenError};
@@ -98,7 +98,7 @@ pub(crate) fn run_translated(mut properties: BTreeMap<String, String>) -> ExitCo
     serving().map_or_else(|e| fail(&e), ExitCode::from)
 }
 
-fn serve(mut config: NodeConfig, own: &OwnKeys) -> Result<u8, StartError> {
+fn serve(mut config: NodeConfig, own: &OwnProperties) -> Result<u8, StartError> {
     config.accepts_4_1_upgrades = own.accepts_4_1_upgrades.unwrap_or(false);
     let (dirs, cluster) = join(&mut config)?;
     Ok(node::run(config, dirs, cluster, own, None, None)?.exit_code())
@@ -127,14 +127,14 @@ pub(crate) fn join(config: &mut NodeConfig) -> Result<(OpenDirs, Cluster), Start
 pub(crate) fn prepare(
     properties: &mut BTreeMap<String, String>,
     metrics: Option<&str>,
-) -> Result<OwnKeys, StartError> {
+) -> Result<OwnProperties, StartError> {
     // The watcher comes first, because it needs the placeholders to resolve them again on each reload.
     let watcher = CertificateWatcher::take(properties).map_err(ConfigError::Invalid)?;
     providers::resolve(properties).map_err(|e| ConfigError::Invalid(e.to_string()))?;
     let reserved_space = take_reserved_space(properties).map_err(ConfigError::Invalid)?;
     let memory_limit = take_memory_limit(properties).map_err(ConfigError::Invalid)?;
     let auto_create_wait = take_auto_create_wait(properties).map_err(ConfigError::Invalid)?;
-    Ok(OwnKeys::take(properties, metrics, watcher, reserved_space, memory_limit, auto_create_wait)?)
+    Ok(OwnProperties::take(properties, metrics, watcher, reserved_space, memory_limit, auto_create_wait)?)
 }
 
 /// Validates the properties, and logs warnings about them.

@@ -163,7 +163,7 @@ type Server = (OtherProcess, Vec<OsString>);
 
 fn servers(is_match: fn(&[String]) -> bool) -> Vec<Server> {
     let server = |process: OtherProcess| {
-        let command_line = names::as_minikafka(&process.words)?;
+        let command_line = names::as_minikafka(&process.args)?;
         let texts: Vec<String> = command_line.iter().skip(1).map(|arg| name_of(arg)).collect();
         is_match(&texts).then_some((process, command_line))
     };

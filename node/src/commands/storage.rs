@@ -29,7 +29,7 @@ pub(crate) fn run(sources: Sources, command: &StorageCommand) -> ExitCode {
         StorageCommand::Info { config } => read_config(config, sources).map(|config| info(&config)),
         StorageCommand::Format(options) => read_config(&options.config, sources).and_then(|mut config| {
             if config.mode != Mode::KRaft {
-                return Err(FormatError::Refused(LEGACY_FORMAT.to_owned()).into());
+                return Err(FormatError::Rejected(LEGACY_FORMAT.to_owned()).into());
             }
             container::packaged::allow_dynamic_quorum(&mut config, options);
             let options = container::with_id_on_disk(&config, options);

@@ -34,7 +34,7 @@ enum ServerError {
     Container(#[from] container::ContainerError),
     /// The user has to change something outside of the container.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The runtime or a signal handler cannot be created.
     #[error(transparent)]
     System(#[from] std::io::Error),

@@ -13,7 +13,7 @@ use crate::process::limits::MIN_MEMORY_BYTES;
 
 /// The values of minikafka's own properties.
 #[derive(Default)]
-pub(crate) struct OwnKeys {
+pub(crate) struct OwnProperties {
     /// The addresses for metrics and health.
     pub(crate) metrics: Vec<MetricsListener>,
     /// Whether a listener without an advertised host advertises the address that the client connected to.
@@ -30,7 +30,7 @@ pub(crate) struct OwnKeys {
     pub(crate) certificate_watcher: Option<CertificateWatcher>,
 }
 
-impl OwnKeys {
+impl OwnProperties {
     /// Extracts the own properties that are not passed as arguments. `metrics` is the value of `--metrics`, which
     /// overrides [`METRICS_LISTENER`].
     ///

@@ -10,7 +10,7 @@ use metadata::config::node::NodeConfig;
 use storage::dirs::{DirError, LogDir, MetaProperties, check_versions};
 use uuid::Uuid;
 
-use super::{OpenDirs, OpenError, refuse, verify_ids};
+use super::{OpenDirs, OpenError, reject, verify_ids};
 
 /// The locked directories of a broker that may not know its id yet.
 pub(crate) struct UnclaimedDirs(Vec<(LogDir, Option<MetaProperties>)>);
@@ -45,7 +45,7 @@ fn open_one(path: &str) -> Result<(LogDir, Option<MetaProperties>), OpenError> {
     let dir = LogDir::open(Path::new(path))?;
     let properties = dir.meta_properties()?;
     if properties.as_ref().is_some_and(|properties| properties.version != 0) {
-        return refuse(format!(
+        return reject(format!(
             "Found unexpected version in {path}/meta.properties. ZK-based brokers that are not migrating \
              only support version 0. This directory is formatted for KRaft mode. If `minikafka migrate` has \
              converted it, run `minikafka migrate --undo`, which is possible until the first start in KRaft \

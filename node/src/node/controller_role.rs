@@ -14,7 +14,7 @@ use metadata::authorizer::Requester;
 use metadata::config::StaticConfig;
 use metadata::image::ConfigResource;
 use net::tasks::Tasks;
-use net::{ConnectionInfo, Kept, Leniency, Outbox, Reception, RequestOutcome, Service};
+use net::{ConnectionInfo, ConnectionSetup, Leniency, Outbox, RequestOutcome, RetainedMemory, Service};
 use protocol::old_versions::{Translation, is_old};
 use protocol::records::UserScramCredentialRecord;
 use protocol::request::{HeaderView, RequestHeader};
@@ -40,7 +40,7 @@ pub(crate) struct ControllerConnectionState {
     retained_bytes: usize,
 }
 
-impl Reception for ControllerService {
+impl ConnectionSetup for ControllerService {
     fn open(&self, info: &ConnectionInfo) -> ControllerConnectionState {
         let requester = Requester { principal: info.principal.clone(), host: info.peer.ip() };
         ControllerConnectionState {
@@ -101,7 +101,7 @@ impl Service for ControllerService {
                 &mut response,
             );
             push_frame(out, &response);
-            return RequestOutcome::Answered;
+            return RequestOutcome::Responded;
         }
 
         // Authentication, if the listener requires any, has already completed, so a SASL request is an error here.
@@ -115,7 +115,7 @@ impl Service for ControllerService {
         state.retained_bytes = frame.len() + decoded;
 
         // Track heartbeat connections, so that the controller can probe a broker when its last one closes.
-        state.broker = self.handle.note_heartbeat(&header, body, state.broker.take());
+        state.broker = self.handle.record_heartbeat(&header, body, state.broker.take());
 
         // Handle the request asynchronously. If the handler fails, returning `None` closes the connection.
         let body = Bytes::copy_from_slice(body);
@@ -143,18 +143,18 @@ impl Service for ControllerService {
         }))
     }
 
-    fn kept(&self, state: &mut ControllerConnectionState) -> Kept {
-        Kept::bytes(state.retained_bytes)
+    fn retained(&self, state: &mut ControllerConnectionState) -> RetainedMemory {
+        RetainedMemory::bytes(state.retained_bytes)
     }
 }
 
 /// Responds to a SASL request on a connection that needs no further authentication.
 fn reject_sasl_request(frame: &[u8], out: &mut Outbox) -> RequestOutcome {
     let header = HeaderView::parse(frame).ok();
-    match header.as_ref().and_then(security::sasl::server::answer_out_of_place) {
+    match header.as_ref().and_then(security::sasl::server::illegal_state_response) {
         Some(response) => {
             push_frame(out, &response);
-            RequestOutcome::Answered
+            RequestOutcome::Responded
         }
         None => RequestOutcome::Close("cannot respond to a SASL request".to_owned()),
     }
@@ -196,8 +196,8 @@ impl ControllerChannel for ControllerLink {
         })
     }
 
-    fn lost_touch(&self) -> std::pin::Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        Box::pin(self.active.lost_touch())
+    fn connection_lost(&self) -> std::pin::Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(self.active.connection_lost())
     }
 }
 

@@ -15,7 +15,7 @@ struct ObservedSource {
 }
 
 /// Wraps `source`, so that `slot` is notified of every metadata change.
-pub(crate) fn tell(slot: Arc<Slot>, source: Box<dyn MetadataSource>) -> Box<dyn MetadataSource> {
+pub(crate) fn notify_slot(slot: Arc<Slot>, source: Box<dyn MetadataSource>) -> Box<dyn MetadataSource> {
     Box::new(ObservedSource { source, slot })
 }
 

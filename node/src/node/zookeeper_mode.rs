@@ -138,7 +138,8 @@ pub(crate) async fn start(
     // Pass znode changes to the broker. `ZkMetadata` owns `ZkBroker`, which owns the observer, so the observer needs
     // a weak reference. A cycle would keep both, and the runtime, alive after the node stops.
     let known = Arc::new(zk_metadata.clone());
-    let (follower, weak_metadata, update_lock) = (member.clone(), Arc::downgrade(&known), zk_metadata.turn());
+    let (follower, weak_metadata, update_lock) =
+        (member.clone(), Arc::downgrade(&known), zk_metadata.read_lock());
     let advertiser = Advertiser {
         node_id: config.node_id,
         fixed: config.properties.clone(),
@@ -234,13 +235,13 @@ impl ControllerChannel for MemberLink {
         })
     }
 
-    fn answer_here(&self, request: Bytes) -> ControllerCall {
+    fn call_local(&self, request: Bytes) -> ControllerCall {
         let (channel, timeout) = (self.channel.clone(), self.timeout);
-        Box::pin(async move { to_controller_response(channel.answer_here(request, timeout).await) })
+        Box::pin(async move { to_controller_response(channel.call_local(request, timeout).await) })
     }
 
-    fn lost_touch(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        Box::pin(self.channel.lost_touch())
+    fn connection_lost(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(self.channel.connection_lost())
     }
 
     fn registered_epoch(&self) -> Option<i64> {

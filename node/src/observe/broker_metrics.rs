@@ -369,7 +369,7 @@ fn write_sessions(text: &mut Text, snapshot: &Snapshot) {
     text.counter(
         "minikafka_fetch_session_refusals_total",
         "Fetch requests that got no session because the cache was full.",
-        snapshot.fetch_session_refusals,
+        snapshot.fetch_session_rejections,
     );
 
     let mut family = text.family(

@@ -80,14 +80,14 @@ fn write_transactions(text: &mut Text, transactions: &TransactionSnapshot) {
     text.counter(
         "kafka_server_addpartitionstotxnmanager_verificationfailurerate_total",
         "Transaction verifications that failed.",
-        verifications.refused,
+        verifications.rejected,
     );
     text.family(
         "kafka_server_addpartitionstotxnmanager_verificationtimems",
         Kind::Summary,
         "Time taken to verify that a partition belongs to a transaction, in ms.",
     )
-    .summary(&[], verifications.time.as_secs_f64() * 1e3, verifications.answered);
+    .summary(&[], verifications.time.as_secs_f64() * 1e3, verifications.completed);
 }
 
 fn write_shares(text: &mut Text, shares: &ShareSnapshot) {

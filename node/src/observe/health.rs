@@ -26,7 +26,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 const START_GRACE_PERIOD: Duration = Duration::from_secs(4);
 
 /// The result of a health check.
-pub(super) struct HealthVerdict {
+pub(super) struct HealthResult {
     good: &'static str,
     bad: &'static str,
     /// The problems found. Empty if the check passed.
@@ -37,7 +37,7 @@ pub(super) struct HealthVerdict {
     waits_for: Vec<String>,
 }
 
-impl HealthVerdict {
+impl HealthResult {
     /// Returns the body of the HTTP response.
     pub(super) fn to_json(&self) -> String {
         let status = if self.reasons.is_empty() { self.good } else { self.bad };
@@ -53,7 +53,7 @@ impl HealthVerdict {
 }
 
 /// Checks that the node's runtimes and its controller respond.
-pub(super) async fn live(observed: &Observed) -> HealthVerdict {
+pub(super) async fn live(observed: &Observed) -> HealthResult {
     let controller = async {
         match observed.controller.get() {
             None => None,
@@ -70,7 +70,7 @@ pub(super) async fn live(observed: &Observed) -> HealthVerdict {
         controller,
     );
     let reasons = [data, control, controller].into_iter().flatten().collect();
-    HealthVerdict { good: "live", bad: "not live", reasons, session: None, waits_for: Vec::new() }
+    HealthResult { good: "live", bad: "not live", reasons, session: None, waits_for: Vec::new() }
 }
 
 /// Checks that a runtime runs a new task.
@@ -89,7 +89,7 @@ fn stuck(name: &str) -> String {
 }
 
 /// Checks that clients can use the node.
-pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
+pub(super) async fn ready(observed: &Observed) -> HealthResult {
     let (mut reasons, mut waits_for) = (Vec::new(), Vec::new());
     match observed.controller.get() {
         None => reasons.push("the controller is not started".to_owned()),
@@ -131,7 +131,7 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
         });
     }
 
-    HealthVerdict {
+    HealthResult {
         good: "ready",
         bad: "not ready",
         reasons,
@@ -144,7 +144,7 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
 /// then move on to the next node.
 ///
 /// The first success is final. Otherwise, falling behind under load could take all brokers out of service at once.
-pub(super) async fn caught_up(observed: &Observed) -> HealthVerdict {
+pub(super) async fn caught_up(observed: &Observed) -> HealthResult {
     let mut result = ready(observed).await;
     if result.reasons.is_empty() && !observed.has_caught_up.load(Ordering::Relaxed) {
         match observed.probe.replicas_out_of_sync() {
@@ -170,9 +170,9 @@ pub(super) async fn peer_problems(observed: &Observed) -> Vec<String> {
     }
 
     let image = observed.probe.image().unwrap_or_else(|| Arc::unwrap_or_clone(controller.image()));
-    let refusals = access.refusals(&image, raft.and_then(|raft| raft.leader_id)).await;
-    observed.is_accepted.fetch_or(refusals.is_empty(), Ordering::Relaxed);
-    refusals
+    let rejections = access.rejections(&image, raft.and_then(|raft| raft.leader_id)).await;
+    observed.is_accepted.fetch_or(rejections.is_empty(), Ordering::Relaxed);
+    rejections
 }
 
 #[cfg(test)]

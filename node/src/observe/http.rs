@@ -22,7 +22,7 @@ use tokio_util::net::Listener;
 use tokio_util::sync::CancellationToken;
 
 use super::Observed;
-use super::health::{self, HealthVerdict};
+use super::health::{self, HealthResult};
 
 /// The maximum number of concurrent connections.
 const CONNECTIONS_MAX: usize = 64;
@@ -140,7 +140,7 @@ fn has_parameter(request: &Request<Incoming>, name: &str) -> bool {
     request.uri().query().unwrap_or_default().split('&').any(|pair| pair.split('=').next() == Some(name))
 }
 
-fn health_response(result: &HealthVerdict) -> Response<Full<Bytes>> {
+fn health_response(result: &HealthResult) -> Response<Full<Bytes>> {
     let status = if result.reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     response(status, JSON, result.to_json())
 }

@@ -69,7 +69,7 @@ impl PeerAccess {
     }
 
     /// Returns the reasons why this node cannot work with its peers, if any. `leader` is the quorum's leader.
-    pub(super) async fn refusals(&self, image: &MetadataImage, leader: Option<i32>) -> Vec<String> {
+    pub(super) async fn rejections(&self, image: &MetadataImage, leader: Option<i32>) -> Vec<String> {
         let cluster = &image.cluster;
         let is_other = |id: &i32| *id != self.node_id;
         let has_other_brokers = cluster.brokers.keys().any(is_other);

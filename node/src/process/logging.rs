@@ -100,7 +100,7 @@ pub(crate) fn log_release() {
 }
 
 /// Adds the node id to every line that a node logs from now on.
-pub(crate) fn name_nodes() {
+pub(crate) fn include_node_ids() {
     HAS_SEVERAL_NODES.store(true, Ordering::Relaxed);
 }
 

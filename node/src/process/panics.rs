@@ -10,7 +10,7 @@ use std::panic;
 const STATUS: i32 = 101;
 
 /// From now on, a panic ends the process unless it is contained.
-pub(crate) fn end_the_process() {
+pub(crate) fn exit_on_panic() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         if net::process::Process::current().is_some_and(|process| process.is_killed()) {
@@ -58,7 +58,7 @@ mod tests {
     #[test]
     #[ignore = "another test runs it in its own process"]
     fn child_process_panics_in_a_background_task() {
-        end_the_process();
+        exit_on_panic();
         let runtime = Runtime::new().unwrap();
         runtime.spawn(async { panic!("on purpose") });
         runtime.block_on(std::future::pending::<()>());
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     #[ignore = "another test runs it in its own process"]
     fn child_process_survives_a_panic_in_a_connection_task() {
-        end_the_process();
+        exit_on_panic();
         let runtime = Runtime::new().unwrap();
         let failed = runtime.spawn(net::tasks::contained(async { panic!("on purpose") }));
         assert!(runtime.block_on(failed).unwrap_err().is_panic());

@@ -87,8 +87,8 @@ fn jars(shell: &Shell, dir: &Path, version: &str) -> Result<(), Failed> {
 fn classes(shell: &Shell, home: &Path) -> Result<(), Failed> {
     let ours = shell.root().join("tests/compat/apache-kafka");
     let mut sources = vec![ours.join("META-INF/services/org.junit.jupiter.api.extension.Extension")];
-    for folder in ["shim", "kafka/server", "org/apache/kafka/security/minikdc"] {
-        sources.extend(java_files(&ours.join(folder))?);
+    for directory in ["shim", "kafka/server", "org/apache/kafka/security/minikdc"] {
+        sources.extend(java_files(&ours.join(directory))?);
     }
     let absent = ours.join("Absent.java");
     let inputs: Vec<&Path> = sources.iter().chain([&absent]).map(PathBuf::as_path).collect();
@@ -99,11 +99,11 @@ fn classes(shell: &Shell, home: &Path) -> Result<(), Failed> {
         let generated = dir.join("AbsentBroker.java");
         fs::write(&generated, text).map_err(|e| Failed(format!("{}: {e}", generated.display())))?;
         let out = dir.display().to_string();
-        let mut words = vec!["-nowarn", "-proc:none", "-Xlint:none", "-d", &out, "-cp", &class_path];
+        let mut args = vec!["-nowarn", "-proc:none", "-Xlint:none", "-d", &out, "-cp", &class_path];
         let files: Vec<String> =
             sources[1..].iter().chain([&generated]).map(|path| path.display().to_string()).collect();
-        words.extend(files.iter().map(String::as_str));
-        shell.run("javac", &words)?;
+        args.extend(files.iter().map(String::as_str));
+        shell.run("javac", &args)?;
         shell.run("cp", &["-r", &ours.join("META-INF").display().to_string(), &out])
     })
 }

@@ -69,8 +69,8 @@ pub(super) fn test_bare(docker: &Docker<'_>) -> Result<(), Failed> {
         return Ok(());
     }
     let port = "127.0.0.1:9092:9092";
-    let words = ["run", "-d", "--name", NAME, "--health-interval", "200ms", "-p", port, BARE];
-    docker.read(&words)?;
+    let args = ["run", "-d", "--name", NAME, "--health-interval", "200ms", "-p", port, BARE];
+    docker.read(&args)?;
     let _container = Container(docker);
     wait_until_healthy(docker)?;
     Client::Host.write(docker, "localhost:9092", "greetings")?;
@@ -157,14 +157,14 @@ fn starts_as_people_run_it(docker: &Docker<'_>) -> Result<(), Failed> {
 /// A wrong setting ends the container with one line that says what to do.
 fn says_what_is_wrong(docker: &Docker<'_>) -> Result<(), Failed> {
     // The engine makes the folder, for root.
-    let folder = format!("{}:/var/lib/kafka/data", docker.shell.setup_dir().join("folder-of-root").display());
+    let dir = format!("{}:/var/lib/kafka/data", docker.shell.setup_dir().join("folder-of-root").display());
     let cases: [(&[&str], &str); 5] = [
         (&["-v", "/mnt/shared/config/server.properties"], "Mount a file that exists"),
         (
             &["-e", "CUSTOM_INIT_SCRIPT=echo num.partitions=x >> $KAFKA_HOME/config/server.properties"],
             "num.partitions",
         ),
-        (&["-v", &folder], "chown -R 1000"),
+        (&["-v", &dir], "chown -R 1000"),
         (&["-e", "KAFKA_LISTENERS=PLAINTEXT:9092"], "Unable to parse PLAINTEXT:9092"),
         (&["-e", "KAFKA_NUM_PARTITIONS=many"], "num.partitions"),
     ];

@@ -27,11 +27,11 @@ pub(crate) struct Docker<'a> {
 impl<'a> Docker<'a> {
     /// Finds the running engine, or installs and starts one.
     pub(crate) fn start(shell: &'a Shell) -> Result<Self, Failed> {
-        if !answers() && !has("dockerd") {
+        if !responses() && !has("dockerd") {
             setup::install(shell, &["docker.io"])?;
         }
         // On a machine with systemd, the installation starts the engine.
-        let own = if answers() { None } else { Some(start_engine(shell)?) };
+        let own = if responses() { None } else { Some(start_engine(shell)?) };
         // From here on, a failure also ends the engine.
         let mut docker = Self { shell, own, compose: Vec::new() };
         docker.compose = compose(shell)?;
@@ -39,19 +39,19 @@ impl<'a> Docker<'a> {
     }
 
     /// Runs a command of `docker`.
-    pub(super) fn run(&self, words: &[&str]) -> Result<(), Failed> {
-        self.shell.run(client(), words)
+    pub(super) fn run(&self, args: &[&str]) -> Result<(), Failed> {
+        self.shell.run(client(), args)
     }
 
     /// Builds an image. The builder is BuildKit: the older one makes every stage, even those that nobody needs.
-    pub(super) fn build(&self, words: &[&str]) -> Result<(), Failed> {
-        let words: Vec<&str> = ["build", "-q"].iter().chain(words).copied().collect();
-        self.shell.run_with(&[("DOCKER_BUILDKIT", "1")], client(), &words)
+    pub(super) fn build(&self, args: &[&str]) -> Result<(), Failed> {
+        let args: Vec<&str> = ["build", "-q"].iter().chain(args).copied().collect();
+        self.shell.run_with(&[("DOCKER_BUILDKIT", "1")], client(), &args)
     }
 
     /// Runs a command of `docker`, and returns its output.
-    pub(super) fn read(&self, words: &[&str]) -> Result<String, Failed> {
-        Ok(self.shell.read(client(), words)?.trim().to_owned())
+    pub(super) fn read(&self, args: &[&str]) -> Result<String, Failed> {
+        Ok(self.shell.read(client(), args)?.trim().to_owned())
     }
 
     /// Whether there is an image with this name.
@@ -65,10 +65,10 @@ impl<'a> Docker<'a> {
     }
 
     /// Runs a command of docker compose for this file.
-    pub(super) fn compose(&self, file: &str, words: &[&str]) -> Result<(), Failed> {
+    pub(super) fn compose(&self, file: &str, args: &[&str]) -> Result<(), Failed> {
         let mut all: Vec<&str> = self.compose.iter().map(String::as_str).collect();
         all.extend(["-p", PROJECT, "-f", file]);
-        all.extend(words);
+        all.extend(args);
         // The usual port of the third broker is one that Linux can give to an outgoing connection at any time.
         self.shell.run_with(&[("SECRETS", &self.secrets()), ("BROKER_3_PORT", "31092")], all[0], &all[1..])
     }
@@ -112,7 +112,7 @@ fn client() -> &'static str {
     if Path::new(PACKAGED).exists() { PACKAGED } else { "docker" }
 }
 
-fn answers() -> bool {
+fn responses() -> bool {
     let info = Command::new(client()).arg("info").stdout(Stdio::null()).stderr(Stdio::null()).status();
     info.is_ok_and(|status| status.success())
 }
@@ -127,7 +127,7 @@ fn start_engine(shell: &Shell) -> Result<Child, Failed> {
     let mut engine =
         Command::new("dockerd").stdin(Stdio::null()).stdout(output).stderr(errors).spawn().map_err(failed)?;
     let began = Instant::now();
-    while !answers() {
+    while !responses() {
         let has_ended = engine.try_wait().map_err(failed)?.is_some();
         if has_ended || began.elapsed() > START {
             // An engine that has ended cannot be killed again.

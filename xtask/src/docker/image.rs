@@ -35,9 +35,9 @@ pub(super) fn build(docker: &Docker<'_>, program: &str, extent: Extent) -> Resul
     docker.build(&["-f", &copy, "--build-arg", &argument, "-t", IMAGE, "-t", "minikafka", "."])?;
     let size = docker.read(&["image", "inspect", "-f", "{{.Size}}", IMAGE])?;
     let files = ["minikafka", "bash", "busybox"].map(|name| format!("/usr/bin/{name}"));
-    let mut words = vec!["run", "--rm", IMAGE, "stat", "-c", "%s %n"];
-    words.extend(files.iter().map(String::as_str));
-    let parts = docker.read(&words)?;
+    let mut args = vec!["run", "--rm", IMAGE, "stat", "-c", "%s %n"];
+    args.extend(files.iter().map(String::as_str));
+    let parts = docker.read(&args)?;
     eprintln!("The image has {size} bytes, with\n{parts}");
     check_contents(docker, IMAGE)?;
     build_tag(docker, "bare")?;
@@ -97,14 +97,14 @@ pub(super) fn debian(docker: &Docker<'_>) -> Result<(), Failed> {
 /// An image with nothing but the program.
 fn import_program(docker: &Docker<'_>, program: &str) -> Result<(), Failed> {
     let shell = docker.shell;
-    let folder = shell.setup_dir().join("program");
-    shell.run("install", &["-D", "--strip", program, &folder.join("minikafka").display().to_string()])?;
-    import(docker, &folder.display().to_string(), PROGRAM)
+    let dir = shell.setup_dir().join("program");
+    shell.run("install", &["-D", "--strip", program, &dir.join("minikafka").display().to_string()])?;
+    import(docker, &dir.display().to_string(), PROGRAM)
 }
 
 /// Makes an image of a folder.
-fn import(docker: &Docker<'_>, folder: &str, name: &str) -> Result<(), Failed> {
-    docker.shell.run("sh", &["-c", &format!("tar -C {folder} -c . | docker import - {name}")])
+fn import(docker: &Docker<'_>, dir: &str, name: &str) -> Result<(), Failed> {
+    docker.shell.run("sh", &["-c", &format!("tar -C {dir} -c . | docker import - {name}")])
 }
 
 /// The official image of Apache ZooKeeper, or else a stand-in from Debian's package and the JVM of this machine.

@@ -102,8 +102,8 @@ fn node(shell: &Shell, program: &str, version: &str) -> Result<(), Failed> {
         let copy = format!("{}/.", sources.display());
         shell.run("cp", &["-r", &copy, &dir.display().to_string()])?;
         let module = format!("@testcontainers/kafka@{version}");
-        let words = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts", &module];
-        shell.run_in(&dir, &[], "npm", &words)
+        let args = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts", &module];
+        shell.run_in(&dir, &[], "npm", &args)
     })?;
     shell.run_in(&dir, &ENVIRONMENT, program, &["module.js", IMAGE])
 }

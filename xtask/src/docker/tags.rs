@@ -111,9 +111,9 @@ pub(super) fn test(docker: &Docker<'_>) -> Result<(), Failed> {
 
 fn starts_twice(docker: &Docker<'_>, start: &Start) -> Result<(), Failed> {
     let image = format!("minikafka:{}", start.tag);
-    let mut words = vec!["create", "--name", NAME, "--entrypoint", "bash"];
-    words.extend(start.options.split_whitespace().chain([&*image, "-c", start.script]));
-    docker.read(&words)?;
+    let mut args = vec!["create", "--name", NAME, "--entrypoint", "bash"];
+    args.extend(start.options.split_whitespace().chain([&*image, "-c", start.script]));
+    docker.read(&args)?;
     for starts in 1..=2 {
         docker.read(&["restart", NAME])?;
         let is_start = |line: &&str| line.contains("[KafkaServer id=") && line.contains("] started");

@@ -64,10 +64,10 @@ pub(super) fn all_tests(shell: &Shell) -> Result<Vec<Test>, Failed> {
 
 /// Builds these test programs once more, with the feature `portable`.
 pub(super) fn portable_tests(shell: &Shell, programs: &[&str]) -> Result<Vec<Test>, Failed> {
-    let mut words = PORTABLE_FEATURE.to_vec();
-    words.extend(programs.iter().flat_map(|name| ["--test", name]));
+    let mut args = PORTABLE_FEATURE.to_vec();
+    args.extend(programs.iter().flat_map(|name| ["--test", name]));
 
-    let tests = list(shell, &compile(shell, &words)?)?;
+    let tests = list(shell, &compile(shell, &args)?)?;
     Ok(tests.into_iter().map(|test| Test { is_portable: true, ..test }).collect())
 }
 
@@ -97,10 +97,10 @@ pub(super) fn build_portable_node(shell: &Shell) -> Result<String, Failed> {
 
 /// Builds the test programs that these options of `cargo test` select.
 fn compile(shell: &Shell, options: &[&str]) -> Result<Vec<Program>, Failed> {
-    let words =
+    let args =
         [&["test", "--no-run", "--message-format=json-render-diagnostics"], WORKSPACE, options].concat();
     let mut programs = Vec::new();
-    shell.read_lines("cargo", &words, |line| {
+    shell.read_lines("cargo", &args, |line| {
         programs.extend(program(&serde_json::from_str(line).unwrap_or_default()));
     })?;
 
@@ -140,8 +140,8 @@ fn list(shell: &Shell, programs: &[Program]) -> Result<Vec<Test>, Failed> {
 }
 
 fn names(shell: &Shell, program: &Program, options: &[&str]) -> Result<Vec<String>, Failed> {
-    let words = [&["--list", "--format=terse"], options].concat();
-    let output = shell.read(&program.executable.display().to_string(), &words)?;
+    let args = [&["--list", "--format=terse"], options].concat();
+    let output = shell.read(&program.executable.display().to_string(), &args)?;
     Ok(output.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
 }
 
@@ -152,9 +152,9 @@ fn reasons_to_ignore(shell: &Shell, program: &Program) -> Result<BTreeMap<String
         return Ok(BTreeMap::new());
     }
 
-    let mut words = vec!["--exact", "--color=never"];
-    words.extend(ignored.iter().map(String::as_str));
-    let output = shell.read(&program.executable.display().to_string(), &words)?;
+    let mut args = vec!["--exact", "--color=never"];
+    args.extend(ignored.iter().map(String::as_str));
+    let output = shell.read(&program.executable.display().to_string(), &args)?;
     let reasons: BTreeMap<String, String> = output.lines().filter_map(name_and_reason).collect();
 
     // Otherwise a test could drop out of every run without notice.

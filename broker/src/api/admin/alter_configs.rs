@@ -8,7 +8,7 @@
 //! - A change to a broker's configuration must be valid for this broker. A request for another broker's id
 //!   is rejected.
 //! - A new keystore must work with its listener. This module opens no files, so it leaves that check to the
-//!   caller ([`Verdict::IfStoresFit`]).
+//!   caller ([`Verdict::CheckKeystores`]).
 //! - Rejected resources are not forwarded. The response merges their errors with the controller's results.
 
 use std::collections::{BTreeMap, HashMap};
@@ -22,15 +22,15 @@ use protocol::{ErrorCode, acl};
 
 /// The result of this broker's validation of one resource.
 #[derive(Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum Validation {
     /// Forward the resource to the controller.
     Forward,
     /// Forward the resource if the listeners can use the keystores and truststores that these properties specify.
-    IfStoresFit(BTreeMap<String, String>),
+    CheckKeystores(BTreeMap<String, String>),
     /// This broker has already applied the change. Logger levels are not persisted, so they need no controller.
     Done,
     /// The resource is rejected with this error code and message.
-    Refused(i16, String),
+    Rejected(i16, String),
 }
 
 /// One entry per resource, in request order: this broker's error code and message, or `None` if the resource is forwarded.
@@ -38,7 +38,7 @@ pub(crate) type Screened = Vec<Option<(i16, String)>>;
 
 /// The context in which this broker validates a request.
 #[derive(Clone, Copy)]
-pub(crate) struct Checking<'a> {
+pub(crate) struct ValidationContext<'a> {
     pub(crate) node_id: i32,
     /// The broker's static configuration.
     pub(crate) fixed: &'a StaticConfig,
@@ -49,9 +49,9 @@ pub(crate) struct Checking<'a> {
 /// Validates each resource of an IncrementalAlterConfigs request.
 pub(crate) fn screen_incremental(
     image: &MetadataImage,
-    broker: Checking<'_>,
+    broker: ValidationContext<'_>,
     request: &IncrementalAlterConfigsRequest,
-) -> Vec<Verdict> {
+) -> Vec<Validation> {
     let resources: Vec<(i8, &str)> =
         request.resources.iter().map(|r| (r.resource_type, r.resource_name.as_str())).collect();
     screen(broker.access, &resources, |i| {
@@ -72,8 +72,10 @@ pub(crate) fn screen_incremental(
         // Logger levels exist only in this process, so change them here instead of forwarding them.
         if resource.resource_type == ResourceType::BrokerLogger.code() {
             let altered = net::logging::levels::alter(broker.node_id, resource, request.validate_only);
-            return Ok(altered
-                .map_or_else(|(code, message)| Verdict::Refused(code.code(), message), |()| Verdict::Done));
+            return Ok(altered.map_or_else(
+                |(code, message)| Validation::Rejected(code.code(), message),
+                |()| Validation::Done,
+            ));
         }
 
         // The request has only the changes, so validate a broker's properties with the changes applied.
@@ -87,9 +89,9 @@ pub(crate) fn screen_incremental(
 /// Validates each resource of an AlterConfigs request.
 pub(crate) fn screen_legacy(
     image: &MetadataImage,
-    broker: Checking<'_>,
+    broker: ValidationContext<'_>,
     request: &AlterConfigsRequest,
-) -> Vec<Verdict> {
+) -> Vec<Validation> {
     let resources: Vec<(i8, &str)> =
         request.resources.iter().map(|r| (r.resource_type, r.resource_name.as_str())).collect();
     screen(broker.access, &resources, |i| {
@@ -116,8 +118,8 @@ pub(crate) fn screen_legacy(
 fn screen(
     access: &Access,
     resources: &[(i8, &str)],
-    check: impl Fn(usize) -> Result<Verdict, ConfigError>,
-) -> Vec<Verdict> {
+    check: impl Fn(usize) -> Result<Validation, ConfigError>,
+) -> Vec<Validation> {
     let mut counts = HashMap::new();
     resources.iter().for_each(|resource| *counts.entry(resource).or_insert(0) += 1);
 
@@ -127,7 +129,7 @@ fn screen(
         if matches!(ResourceType::from_code(kind), Some(ResourceType::Broker | ResourceType::BrokerLogger))
             && let Some(error) = access.config_error(acl::Operation::AlterConfigs, kind, name)
         {
-            return Ok(Verdict::Refused(error.code(), error.message().to_owned()));
+            return Ok(Validation::Rejected(error.code(), error.message().to_owned()));
         }
 
         // Two entries for one resource could contradict each other, so neither is applied.
@@ -138,19 +140,21 @@ fn screen(
     };
 
     (0..resources.len())
-        .map(|i| screen_one(i).unwrap_or_else(|e| Verdict::Refused(e.code(), e.to_string())))
+        .map(|i| screen_one(i).unwrap_or_else(|e| Validation::Rejected(e.code(), e.to_string())))
         .collect()
 }
 
 /// Validates one resource. For a broker resource, `new_properties` computes its new dynamic properties from the current ones.
 fn check_resource(
     image: &MetadataImage,
-    Checking { node_id, fixed, .. }: Checking<'_>,
+    ValidationContext { node_id, fixed, .. }: ValidationContext<'_>,
     (code, name): (i8, &str),
     new_properties: impl FnOnce(&dyn Overrides) -> Result<BTreeMap<String, String>, ConfigError>,
-) -> Result<Verdict, ConfigError> {
+) -> Result<Validation, ConfigError> {
     match ResourceType::from_code(code) {
-        Some(ResourceType::Topic | ResourceType::ClientMetrics | ResourceType::Group) => Ok(Verdict::Forward),
+        Some(ResourceType::Topic | ResourceType::ClientMetrics | ResourceType::Group) => {
+            Ok(Validation::Forward)
+        }
         Some(ResourceType::Broker) => {
             // Validate the new properties together with the cluster-wide defaults and the static configuration.
             let resources = &image.configs.resources;
@@ -162,7 +166,7 @@ fn check_resource(
             alter::broker_change(node_id, name, &new_properties, &layers)?;
 
             // An empty name means the cluster-wide defaults. Keystores cannot be set there, so no files need checking.
-            Ok(if name.is_empty() { Verdict::Forward } else { Verdict::IfStoresFit(new_properties) })
+            Ok(if name.is_empty() { Validation::Forward } else { Validation::CheckKeystores(new_properties) })
         }
         Some(ResourceType::BrokerLogger) | None => {
             Err(ConfigError::Request(format!("Unknown resource type {code}")))
@@ -222,7 +226,7 @@ mod tests {
         ];
         let own = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         let fixed = StaticConfig::new(properties.into_iter().map(own).collect()).unwrap();
-        let broker = Checking { node_id: 1, fixed: &fixed, access: &Access::unlimited(44) };
+        let broker = ValidationContext { node_id: 1, fixed: &fixed, access: &Access::unlimited(44) };
         let image = MetadataImage::default();
         let request = request(&[
             (2, "t", &[("retention.ms", 0, Some("1"))]),
@@ -234,9 +238,9 @@ mod tests {
             (4, "", &[("message.max.bytes", 0, Some("1"))]),
             (99, "", &[]),
         ]);
-        let refusal = |verdict| match verdict {
-            Verdict::Refused(code, message) => Some((code, message)),
-            Verdict::Forward | Verdict::Done | Verdict::IfStoresFit(_) => None,
+        let refusal = |validation| match validation {
+            Validation::Rejected(code, message) => Some((code, message)),
+            Validation::Forward | Validation::Done | Validation::CheckKeystores(_) => None,
         };
         let screened: Screened =
             screen_incremental(&image, broker, &request).into_iter().map(refusal).collect();

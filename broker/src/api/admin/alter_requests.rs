@@ -20,7 +20,7 @@ use protocol::{ErrorCode, StrBytes};
 
 use crate::api::Client;
 use crate::api::admin::alter_configs::{
-    Checking, Screened, Verdict, reassemble, screen_incremental, screen_legacy,
+    Screened, Validation, ValidationContext, reassemble, screen_incremental, screen_legacy,
 };
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::config::certificates::{self, ListenerStores};
@@ -50,14 +50,14 @@ impl ConfigChanges {
     }
 
     /// Completes the validation by checking the listeners of each resource that needs it, which may open keystores.
-    async fn finish_screening(&self, verdicts: Vec<Verdict>) -> Screened {
+    async fn finish_screening(&self, verdicts: Vec<Validation>) -> Screened {
         let mut screened = Vec::with_capacity(verdicts.len());
         for verdict in verdicts {
             screened.push(match verdict {
-                Verdict::Forward => None,
-                Verdict::Done => Some((ErrorCode::NONE.code(), String::new())),
-                Verdict::Refused(code, message) => Some((code, message)),
-                Verdict::IfStoresFit(changed) => {
+                Validation::Forward => None,
+                Validation::Done => Some((ErrorCode::NONE.code(), String::new())),
+                Validation::Rejected(code, message) => Some((code, message)),
+                Validation::CheckKeystores(changed) => {
                     let checked = self.check_listeners(changed).await;
                     checked.err().map(|reason| (ErrorCode::INVALID_REQUEST.code(), reason))
                 }
@@ -114,7 +114,7 @@ macro_rules! alter {
         pub(crate) async fn $name(parts: ConfigChanges, client: Client, request: $request) -> $response {
             // Validate on this broker first. Only this broker has the static configuration and the keystores.
             let (node_id, fixed) = (parts.settings.node_id, &*parts.settings.properties);
-            let broker = Checking { node_id, fixed, access: &client.access };
+            let broker = ValidationContext { node_id, fixed, access: &client.access };
             let before = parts.metadata.image();
             let verdicts = $screen(&before, broker, &request);
             let screened = parts.finish_screening(verdicts).await;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use metadata::tokens::{self, TokenLogins, TokenRequest, may_ask};
+use metadata::tokens::{self, TokenLogins, TokenRequest, may_use_token_apis};
 use protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
 use protocol::{Encodable, ErrorCode};
 
@@ -35,8 +35,9 @@ where
     let version = client.version;
     let principal =
         client.access.requester().map(|requester| (*requester.principal).clone()).unwrap_or_default();
-    let Some(requester) = client.access.requester().cloned().filter(|_| may_ask(&principal)) else {
-        return request.refused(version, &principal, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
+    let Some(requester) = client.access.requester().cloned().filter(|_| may_use_token_apis(&principal))
+    else {
+        return request.rejection(version, &principal, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     };
 
     // Respond only after this broker has applied the change, so that a new token works here at once.
@@ -46,7 +47,7 @@ where
             metadata.wait_for(committed_offset).await;
             response
         }
-        Err(error) => request.refused(version, &principal, error.code()),
+        Err(error) => request.rejection(version, &principal, error.code()),
     }
 }
 

@@ -130,7 +130,7 @@ fn low_watermark(metadata: &MetadataCache, partition: &Partition) -> Result<i64,
     }
     let image = metadata.image();
     let is_alive = |id| image.cluster.broker(id).is_some_and(|broker| !broker.fenced);
-    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     match &state.role {
         Role::Leader(leadership) => Ok(leadership.low_watermark(state.log.log_start_offset(), is_alive)),
         _ => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -155,7 +155,7 @@ fn delete(
     }
 
     // Validate and advance under one lock, so that the leadership cannot change in between.
-    let mut state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let mut state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     let target = target(&state, offset, partition.high_watermark())?;
     state.log.advance_log_start(target);
     drop(state);

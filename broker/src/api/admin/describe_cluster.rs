@@ -73,9 +73,9 @@ mod tests {
     fn describe_cluster_on_a_broker_rejects_other_endpoint_types() {
         let metadata = MetadataCache::new(1, "cluster", "PLAINTEXT");
         let ask = |kind| DescribeClusterRequest::default().with_endpoint_type(kind);
-        let answer = |kind| handle(&metadata, &Client::of_version(2), &ask(kind));
-        assert_eq!((answer(BROKERS).error_code, answer(BROKERS).cluster_id.as_str()), (0, "cluster"));
-        assert_eq!(answer(CONTROLLERS).error_code, ErrorCode::MISMATCHED_ENDPOINT_TYPE.code());
-        assert_eq!(answer(3).error_code, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE.code());
+        let response = |kind| handle(&metadata, &Client::of_version(2), &ask(kind));
+        assert_eq!((response(BROKERS).error_code, response(BROKERS).cluster_id.as_str()), (0, "cluster"));
+        assert_eq!(response(CONTROLLERS).error_code, ErrorCode::MISMATCHED_ENDPOINT_TYPE.code());
+        assert_eq!(response(3).error_code, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE.code());
     }
 }

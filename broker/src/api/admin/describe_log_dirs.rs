@@ -15,7 +15,7 @@ use protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicN
 use protocol::{ErrorCode, StrBytes};
 use storage::TopicPartition;
 
-use self::diagnosis::Additions;
+use self::diagnosis::DiagnosisFields;
 use crate::blocking::blocking;
 use crate::context::Context;
 use crate::replica::manager::moves::Move;
@@ -31,7 +31,7 @@ pub(crate) fn handle(
 ) -> impl Future<Output = DescribeLogDirsResponse> + use<> {
     let metadata_version = ctx.metadata.image().features.metadata_version();
     let (replicas, depth) = (ctx.replicas.clone(), Depth::of(&request));
-    let additions = depth.map(|depth| Additions::new(ctx, depth));
+    let additions = depth.map(|depth| DiagnosisFields::new(ctx, depth));
 
     async move {
         let mut response = describe_all(replicas, metadata_version, version, request).await;
@@ -128,7 +128,7 @@ fn describe<'a>(
     // List the replicas. If a replica's lock is not available in time, give up on the whole directory.
     let mut topics: HashMap<Arc<str>, Vec<DescribeLogDirsPartition>> = HashMap::new();
     for partition in partitions {
-        let size = partition.enter_soon()?.log.size();
+        let size = partition.lock_unless_hung()?.log.size();
         topics.entry(partition.name.topic.clone()).or_default().push(
             DescribeLogDirsPartition::default()
                 .with_partition_index(partition.name.partition)

@@ -60,7 +60,7 @@ pub(crate) fn offset_delete(
     request: &mut OffsetDeleteRequest,
 ) -> Checked<OffsetDeleteResponse> {
     if !access.may(Operation::Delete, Resource::group(&request.group_id)) {
-        return Checked::Refused(OffsetDeleteResponse::default().with_error_code(GROUP));
+        return Checked::Rejected(OffsetDeleteResponse::default().with_error_code(GROUP));
     }
     let denied = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partitions.len())
@@ -145,7 +145,7 @@ pub(crate) fn consumer_group_heartbeat(
     let topics = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
     match may_join(access, &request.group_id, topics) {
         Ok(()) => Checked::Allowed,
-        Err(code) => Checked::Refused(ConsumerGroupHeartbeatResponse::default().with_error_code(code)),
+        Err(code) => Checked::Rejected(ConsumerGroupHeartbeatResponse::default().with_error_code(code)),
     }
 }
 
@@ -238,7 +238,7 @@ pub(crate) fn find_coordinator(
         no_node.with_error_code(code).with_error_message(message.clone())
     });
     if request.coordinator_keys.is_empty() {
-        return Checked::Refused(FindCoordinatorResponse::default().with_coordinators(denied.collect()));
+        return Checked::Rejected(FindCoordinatorResponse::default().with_coordinators(denied.collect()));
     }
     Checked::partly(move |response: &mut FindCoordinatorResponse| response.coordinators.extend(denied))
 }

@@ -52,7 +52,7 @@ fn of_one_group(
         } else {
             denied.error_code = GROUP;
         }
-        return Checked::Refused(denied);
+        return Checked::Rejected(denied);
     }
 
     // A null list means all topics. Drop unauthorized ones silently, because an error would reveal their names.

@@ -23,7 +23,7 @@ pub(crate) fn share_group_heartbeat(
     let topics = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
     match may_join(access, &request.group_id, topics) {
         Ok(()) => Checked::Allowed,
-        Err(code) => Checked::Refused(ShareGroupHeartbeatResponse::default().with_error_code(code)),
+        Err(code) => Checked::Rejected(ShareGroupHeartbeatResponse::default().with_error_code(code)),
     }
 }
 
@@ -77,7 +77,7 @@ pub(crate) fn alter_share_group_offsets(
     request: &mut AlterShareGroupOffsetsRequest,
 ) -> Checked<AlterShareGroupOffsetsResponse> {
     if !access.may(Operation::Read, Resource::group(&request.group_id)) {
-        return Checked::Refused(AlterShareGroupOffsetsResponse::default().with_error_code(GROUP));
+        return Checked::Rejected(AlterShareGroupOffsetsResponse::default().with_error_code(GROUP));
     }
 
     let denied = split_off(&mut request.topics, |topic| {
@@ -91,7 +91,7 @@ pub(crate) fn alter_share_group_offsets(
 
     // Skip the handler if no topic is left, because it would still create the group.
     if request.topics.is_empty() {
-        return Checked::Refused(errors);
+        return Checked::Rejected(errors);
     }
     Checked::partly(move |response: &mut AlterShareGroupOffsetsResponse| {
         response.responses.extend(errors.responses)
@@ -105,7 +105,7 @@ pub(crate) fn delete_share_group_offsets(
     request: &mut DeleteShareGroupOffsetsRequest,
 ) -> Checked<DeleteShareGroupOffsetsResponse> {
     if !access.may(Operation::Delete, Resource::group(&request.group_id)) {
-        return Checked::Refused(DeleteShareGroupOffsetsResponse::default().with_error_code(GROUP));
+        return Checked::Rejected(DeleteShareGroupOffsetsResponse::default().with_error_code(GROUP));
     }
     let denied = split_off(&mut request.topics, |topic| {
         access.may(Operation::Read, Resource::topic(&topic.topic_name))
@@ -168,7 +168,7 @@ mod tests {
         let access = Access::new(Some(authorizer), Requester::anonymous([127, 0, 0, 1].into()), 90);
         let mut request = DescribeShareGroupOffsetsRequest::default();
         request.groups.resize_with(2, DescribeShareGroupOffsetsRequestGroup::default);
-        let response = describe_share_group_offsets(&access, 0, &mut request).answer_with(|| {
+        let response = describe_share_group_offsets(&access, 0, &mut request).respond_with(|| {
             let topics = vec![DescribeShareGroupOffsetsResponseTopic::default()];
             let group = DescribeShareGroupOffsetsResponseGroup { topics, ..Default::default() };
             DescribeShareGroupOffsetsResponse { throttle_time_ms: 0, groups: vec![group; 2] }

@@ -25,7 +25,7 @@ pub(crate) fn streams_group_heartbeat(
     match may_join(access, &request.group_id, topics) {
         Ok(()) => Checked::Allowed,
         Err(error_code) => {
-            Checked::Refused(StreamsGroupHeartbeatResponse { error_code, ..Default::default() })
+            Checked::Rejected(StreamsGroupHeartbeatResponse { error_code, ..Default::default() })
         }
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn add_offsets_to_txn(
     _version: i16,
     request: &mut AddOffsetsToTxnRequest,
 ) -> Checked<AddOffsetsToTxnResponse> {
-    let denied = |code| Checked::Refused(AddOffsetsToTxnResponse::default().with_error_code(code));
+    let denied = |code| Checked::Rejected(AddOffsetsToTxnResponse::default().with_error_code(code));
     if !access.may(Operation::Write, Resource::transactional_id(&request.transactional_id)) {
         return denied(TRANSACTIONAL_ID);
     }
@@ -169,7 +169,7 @@ pub(crate) fn list_transactions(
     let has_pattern = request.transactional_id_pattern.as_ref().is_some_and(|pattern| !pattern.is_empty());
     let sees_some = |operation| access.may_with_any(operation, ResourceType::TransactionalId);
     if has_pattern && !WITH_DESCRIBE.into_iter().any(sees_some) {
-        return Checked::Refused(ListTransactionsResponse::default());
+        return Checked::Rejected(ListTransactionsResponse::default());
     }
 
     let access = access.clone();

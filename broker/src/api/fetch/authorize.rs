@@ -30,7 +30,7 @@ pub(super) fn session(
     mut request: SessionRequest,
 ) -> Result<(FetchContext, Vec<PartitionRequest>), ErrorCode> {
     let Some(access) = access else {
-        return Ok((ctx.sessions.resolve(request, net::steady_ms())?, Vec::new()));
+        return Ok((ctx.sessions.resolve(request, net::monotonic_ms())?, Vec::new()));
     };
 
     let image = ctx.metadata.image();
@@ -43,10 +43,10 @@ pub(super) fn session(
         TopicKey::Name(_) => true,
     });
     if !is_authorized || !denied.is_empty() {
-        request.open_none();
+        request.make_sessionless();
     }
 
-    let mut fetch = ctx.sessions.resolve(request, net::steady_ms())?;
+    let mut fetch = ctx.sessions.resolve(request, net::monotonic_ms())?;
     if fetch.incremental {
         if !denied.is_empty() {
             ctx.sessions.close(std::mem::replace(&mut fetch.session_id, NO_SESSION));

@@ -12,18 +12,18 @@
 
 use crate::api::fetch::read::{Limits, preferred, reader};
 use crate::context::Context;
-use crate::fetch_session::{FetchContext, Quiet};
+use crate::fetch_session::{FetchContext, UnchangedPartition};
 use crate::replica::partition::{Partition, PartitionState, Role};
 use crate::replica::waiters::{IdleRegistration, WaitsFor};
 
 /// Marks partitions as idle, so that later requests of the session skip them. `quiet` lists the partitions
 /// that had nothing new in this fetch. Each is checked again under its lock before it is marked.
-pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
+pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[UnchangedPartition]) {
     let registrations = quiet.iter().filter_map(|quiet| {
         let request = &quiet.request;
         let partition = ctx.replicas.find(&request.key.0, request.key.1).ok()?;
         let is_redirected = |state: &PartitionState| preferred(ctx, state, request, limits).is_some();
-        Some((&request.key, place(&partition, fetch, limits, quiet, is_redirected)?))
+        Some((&request.key, register(&partition, fetch, limits, quiet, is_redirected)?))
     });
 
     // Collect first, because no partition may be locked while the session is locked.
@@ -32,16 +32,16 @@ pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, qu
 
 /// Registers a partition as idle in the session. Returns `None` if it is not idle, for example because it has
 /// changed since it was read.
-pub(crate) fn place(
+pub(crate) fn register(
     partition: &Partition,
     fetch: &FetchContext,
     limits: &Limits,
-    quiet: &Quiet,
+    quiet: &UnchangedPartition,
     is_redirected: impl FnOnce(&PartitionState) -> bool,
 ) -> Option<IdleRegistration> {
     let request = &quiet.request;
     let session = fetch.session.as_ref()?;
-    let mut state = partition.try_enter()?;
+    let mut state = partition.lock_unless_stalled()?;
 
     // Reading again must yield nothing new: the same offsets, and no records, error or redirect.
     let reader = reader(request, limits);

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use protocol::ErrorCode;
 
 use super::read::ReadResult;
-use crate::connection_state::Refusal;
+use crate::connection_state::InjectedError;
 use crate::fetch_session::FetchContext;
 use crate::wire::PartitionKey;
 
@@ -16,22 +16,22 @@ use crate::wire::PartitionKey;
 const SESSIONS: i16 = 7;
 
 /// The partitions of a fetch that get an injected error, and the error code.
-pub(super) struct Refused {
+pub(super) struct InjectedPartitionErrors {
     code: ErrorCode,
     keys: HashSet<PartitionKey>,
 }
 
-impl Refused {
+impl InjectedPartitionErrors {
     /// Removes the affected partitions from a fetch, so that they are not read. Returns `Err` for a top-level
     /// error.
     #[cold]
     pub(super) fn take(
-        injected_error: &Refusal,
+        injected_error: &InjectedError,
         fetch: &mut FetchContext,
         version: i16,
     ) -> Result<Box<Self>, ErrorCode> {
         let code = injected_error.code;
-        let is_affected = |key: &&PartitionKey| injected_error.hits(&key.0, key.1);
+        let is_affected = |key: &&PartitionKey| injected_error.affects(&key.0, key.1);
         let mut keys: HashSet<_> =
             fetch.partitions.iter().map(|p| &p.key).filter(is_affected).cloned().collect();
         if let Some(session) = &fetch.session {

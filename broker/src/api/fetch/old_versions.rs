@@ -24,12 +24,12 @@ use protocol::wire::FieldWriter;
 use storage::LogSlice;
 
 use crate::api::fetch::read::{Limits, ReadResult, read_loaded};
-use crate::api::fetch::response::FetchAnswer;
-use crate::blocking::aside;
+use crate::api::fetch::response::FetchResponseData;
+use crate::blocking::run_blocking;
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
-use crate::limits::client_quotas::{Consumer, Limited, Muting};
+use crate::limits::client_quotas::{Muting, QuotaClient, QuotaKind};
 use crate::limits::conversion::{LIGHT_BYTES, light_part};
 use crate::wire::{PartitionKey, TopicKey, begin_response};
 
@@ -178,12 +178,12 @@ impl Conversion {
 
         // Convert all batches if a decompression slot is free. Otherwise convert only the leading batches
         // that are cheap to convert. If even the first batch is expensive, wait for a decompression slot.
-        if let Ok(_slot) = ctx.unpackers.take() {
-            return aside(|| self.timed(whole));
+        if let Ok(_slot) = ctx.decompressors.take() {
+            return run_blocking(|| self.timed(whole));
         }
-        match ctx.converters.run_in_turn(|| self.timed(light)).await? {
+        match ctx.converters.run_with_permit(|| self.timed(light)).await? {
             Some(set) => Ok(set),
-            None => ctx.unpackers.run_in_turn(|| self.timed(whole)).await,
+            None => ctx.decompressors.run_with_permit(|| self.timed(whole)).await,
         }
     }
 
@@ -196,11 +196,11 @@ impl Conversion {
 
     /// Charges the conversion time to the client's `request_percentage` quota. The usual accounting misses
     /// this time, because the conversion runs after the fetch has been parked.
-    pub(super) fn count_time(&self, ctx: &Context, client: Consumer<'_>) {
+    pub(super) fn count_time(&self, ctx: &Context, client: QuotaClient<'_>) {
         let percent = self.took.as_secs_f64() * 100.0;
         self.mute(
             ctx,
-            ctx.client_quotas.record(&ctx.metadata.image(), Limited::RequestTime, client, percent),
+            ctx.client_quotas.record(&ctx.metadata.image(), QuotaKind::RequestTime, client, percent),
         );
     }
 
@@ -213,7 +213,13 @@ impl Conversion {
     }
 
     /// Writes the whole response frame.
-    pub(super) fn encode(&self, version: i16, correlation_id: i32, response: &FetchAnswer, out: &mut Outbox) {
+    pub(super) fn encode(
+        &self,
+        version: i16,
+        correlation_id: i32,
+        response: &FetchResponseData,
+        out: &mut Outbox,
+    ) {
         let mark = begin_response(out, correlation_id, false);
         out.buffer()
             .reserve(response.results.iter().map(|result| result.len() + super::PARTITION_BYTES).sum());

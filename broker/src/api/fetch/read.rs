@@ -218,7 +218,7 @@ pub(crate) async fn read_loaded(
                 let mut _work = None;
                 part.load_in_pieces(|| _work = Some(replicas.stall_detector().work(log_dir)));
             };
-            if ctx.replicas.read_aside(log_dir, load).await.is_none() {
+            if ctx.replicas.read_blocking(log_dir, load).await.is_none() {
                 break;
             }
         }
@@ -269,7 +269,7 @@ fn read_one(
     if partition.is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    let Some(mut state) = partition.try_enter() else {
+    let Some(mut state) = partition.lock_unless_stalled() else {
         let key = request.key.clone();
         return Ok(ReadResult { is_stalled: true, ..ReadResult::failed(key, ErrorCode::NONE) });
     };
@@ -327,7 +327,7 @@ fn read_one(
 
     // If this replica is a follower, the consumer may be waiting for records that are here but not yet committed.
     if slice.len == 0 && limits.follower.is_none() {
-        ctx.awaited_commits.note_consumer(partition, &state);
+        ctx.awaited_commits.record_consumer(partition, &state);
     }
 
     // A read_committed consumer needs the aborted transactions to filter the records.
@@ -374,7 +374,7 @@ fn is_behind(
 /// Whether `leader.replication.throttled.rate` is currently exceeded.
 fn is_over_the_rate(ctx: &Context) -> bool {
     let rate = ctx.settings().leader_replication_throttled_rate;
-    ctx.throttles.leader.is_exceeded(rate, net::steady_ms())
+    ctx.throttles.leader.is_exceeded(rate, net::monotonic_ms())
 }
 
 /// Records a follower's fetch offset, which may advance the high watermark or add the follower to the ISR.

@@ -12,7 +12,7 @@ use storage::SegmentFile;
 
 use crate::api::fetch::read::{Owner, ReadResult};
 use crate::fetch_session::NO_SESSION;
-use crate::hooks::results::note_partition;
+use crate::hooks::results::report_partition;
 use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response, put_node_endpoints};
 
 /// The first version with compact fields and tagged fields.
@@ -26,7 +26,7 @@ const FLEXIBLE: i16 = 12;
 const MAX_COPIED_BYTES: usize = 128 * 1024;
 
 /// The content of a response.
-pub(crate) struct FetchAnswer {
+pub(crate) struct FetchResponseData {
     pub(crate) error: ErrorCode,
     pub(crate) session_id: i32,
     /// The throttle time of a consumer that has exceeded its quota.
@@ -34,7 +34,7 @@ pub(crate) struct FetchAnswer {
     pub(crate) results: Vec<ReadResult>,
 }
 
-impl FetchAnswer {
+impl FetchResponseData {
     /// Creates a response with a top-level error.
     pub(crate) fn error(error: ErrorCode) -> Self {
         Self { error, session_id: NO_SESSION, throttle_ms: 0, results: Vec::new() }
@@ -46,7 +46,7 @@ pub(crate) fn encode(
     leaders: &impl Leaders,
     version: i16,
     correlation_id: i32,
-    response: &FetchAnswer,
+    response: &FetchResponseData,
     out: &mut Outbox,
 ) {
     let flexible = version >= FLEXIBLE;
@@ -116,7 +116,7 @@ fn encode_partition(
 
     // If the records cannot be read, patch the error code that was written above.
     if let Err(error) = encode_records(result, out, flexible) {
-        note_partition(&result.key, error, None);
+        report_partition(&result.key, error, None);
         out.buffer()[error_at..error_at + 2].copy_from_slice(&error.code().to_be_bytes());
     }
 

@@ -7,7 +7,7 @@ use protocol::messages::consumer_group_describe_response::DescribedGroup;
 use protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
 use super::consumer_group_heartbeat;
-use super::describe_groups::{ALL_OPERATIONS, each_newer};
+use super::describe_groups::{ALL_OPERATIONS, describe_each};
 use crate::context::Context;
 
 /// Describes groups that use the consumer protocol (KIP-848).
@@ -16,11 +16,11 @@ pub(crate) fn handle(
     version: i16,
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
-    let is_on = consumer_group_heartbeat::is_on(broker);
+    let is_enabled = consumer_group_heartbeat::is_enabled(broker);
     let operations = if request.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
-    let described = each_newer(
+    let described = describe_each(
         request.group_ids,
-        is_on,
+        is_enabled,
         |id: &GroupId| id.as_str(),
         |id| broker.groups.describe_consumer(id),
     );

@@ -12,8 +12,8 @@
 //! Subscriptions by regular expression are resolved on another thread. They are resolved again after a topic is
 //! created, at most once every 10 s.
 
-use coordinator::Reply;
-use coordinator::group::{Assignor, Refused, wire_text};
+use coordinator::ResponseFuture;
+use coordinator::group::{Assignor, Rejected, wire_text};
 use protocol::ErrorCode;
 use protocol::features::GROUP_VERSION;
 use protocol::id::base64_id;
@@ -30,7 +30,7 @@ const LEAVE_EPOCH: i32 = -1;
 const STATIC_LEAVE_EPOCH: i32 = -2;
 
 /// Whether the consumer group protocol (KIP-848) is enabled.
-pub(crate) fn is_on(broker: &Context) -> bool {
+pub(crate) fn is_enabled(broker: &Context) -> bool {
     let level = broker.metadata.image().features.level(GROUP_VERSION);
     level > 0 && broker.groups.config().has_consumer_protocol
 }
@@ -40,30 +40,30 @@ pub(crate) fn handle(
     broker: &Context,
     client: &Client,
     mut request: ConsumerGroupHeartbeatRequest,
-) -> Reply<ConsumerGroupHeartbeatResponse> {
+) -> ResponseFuture<ConsumerGroupHeartbeatResponse> {
     // Validate before generating a member id, so that the check sees the id that the client sent.
-    let checked = match is_on(broker) {
+    let checked = match is_enabled(broker) {
         true => check(&request, client.version, &broker.groups.config().assignors),
         false => Err(ErrorCode::UNSUPPORTED_VERSION.into()),
     };
     if let Err(error) = checked.and_then(|()| generate_member_id(&mut request)) {
-        return Reply::ready(error_response(error));
+        return ResponseFuture::ready(error_response(error));
     }
 
     let reply = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
     // A static member that leaves temporarily stays in the group. Forget its connection, so that an advance of
     // the `dev` clock does not treat the member as connected.
     if request.member_epoch == STATIC_LEAVE_EPOCH {
-        broker.groups.note_connection(&request.group_id, &request.member_id, None);
+        broker.groups.record_connection(&request.group_id, &request.member_id, None);
     }
     reply.map(|result| result.unwrap_or_else(error_response))
 }
 
-fn rejection(error: ErrorCode, message: &str) -> Refused {
-    Refused { error, message: message.to_owned() }
+fn rejection(error: ErrorCode, message: &str) -> Rejected {
+    Rejected { error, message: message.to_owned() }
 }
 
-fn error_response(failure: Refused) -> ConsumerGroupHeartbeatResponse {
+fn error_response(failure: Rejected) -> ConsumerGroupHeartbeatResponse {
     let message = Some(failure.message).filter(|message| !message.is_empty());
     ConsumerGroupHeartbeatResponse::default()
         .with_error_code(failure.error.code())
@@ -71,7 +71,7 @@ fn error_response(failure: Refused) -> ConsumerGroupHeartbeatResponse {
 }
 
 /// Generates a member id if the request has none, which only version 0 allows.
-fn generate_member_id(request: &mut ConsumerGroupHeartbeatRequest) -> Result<(), Refused> {
+fn generate_member_id(request: &mut ConsumerGroupHeartbeatRequest) -> Result<(), Rejected> {
     if request.member_id.is_empty() {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|_| {
@@ -91,7 +91,7 @@ fn check(
     request: &ConsumerGroupHeartbeatRequest,
     version: i16,
     assignors: &[Assignor],
-) -> Result<(), Refused> {
+) -> Result<(), Rejected> {
     // In version 0, a member may join without an id. A joining member must also send its whole subscription,
     // because the group has no earlier values for the null fields.
     let epoch = request.member_epoch;

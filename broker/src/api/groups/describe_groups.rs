@@ -3,7 +3,7 @@
 
 use std::hash::Hash;
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::{self, ClientContext, GroupCoordinator, wire_text};
 use protocol::ErrorCode;
 use protocol::guard::repeats::Repeats;
@@ -16,10 +16,10 @@ pub(crate) const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 <<
 /// A group's description, or an error code with an optional message.
 pub(crate) type Described<G> = Result<G, (ErrorCode, Option<String>)>;
 
-/// Describes each group in a request for consumer, share or streams groups. `is_on` is true if that group protocol is enabled.
-pub(crate) fn each_newer<Id: Hash + Eq + Clone, G>(
+/// Describes each group in a request for consumer, share or streams groups. `is_enabled` is true if that group protocol is enabled.
+pub(crate) fn describe_each<Id: Hash + Eq + Clone, G>(
     ids: Vec<Id>,
-    is_on: bool,
+    is_enabled: bool,
     name: fn(&Id) -> &str,
     describe: impl Fn(&str) -> Described<G>,
 ) -> impl Iterator<Item = (Id, Described<G>)> {
@@ -27,7 +27,7 @@ pub(crate) fn each_newer<Id: Hash + Eq + Clone, G>(
     ids.into_iter().map(move |id| {
         let described = match name(&id) {
             _ if !repeats.allow(id.clone()) => Err((ErrorCode::INVALID_REQUEST, None)),
-            _ if !is_on => Err((ErrorCode::UNSUPPORTED_VERSION, None)),
+            _ if !is_enabled => Err((ErrorCode::UNSUPPORTED_VERSION, None)),
             "" => Err((ErrorCode::INVALID_GROUP_ID, None)),
             name => describe(name),
         };
@@ -41,7 +41,7 @@ pub(crate) fn handle(
     version: i16,
     _client: ClientContext<'_>,
     request: DescribeGroupsRequest,
-) -> Reply<DescribeGroupsResponse> {
+) -> ResponseFuture<DescribeGroupsResponse> {
     let with_operations = version >= 3 && request.include_authorized_operations;
     let mut repeats = Repeats::new();
     let described = request.groups.into_iter().map(|group_id| {
@@ -67,7 +67,7 @@ pub(crate) fn handle(
         };
         with_id(group, group_id, with_operations)
     });
-    Reply::ready(DescribeGroupsResponse::default().with_groups(described.collect()))
+    ResponseFuture::ready(DescribeGroupsResponse::default().with_groups(described.collect()))
 }
 
 fn with_id(group: DescribedGroup, group_id: GroupId, with_operations: bool) -> DescribedGroup {

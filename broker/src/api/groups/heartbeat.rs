@@ -1,6 +1,6 @@
 //! Heartbeat (key 12), versions 0-4: v3 static members (KIP-345).
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, GroupCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::{HeartbeatRequest, HeartbeatResponse};
@@ -11,13 +11,13 @@ pub(crate) fn handle(
     _version: i16,
     client: ClientContext<'_>,
     request: HeartbeatRequest,
-) -> Reply<HeartbeatResponse> {
+) -> ResponseFuture<HeartbeatResponse> {
     let error = if request.group_id.is_empty() {
         ErrorCode::INVALID_GROUP_ID
     } else {
-        groups.note_connection(&request.group_id, &request.member_id, Some(client.peer));
+        groups.record_connection(&request.group_id, &request.member_id, Some(client.peer));
         let instance_id = request.group_instance_id.as_ref().map(|id| id.as_str());
         groups.heartbeat(&request.group_id, &request.member_id, instance_id, request.generation_id)
     };
-    Reply::ready(HeartbeatResponse::default().with_error_code(error.code()))
+    ResponseFuture::ready(HeartbeatResponse::default().with_error_code(error.code()))
 }

@@ -8,8 +8,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use coordinator::Reply;
-use coordinator::group::classic::{JoinReply, JoinRequest, Protocol};
+use coordinator::ResponseFuture;
+use coordinator::group::classic::{JoinRequest, JoinResponse, Protocol};
 use coordinator::group::{ClientContext, GroupCoordinator, wire_text};
 use protocol::messages::join_group_response::JoinGroupResponseMember;
 use protocol::messages::{JoinGroupRequest, JoinGroupResponse};
@@ -21,9 +21,10 @@ pub(crate) fn handle(
     version: i16,
     client: ClientContext<'_>,
     request: JoinGroupRequest,
-) -> Reply<JoinGroupResponse> {
+) -> ResponseFuture<JoinGroupResponse> {
     let member_id: Arc<str> = request.member_id.as_str().into();
-    let reject = |error| Reply::ready(response(version, JoinReply::error(member_id.clone(), error)));
+    let reject =
+        |error| ResponseFuture::ready(response(version, JoinResponse::error(member_id.clone(), error)));
 
     // Reject invalid requests here, so that they cannot create or change a group.
     if request.group_id.is_empty() {
@@ -77,7 +78,7 @@ fn protocols(request: &JoinGroupRequest) -> Vec<Protocol> {
         .collect()
 }
 
-fn response(version: i16, reply: JoinReply) -> JoinGroupResponse {
+fn response(version: i16, reply: JoinResponse) -> JoinGroupResponse {
     let text = |text: Option<Arc<str>>| text.map(|text| wire_text(&text));
     let members = reply.members.iter().map(|member| {
         JoinGroupResponseMember::default()

@@ -1,7 +1,7 @@
 //! LeaveGroup (key 13), versions 0-5: v3 several members in one request, and
 //! static members by instance id alone (KIP-345), v5 reason (not stored).
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::classic::{LeaveRequest, LeaveResult};
 use coordinator::group::{ClientContext, GroupCoordinator, wire_text};
 use protocol::ErrorCode;
@@ -14,10 +14,10 @@ pub(crate) fn handle(
     version: i16,
     _client: ClientContext<'_>,
     request: LeaveGroupRequest,
-) -> Reply<LeaveGroupResponse> {
+) -> ResponseFuture<LeaveGroupResponse> {
     let failed = |error: ErrorCode| LeaveGroupResponse::default().with_error_code(error.code());
     if request.group_id.is_empty() {
-        return Reply::ready(failed(ErrorCode::INVALID_GROUP_ID));
+        return ResponseFuture::ready(failed(ErrorCode::INVALID_GROUP_ID));
     }
 
     // Before version 3, a request has a single member. Treat that as a list of one.
@@ -33,7 +33,7 @@ pub(crate) fn handle(
 
     // Remove the members. Before version 3, the response has only a top-level error code, which is the member's result.
     let reason = request.members.iter().find_map(|member| member.reason.as_deref());
-    Reply::ready(match groups.leave(&request.group_id, leaving, reason) {
+    ResponseFuture::ready(match groups.leave(&request.group_id, leaving, reason) {
         Err(error) => failed(error),
         Ok(results) if version < 3 => failed(results.first().map_or(ErrorCode::NONE, |result| result.error)),
         Ok(results) => LeaveGroupResponse::default().with_members(results.iter().map(member).collect()),

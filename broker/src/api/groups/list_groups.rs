@@ -1,7 +1,7 @@
 //! ListGroups (key 16), versions 0-5: v4 state and a filter for
 //! states (KIP-518), v5 type and a filter for types (KIP-848).
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::{self, ClientContext, GroupCoordinator, wire_text};
 use protocol::StrBytes;
 use protocol::messages::list_groups_response::ListedGroup;
@@ -13,10 +13,12 @@ pub(crate) fn handle(
     version: i16,
     _client: ClientContext<'_>,
     request: ListGroupsRequest,
-) -> Reply<ListGroupsResponse> {
+) -> ResponseFuture<ListGroupsResponse> {
     let listed = match groups.list() {
         Ok(listed) => listed,
-        Err(error) => return Reply::ready(ListGroupsResponse::default().with_error_code(error.code())),
+        Err(error) => {
+            return ResponseFuture::ready(ListGroupsResponse::default().with_error_code(error.code()));
+        }
     };
 
     // A group must pass both filters. Its state and type are set only in the versions that have those fields.
@@ -30,7 +32,7 @@ pub(crate) fn handle(
         let listed = if version >= 4 { listed.with_group_state(group.state.into()) } else { listed };
         if version >= 5 { listed.with_group_type(group.group_type.into()) } else { listed }
     });
-    Reply::ready(ListGroupsResponse::default().with_groups(groups.collect()))
+    ResponseFuture::ready(ListGroupsResponse::default().with_groups(groups.collect()))
 }
 
 /// An empty filter accepts every value. Case does not matter.

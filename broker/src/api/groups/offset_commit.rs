@@ -4,7 +4,7 @@
 //! time, v6 leader epoch (KIP-320), v7 static members (KIP-345), v9 GROUP_ID_NOT_FOUND and member epochs (KIP-848),
 //! v10 topic ids.
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, CommitRequest, GroupCoordinator, PartitionCommit};
 use protocol::ErrorCode;
 use protocol::messages::offset_commit_request::OffsetCommitRequestPartition;
@@ -17,7 +17,7 @@ pub(crate) fn handle(
     version: i16,
     _client: ClientContext<'_>,
     request: OffsetCommitRequest,
-) -> Reply<OffsetCommitResponse> {
+) -> ResponseFuture<OffsetCommitResponse> {
     // Validate each partition separately, so that an invalid one does not prevent the others from being committed.
     let mut offsets = Vec::new();
     let mut codes = Vec::new();
@@ -42,7 +42,7 @@ pub(crate) fn handle(
 
     // If no partition exists, every result is already known, and the group need not be involved.
     if !any_exists {
-        return Reply::ready(response(&request, codes));
+        return ResponseFuture::ready(response(&request, codes));
     }
 
     // Older clients do not expect GROUP_ID_NOT_FOUND, and ILLEGAL_GENERATION makes them rejoin. A retention time of

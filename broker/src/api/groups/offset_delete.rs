@@ -1,6 +1,6 @@
 //! OffsetDelete (key 47), version 0 (KIP-496).
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, GroupCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
@@ -12,10 +12,10 @@ pub(crate) fn handle(
     _version: i16,
     _client: ClientContext<'_>,
     request: OffsetDeleteRequest,
-) -> Reply<OffsetDeleteResponse> {
+) -> ResponseFuture<OffsetDeleteResponse> {
     let failed = |error: ErrorCode| OffsetDeleteResponse::default().with_error_code(error.code());
     if request.group_id.is_empty() {
-        return Reply::ready(failed(ErrorCode::INVALID_GROUP_ID));
+        return ResponseFuture::ready(failed(ErrorCode::INVALID_GROUP_ID));
     }
 
     // Pass only existing partitions to the coordinator. `exists` records their positions in the request.

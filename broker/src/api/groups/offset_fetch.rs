@@ -6,7 +6,7 @@
 
 use std::iter::once;
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, FetchedOffset, FetchedTopics, GroupCoordinator, wire_text};
 use protocol::ErrorCode;
 use protocol::guard::repeats::Repeats;
@@ -22,7 +22,7 @@ pub(crate) fn handle(
     version: i16,
     _client: ClientContext<'_>,
     request: OffsetFetchRequest,
-) -> Reply<OffsetFetchResponse> {
+) -> ResponseFuture<OffsetFetchResponse> {
     if version >= 8 {
         return fetch_many(groups, request);
     }
@@ -51,16 +51,16 @@ pub(crate) fn error_codes(response: &OffsetFetchResponse) -> impl Iterator<Item 
 }
 
 /// Handles version 8 and later, in which each group has its own result. The groups are read concurrently.
-fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> Reply<OffsetFetchResponse> {
+fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> ResponseFuture<OffsetFetchResponse> {
     let mut repeats = Repeats::new();
-    let fetches: Vec<Reply<OffsetFetchResponseGroup>> = request
+    let fetches: Vec<ResponseFuture<OffsetFetchResponseGroup>> = request
         .groups
         .into_iter()
         .map(|group| {
             // Each result can be large, so limit how often the request may repeat a group.
             if !repeats.allow(group.group_id.clone()) {
                 let rejected = new_group(Err(ErrorCode::INVALID_REQUEST));
-                return Reply::ready(rejected.with_group_id(group.group_id));
+                return ResponseFuture::ready(rejected.with_group_id(group.group_id));
             }
 
             let requested: Option<Vec<(&str, &[i32])>> = group.topics.as_ref().map(|topics| {
@@ -71,14 +71,14 @@ fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> Reply<O
             if let Some(member_id) = &group.member_id
                 && let Err(error) = groups.check_fetch(&group.group_id, member_id, group.member_epoch)
             {
-                return Reply::ready(new_group(Err(error)).with_group_id(group.group_id));
+                return ResponseFuture::ready(new_group(Err(error)).with_group_id(group.group_id));
             }
 
             let fetched = groups.fetch(&group.group_id, requested.as_deref(), request.require_stable);
             fetched.map(move |fetched| new_group(fetched).with_group_id(group.group_id))
         })
         .collect();
-    Reply::all(fetches).map(|groups| OffsetFetchResponse::default().with_groups(groups))
+    ResponseFuture::all(fetches).map(|groups| OffsetFetchResponse::default().with_groups(groups))
 }
 
 fn new_group(fetched: Result<FetchedTopics, ErrorCode>) -> OffsetFetchResponseGroup {

@@ -6,17 +6,17 @@ use protocol::messages::streams_group_describe_v1::{
     DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
 };
 
-use super::describe_groups::{ALL_OPERATIONS, each_newer};
+use super::describe_groups::{ALL_OPERATIONS, describe_each};
 use super::streams_group_heartbeat;
 use crate::context::Context;
 
 /// Describes streams groups.
 pub(crate) fn handle(broker: &Context, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
-    let is_on = streams_group_heartbeat::is_on(broker);
+    let is_enabled = streams_group_heartbeat::is_enabled(broker);
     let operations = if request.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
-    let described = each_newer(
+    let described = describe_each(
         request.group_ids,
-        is_on,
+        is_enabled,
         |id: &String| id.as_str(),
         |id| broker.groups.describe_streams(id),
     );

@@ -11,7 +11,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use coordinator::group::{IfMissing, Refused, StreamsHeartbeat, wire_text};
+use coordinator::group::{IfMissing, Rejected, StreamsHeartbeat, wire_text};
 use metadata::authorizer::{Access, Resource};
 use metadata::config::{Value, group_key};
 use metadata::image::{ConfigResource, resource_type};
@@ -41,7 +41,7 @@ const MISSING_CLIENT_TAGS: i8 = 6;
 
 /// Whether streams groups are enabled. At older metadata versions, some brokers may not know the `streams.version`
 /// feature, so it is not required there.
-pub(crate) fn is_on(broker: &Context) -> bool {
+pub(crate) fn is_enabled(broker: &Context) -> bool {
     let features = &broker.metadata.image().features;
     let is_enabled =
         features.level(STREAMS_VERSION) > 0 || !features.metadata_version().is_streams_version_known();
@@ -55,12 +55,13 @@ pub(crate) fn handle(
     request: StreamsGroupHeartbeatRequest,
 ) -> impl Future<Output = StreamsGroupHeartbeatResponse> + Send + use<> {
     // First attempt. If internal topics are missing, the group changes nothing and only reports them.
-    let checked = if is_on(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
+    let checked =
+        if is_enabled(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
     let beat = checked.map(|()| broker.groups.streams_heartbeat(client.context(), &request, IfMissing::Wait));
 
     // Forget the connection of a leaving member, so that an advance of the `dev` clock does not treat it as connected.
     if request.member_epoch < 0 {
-        broker.groups.note_connection(&request.group_id, &request.member_id, None);
+        broker.groups.record_connection(&request.group_id, &request.member_id, None);
     }
 
     let (groups, topics) = (broker.groups.clone(), broker.auto_topics.clone());
@@ -79,7 +80,7 @@ pub(crate) fn handle(
                 let max_wait =
                     CREATE_TOPICS_TIMEOUT.min(millis(beat.response.heartbeat_interval_ms.into()) / 4);
                 // If creation takes longer, the members get their tasks with a later heartbeat.
-                let rejected = timeout(max_wait, topics.create_or_explain(client.asker(), missing)).await;
+                let rejected = timeout(max_wait, topics.create_or_explain(client.requester(), missing)).await;
                 creation_failure(&rejected.unwrap_or_default())
             }
         };
@@ -122,7 +123,7 @@ fn missing_tags(required: Vec<String>, tags: &[KeyValue]) -> Option<Status> {
     (!missing.is_empty()).then_some(Status { status_code: MISSING_CLIENT_TAGS, status_detail })
 }
 
-fn error_response(rejection: Refused) -> StreamsGroupHeartbeatResponse {
+fn error_response(rejection: Rejected) -> StreamsGroupHeartbeatResponse {
     let error_message = Some(rejection.message).filter(|message| !message.is_empty());
     let error_code = rejection.error.code();
     StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
@@ -168,7 +169,7 @@ fn creatable(topic: StreamsTopicInfo) -> CreatableTopic {
 }
 
 /// Validates the fields that do not depend on the group's state.
-fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refused> {
+fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Rejected> {
     let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|text| text.trim().is_empty());
     let has_some = |tasks: &Option<Vec<_>>| tasks.as_ref().is_some_and(|tasks| !tasks.is_empty());
     let tasks = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
@@ -205,7 +206,7 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refused> {
         ""
     };
     if !problem.is_empty() {
-        return Err(Refused { error: ErrorCode::INVALID_REQUEST, message: problem.to_owned() });
+        return Err(Rejected { error: ErrorCode::INVALID_REQUEST, message: problem.to_owned() });
     }
 
     // Only a joining member sends a topology. Problems in it have their own error code.
@@ -213,7 +214,7 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refused> {
 }
 
 /// Validates a topology's topic names. Changelog topics must not specify a partition count, because the coordinator derives it.
-fn check_topology(topology: &Topology) -> Result<(), Refused> {
+fn check_topology(topology: &Topology) -> Result<(), Rejected> {
     let named = |is_invalid: &dyn Fn(&str) -> bool| -> Option<String> {
         let names: Vec<&str> = topics_of(topology).filter(|name| is_invalid(name)).collect();
         (!names.is_empty()).then(|| names.join(","))
@@ -231,5 +232,5 @@ fn check_topology(topology: &Topology) -> Result<(), Refused> {
     } else {
         return Ok(());
     };
-    Err(Refused { error: ErrorCode::STREAMS_INVALID_TOPOLOGY, message })
+    Err(Rejected { error: ErrorCode::STREAMS_INVALID_TOPOLOGY, message })
 }

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use coordinator::Reply;
-use coordinator::group::classic::{SyncReply, SyncRequest};
+use coordinator::ResponseFuture;
+use coordinator::group::classic::{SyncRequest, SyncResponse};
 use coordinator::group::{ClientContext, GroupCoordinator, wire_text};
 use protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use protocol::{ErrorCode, StrBytes};
@@ -18,13 +18,16 @@ pub(crate) fn handle(
     version: i16,
     client: ClientContext<'_>,
     request: SyncGroupRequest,
-) -> Reply<SyncGroupResponse> {
+) -> ResponseFuture<SyncGroupResponse> {
     // From version 5, a member must name its protocol, so that the group can check that it agrees (KIP-559).
     if version >= 5 && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
-        return Reply::ready(response(version, &SyncReply::error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)));
+        return ResponseFuture::ready(response(
+            version,
+            &SyncResponse::error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        ));
     }
     if request.group_id.is_empty() {
-        return Reply::ready(response(version, &SyncReply::error(ErrorCode::INVALID_GROUP_ID)));
+        return ResponseFuture::ready(response(version, &SyncResponse::error(ErrorCode::INVALID_GROUP_ID)));
     }
 
     // Only the leader sends assignments. Copy them, so that the group does not keep the request's buffer alive.
@@ -43,7 +46,7 @@ pub(crate) fn handle(
     groups.sync(&request.group_id, client, sync).map(move |reply| response(version, &reply))
 }
 
-fn response(version: i16, reply: &SyncReply) -> SyncGroupResponse {
+fn response(version: i16, reply: &SyncResponse) -> SyncGroupResponse {
     let text = |text: &Option<Arc<str>>| text.as_deref().map(wire_text).filter(|_| version >= 5);
     SyncGroupResponse::default()
         .with_error_code(reply.error.code())

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use coordinator::group::{
     ClientContext, CommitRequest, GroupConfig, GroupCoordinator, PartitionCommit, TopicLookup,
 };
-use coordinator::{Appended, Reply, TopicLog};
+use coordinator::{Appended, ResponseFuture, TopicLog};
 use metadata::MetadataImage;
 use protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use protocol::messages::{
@@ -124,40 +124,40 @@ async fn consumer_responses_match_apache_kafka() {
     const THEIRS: &str = "g-classic-client-0822efe9-36ee-4cc1-bf2c-79fecaa6aabf";
     let groups = coordinator();
     let (version, request, expected) = sent::<JoinGroupRequest>(11, 0);
-    let answer = join_group::handle(&groups, version, CLIENT, request).await;
-    let ours = answer.member_id.to_string();
+    let response = join_group::handle(&groups, version, CLIENT, request).await;
+    let ours = response.member_id.to_string();
     let id = StrBytes::from_string(ours.clone());
-    assert_eq!(encoded(version, &answer), replace(&expected, THEIRS, &ours));
+    assert_eq!(encoded(version, &response), replace(&expected, THEIRS, &ours));
 
     let (version, mut request, expected) = sent::<JoinGroupRequest>(11, 1);
     request.member_id = id.clone();
-    let answer = join_group::handle(&groups, version, CLIENT, request).await;
-    assert_eq!(encoded(version, &answer), replace(&expected, THEIRS, &ours));
+    let response = join_group::handle(&groups, version, CLIENT, request).await;
+    assert_eq!(encoded(version, &response), replace(&expected, THEIRS, &ours));
 
     let (version, mut request, expected) = sent::<SyncGroupRequest>(14, 0);
     request.member_id = id.clone();
     request.assignments[0].member_id = id.clone();
-    let answer = sync_group::handle(&groups, version, CLIENT, request).await;
-    assert_eq!(encoded(version, &answer), expected);
+    let response = sync_group::handle(&groups, version, CLIENT, request).await;
+    assert_eq!(encoded(version, &response), expected);
 
     let (version, request, expected) = sent::<OffsetFetchRequest>(9, 0);
-    let answer = offset_fetch::handle(&groups, version, CLIENT, request).await;
-    assert_eq!(encoded(version, &answer), expected);
+    let response = offset_fetch::handle(&groups, version, CLIENT, request).await;
+    assert_eq!(encoded(version, &response), expected);
 
     let (version, mut request, expected) = sent::<HeartbeatRequest>(12, 0);
     request.member_id = id.clone();
-    let answer = heartbeat::handle(&groups, version, CLIENT, request).await;
-    assert_eq!(encoded(version, &answer), expected);
+    let response = heartbeat::handle(&groups, version, CLIENT, request).await;
+    assert_eq!(encoded(version, &response), expected);
 
     let (version, mut request, expected) = sent::<OffsetCommitRequest>(8, 0);
     request.member_id = id.clone();
-    let answer = offset_commit::handle(&groups, version, CLIENT, request).await;
-    assert_eq!(encoded(version, &answer), expected);
+    let response = offset_commit::handle(&groups, version, CLIENT, request).await;
+    assert_eq!(encoded(version, &response), expected);
 
     let (version, mut request, expected) = sent::<LeaveGroupRequest>(13, 0);
     request.members[0].member_id = id.clone();
-    let answer = leave_group::handle(&groups, version, CLIENT, request).await;
-    assert_eq!(encoded(version, &answer), replace(&expected, THEIRS, &ours));
+    let response = leave_group::handle(&groups, version, CLIENT, request).await;
+    assert_eq!(encoded(version, &response), replace(&expected, THEIRS, &ours));
 }
 
 #[tokio::test(start_paused = true)]
@@ -165,27 +165,27 @@ async fn admin_responses_match_apache_kafka() {
     let groups = coordinator();
     golden(&groups);
     let (version, request, expected) = sent::<OffsetCommitRequest>(8, 1);
-    let answer = offset_commit::handle(&groups, version, CLIENT, request).await;
-    assert_eq!(encoded(version, &answer), expected);
+    let response = offset_commit::handle(&groups, version, CLIENT, request).await;
+    assert_eq!(encoded(version, &response), expected);
     let (version, request, expected) = sent::<OffsetDeleteRequest>(47, 0);
-    let answer = offset_delete::handle(&groups, version, CLIENT, request).await;
-    assert_eq!(encoded(version, &answer), expected);
+    let response = offset_delete::handle(&groups, version, CLIENT, request).await;
+    assert_eq!(encoded(version, &response), expected);
     let (version, request, expected) = sent::<DeleteGroupsRequest>(42, 0);
-    let answer = delete_groups::handle(groups.clone(), request, async |_| Ok(())).await;
-    assert_eq!(encoded(version, &answer), expected);
+    let response = delete_groups::handle(groups.clone(), request, async |_| Ok(())).await;
+    assert_eq!(encoded(version, &response), expected);
 
     // In these two responses, Apache Kafka uses the order of a hash table.
     let (version, request, mut expected) = sent::<DescribeGroupsRequest>(15, 0);
-    let mut answer = describe_groups::handle(&groups, version, CLIENT, request).await;
+    let mut response = describe_groups::handle(&groups, version, CLIENT, request).await;
     let mut theirs = protocol::messages::DescribeGroupsResponse::decode(&mut expected, version).unwrap();
-    answer.groups.sort_by_key(|group| group.group_id.to_string());
+    response.groups.sort_by_key(|group| group.group_id.to_string());
     theirs.groups.sort_by_key(|group| group.group_id.to_string());
-    assert_eq!(answer, theirs);
+    assert_eq!(response, theirs);
     let (version, request, mut expected) = sent::<ListGroupsRequest>(16, 0);
-    let answer = list_groups::handle(&groups, version, CLIENT, request).await;
+    let response = list_groups::handle(&groups, version, CLIENT, request).await;
     let mut theirs = protocol::messages::ListGroupsResponse::decode(&mut expected, version).unwrap();
     theirs.groups.sort_by_key(|group| group.group_id.to_string());
-    assert_eq!(answer, theirs);
+    assert_eq!(response, theirs);
 }
 
 /// Every version of every response can be encoded, with members, errors and unknown groups in it.
@@ -212,15 +212,15 @@ async fn every_version_can_be_encoded() {
         let (_, mut request, _) = sent::<JoinGroupRequest>(11, 0);
         request.group_id.0 = StrBytes::from_string(format!("join-{version}"));
         request.group_instance_id = (version >= 5).then(|| "instance".into());
-        let answer = join_group::handle(&groups, version, CLIENT, request).await;
+        let response = join_group::handle(&groups, version, CLIENT, request).await;
         let expected = if version == 4 { ErrorCode::MEMBER_ID_REQUIRED } else { ErrorCode::NONE };
-        assert_eq!(answer.error_code, expected.code(), "{version}");
-        encoded(version, &answer);
+        assert_eq!(response.error_code, expected.code(), "{version}");
+        encoded(version, &response);
         let (_, mut refused, _) = sent::<JoinGroupRequest>(11, 0);
         refused.session_timeout_ms = 1;
-        let answer = join_group::handle(&groups, version, CLIENT, refused).await;
-        assert_eq!(answer.error_code, ErrorCode::INVALID_SESSION_TIMEOUT.code());
-        encoded(version, &answer);
+        let response = join_group::handle(&groups, version, CLIENT, refused).await;
+        assert_eq!(response.error_code, ErrorCode::INVALID_SESSION_TIMEOUT.code());
+        encoded(version, &response);
         if version <= 5 {
             let leave = LeaveGroupRequest::default().with_group_id("join-9".to_owned().into_group());
             encoded(version, &leave_group::handle(&groups, version, CLIENT, leave).await);
@@ -235,10 +235,10 @@ async fn every_version_can_be_encoded() {
             let describe = DescribeGroupsRequest::default()
                 .with_groups(names.to_vec())
                 .with_include_authorized_operations(true);
-            let answer = describe_groups::handle(&groups, version, CLIENT, describe).await;
-            assert_eq!(answer.groups[2].group_state.as_str(), "Dead");
-            assert_eq!(answer.groups[2].error_code, if version >= 6 { 69 } else { 0 });
-            encoded(version, &answer);
+            let response = describe_groups::handle(&groups, version, CLIENT, describe).await;
+            assert_eq!(response.groups[2].group_state.as_str(), "Dead");
+            assert_eq!(response.groups[2].error_code, if version >= 6 { 69 } else { 0 });
+            encoded(version, &response);
         }
         fetches(&groups, version).await;
     }
@@ -256,11 +256,11 @@ async fn fetches(groups: &GroupCoordinator, version: i16) {
         .with_group_id("simple".to_owned().into_group())
         .with_topics((version == 1 || version > 4).then(|| vec![topic]));
     let request = if version >= 8 { new } else { old };
-    let answer = offset_fetch::handle(groups, version, CLIENT, request).await;
+    let response = offset_fetch::handle(groups, version, CLIENT, request).await;
     if version < 8 {
-        assert_eq!(answer.topics[0].partitions[0].committed_offset, 5);
+        assert_eq!(response.topics[0].partitions[0].committed_offset, 5);
     }
-    encoded(version, &answer);
+    encoded(version, &response);
 }
 
 trait IntoGroup {
@@ -294,9 +294,14 @@ async fn members_with_large_metadata_are_refused_when_memory_is_short() {
         join_group::handle(&groups, 3, client, request)
     };
     let waiting: Vec<_> = (0..3).map(join).collect();
-    assert!(waiting.iter().all(|reply| matches!(reply, Reply::Later(_))), "the members wait for others");
-    let Reply::Ready(Some(refused)) = join(3) else { panic!("there is no memory for this member") };
+    assert!(
+        waiting.iter().all(|reply| matches!(reply, ResponseFuture::Later(_))),
+        "the members wait for others"
+    );
+    let ResponseFuture::Ready(Some(refused)) = join(3) else { panic!("there is no memory for this member") };
     assert_eq!(refused.error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE.code());
     (0..50).for_each(|partition| groups.resign(partition, None));
-    assert!(matches!(join(3), Reply::Ready(Some(answer)) if answer.error_code != refused.error_code));
+    assert!(
+        matches!(join(3), ResponseFuture::Ready(Some(response)) if response.error_code != refused.error_code)
+    );
 }

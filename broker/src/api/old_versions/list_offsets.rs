@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use metadata::authorizer::{Access, Resource};
-use net::{Kept, Outbox, RequestOutcome};
+use net::{Outbox, RequestOutcome, RetainedMemory};
 use protocol::acl::Operation;
 use protocol::guard::repeats::Repeats;
 use protocol::old_versions::list_offsets_v0::{
@@ -21,7 +21,7 @@ use protocol::{Encodable, ErrorCode, guard};
 use crate::api::Request;
 use crate::api::list_offsets::{DEBUGGING_REPLICA, EARLIEST, LATEST};
 use crate::clock;
-use crate::connection_state::Refusal;
+use crate::connection_state::InjectedError;
 use crate::hooks::results;
 use crate::metrics::error_codes;
 use crate::replica::manager::ReplicaManager;
@@ -38,11 +38,11 @@ struct Query {
 type Found = Result<Vec<i64>, ErrorCode>;
 
 /// Handles a version 0 request. The client needs the Describe permission on each topic.
-pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
+pub(crate) fn handle_request(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
     let Request { ctx, connection, header, frame } = request;
     let body = &frame[header.body_start..];
     let decoded = guard::check(header.api_key, 0, body).and_then(|checked| {
-        connection.kept = Kept::bytes(checked.decoded_bytes);
+        connection.retained = RetainedMemory::bytes(checked.decoded_bytes);
         guard::decode_checked(0, body)
     });
     let Ok(request) = decoded else {
@@ -51,7 +51,7 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
 
     let (replicas, access) = (ctx.replicas.clone(), ctx.access(connection, header.api_key));
     let correlation_id = header.correlation_id;
-    let injected_error = connection.refusal.clone();
+    let injected_error = connection.injected_error.clone();
     RequestOutcome::Exclusive(Box::pin(async move {
         let response = find_all(&replicas, &access, injected_error.as_deref(), request).await;
 
@@ -65,8 +65,8 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
                     ..Scope::default()
                 };
                 let offset = found.old_style_offsets.first().copied();
-                error_codes::note(error);
-                results::note_part(Part { scope, topic_id: None, error, offset });
+                error_codes::record(error);
+                results::report_part(Part { scope, topic_id: None, error, offset });
             }
         }
 
@@ -81,7 +81,7 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
 async fn find_all(
     replicas: &ReplicaManager,
     access: &Access,
-    injected_error: Option<&Refusal>,
+    injected_error: Option<&InjectedError>,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
     let mut response = ListOffsetsResponse::default();
@@ -99,7 +99,7 @@ async fn find_all(
             // Authorization errors take precedence over lookup errors, so that the response does not reveal whether a
             // topic exists. Repeats are limited, because each one can return a long list of offsets.
             let found = match (injected_error, replicas.by_name(name, index)) {
-                (Some(injected_error), _) if injected_error.hits(&key, index) => Err(injected_error.code),
+                (Some(injected_error), _) if injected_error.affects(&key, index) => Err(injected_error.code),
                 _ if !may_see => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
                 _ if query.timestamp < EARLIEST => Err(ErrorCode::UNSUPPORTED_VERSION),
                 (_, Err(error)) => Err(error),
@@ -123,7 +123,7 @@ async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id:
 
     // Under the partition's lock, only list the segments that the query can match.
     let (segments, log_end, high_watermark) = {
-        let state = partition.enter_soon().filter(|_| !partition.is_offline());
+        let state = partition.lock_unless_hung().filter(|_| !partition.is_offline());
         let state = state.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         if !state.is_leader() && replica_id != DEBUGGING_REPLICA {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -141,7 +141,9 @@ async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id:
     let search = move || offsets_before(&segments, log_end, query);
     let mut offsets = match query.timestamp {
         EARLIEST | LATEST => search(),
-        _ => replicas.read_aside(partition.log_dir(), search).await.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?,
+        _ => {
+            replicas.read_blocking(partition.log_dir(), search).await.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?
+        }
     };
 
     // A consumer must not get offsets beyond the high watermark.

@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 use protocol::acl::Operation;
 
 use super::{ProducedTopic, Received};
-use crate::connection_state::Refusal;
+use crate::connection_state::InjectedError;
 use crate::context::Context;
 use crate::verification::permits::{Permit, Permits};
 use crate::wire::TopicKey;
@@ -20,7 +20,7 @@ const DISCARDED: ErrorCode = ErrorCode(i16::MIN);
 pub(super) fn decide(
     ctx: &Context,
     access: Option<&Access>,
-    injected_error: Option<&Refusal>,
+    injected_error: Option<&InjectedError>,
     received: &Received<'_>,
 ) -> Vec<ErrorCode> {
     let codes = access.map(|access| check_acls(ctx, access, received)).unwrap_or_default();
@@ -37,7 +37,7 @@ pub(super) fn decide(
         };
         for partition in &topic.partitions {
             let code = acl_codes.next().unwrap_or(ErrorCode::NONE);
-            codes.push(match injected_error.hits(&key, partition.index) {
+            codes.push(match injected_error.affects(&key, partition.index) {
                 true if injected_error.code.is_error() => injected_error.code,
                 true if !code.is_error() => DISCARDED,
                 _ => code,
@@ -85,5 +85,5 @@ pub(super) fn permits(codes: Vec<ErrorCode>) -> Option<Permits> {
         DISCARDED => Permit::Forbidden(ErrorCode::NONE),
         code => Permit::Forbidden(code),
     });
-    Some(Permits { each: each.collect(), asked: None })
+    Some(Permits { each: each.collect(), pending: None })
 }

@@ -4,7 +4,7 @@
 use net::RequestOutcome;
 
 use super::Received;
-use crate::blocking::aside;
+use crate::blocking::run_blocking;
 use crate::connection_state::Produced;
 use crate::context::Context;
 use crate::limits::conversion::are_light;
@@ -13,20 +13,20 @@ use crate::verification::permits::Permit;
 /// Calls `handle` as blocking work if a decompression slot is free. Otherwise the request waits for a slot,
 /// unless it is cheap to convert.
 #[cold]
-pub(super) fn in_turn<'a>(
+pub(super) fn run_in_slot<'a>(
     ctx: &Context,
     received: Received<'a>,
     produced: &mut Produced,
     handle: impl FnOnce(Received<'a>, &mut Produced) -> RequestOutcome,
 ) -> RequestOutcome {
-    let wait = match ctx.unpackers.take() {
-        Ok(_slot) => return aside(|| handle(received, produced)),
+    let wait = match ctx.decompressors.take() {
+        Ok(_slot) => return run_blocking(|| handle(received, produced)),
         Err(freed) => RequestOutcome::Early(Box::pin(freed)),
     };
 
     // All slots for decompression are busy. An expensive request must wait for one. A request that is cheap
     // to convert can use one of the separate conversion slots instead.
-    if produced.unpacking.is_heavy() {
+    if produced.decompression.is_heavy() {
         return wait;
     }
     ctx.converters.run(|| {
@@ -36,7 +36,7 @@ pub(super) fn in_turn<'a>(
 
         // Remember that this request is expensive, so that it is not examined again. It is retried every time
         // a slot becomes free.
-        produced.unpacking.expect_heavy();
+        produced.decompression.expect_heavy();
         wait
     })
 }

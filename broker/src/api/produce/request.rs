@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 use uuid::Uuid;
 
 use super::{BATCHES, FLEXIBLE};
-use crate::replica::acks::AckPlace;
+use crate::replica::acks::AckEntry;
 
 /// A Produce request, with the results of its batches.
 pub(crate) struct ProduceRequest {
@@ -56,7 +56,7 @@ pub(crate) struct PartitionResult {
     pub(crate) record_errors: Vec<(i32, String)>,
     pub(crate) message: Option<String>,
     /// Set while the batch is waiting to be committed or synced.
-    pub(crate) ack: Option<AckPlace>,
+    pub(crate) ack: Option<AckEntry>,
 }
 
 impl ProduceRequest {

@@ -34,7 +34,7 @@ pub(super) fn wait(
     let hangs = |partition: &Arc<Partition>| {
         ctx.replicas.stall_detector().stalled_for(partition.log_dir()) >= HUNG_AFTER
     };
-    if ctx.bounds.memory.is_much_kept() && stalled.iter().any(hangs) {
+    if ctx.bounds.memory.is_much_retained() && stalled.iter().any(hangs) {
         return Some(RequestOutcome::Close(
             "a log directory is not responding, and request memory is low".to_owned(),
         ));
@@ -67,10 +67,10 @@ pub(super) fn wait(
 
         // This runs outside the connection's turn, so wake the waiting fetches here. Free the copy of the request
         // before waiting for replication.
-        produced.grown.iter().for_each(|partition| partition.waiters.appended());
+        produced.appended_partitions.iter().for_each(|partition| partition.waiters.appended());
         drop(frame);
         match outcome {
-            RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out),
+            RequestOutcome::Responded | RequestOutcome::NoResponse => Some(out),
             RequestOutcome::Pending(pending)
             | RequestOutcome::Exclusive(pending)
             | RequestOutcome::Last(pending) => pending.await,

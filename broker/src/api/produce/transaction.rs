@@ -7,7 +7,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use net::RequestOutcome;
 use protocol::ErrorCode;
 use protocol::batch::BatchHeader;
@@ -16,7 +16,7 @@ use storage::{TopicPartition, VerificationGuard};
 use super::{PartitionResult, ProducedTopic, Received, find};
 use crate::connection_state::Produced;
 use crate::context::Context;
-use crate::verification::permits::{Asked, Permit, Permits};
+use crate::verification::permits::{PendingVerification, Permit, Permits};
 use crate::verification::{OpenTransaction, Protocol};
 
 /// Determines which batches may be appended, and stores the result in `produced.permits`. Returns `Some` if
@@ -34,7 +34,7 @@ pub(super) fn check(
     // was final, nothing is left to verify, and the `?` returns `None`. Otherwise verify again, with the
     // retry state of the earlier attempt.
     let earlier_retries = match &produced.permits {
-        Some(permits) => Some(permits.unanswered()?),
+        Some(permits) => Some(permits.pending_retry()?),
         None => None,
     };
 
@@ -51,29 +51,29 @@ pub(super) fn check(
             Some(code) if *code != ErrorCode::NONE => Permit::Forbidden(*code),
             _ => {
                 let permit = verification.permit(topic, data, frame, each.len());
-                permit.unwrap_or_else(|error| Permit::Refused(error, None))
+                permit.unwrap_or_else(|error| Permit::Rejected(error, None))
             }
         });
     }
 
     let Verification { transaction, unverified, .. } = verification;
     let Some(transaction) = transaction.filter(|_| !unverified.is_empty()) else {
-        produced.permits = Some(Permits { each, asked: None });
+        produced.permits = Some(Permits { each, pending: None });
         return None;
     };
 
     // Verify with the coordinator that these partitions are in the transaction. Its response is stored in `codes`,
     // where the permits can read it.
-    let (places, partitions) = unverified.into_iter().unzip();
+    let (positions, partitions) = unverified.into_iter().unzip();
     let retries = earlier_retries.unwrap_or_else(|| ctx.verifier.retries(protocol));
-    let reply = ctx.verifier.ask(transaction, partitions, protocol);
+    let reply = ctx.verifier.verify(transaction, partitions, protocol);
     let codes = Arc::new(OnceLock::new());
-    let pending = Asked { places, protocol, codes: codes.clone(), retries };
-    produced.permits = Some(Permits { each, asked: Some(pending) });
+    let pending = PendingVerification { positions, protocol, codes: codes.clone(), retries };
+    produced.permits = Some(Permits { each, pending: Some(pending) });
 
     // A coordinator on this broker may respond at once, in which case the request need not wait.
     let reply = match reply {
-        Reply::Ready(Some(result_codes)) if !retries.is_asking_again(&result_codes) => {
+        ResponseFuture::Ready(Some(result_codes)) if !retries.should_retry(&result_codes) => {
             // `codes` is new and is set only once, so this cannot fail.
             let _ = codes.set(result_codes);
             return None;
@@ -83,7 +83,7 @@ pub(super) fn check(
 
     Some(RequestOutcome::Early(Box::pin(async move {
         let result_codes = reply.await;
-        if retries.is_asking_again(&result_codes) {
+        if retries.should_retry(&result_codes) {
             retries.pause().await;
         }
         let _ = codes.set(result_codes);

@@ -14,7 +14,7 @@ use protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRe
 use protocol::{ErrorCode, StrBytes};
 use uuid::Uuid;
 
-use super::share_group_heartbeat::{ask_all, is_on};
+use super::share_group_heartbeat::{is_enabled, send_all};
 use crate::context::Context;
 
 /// Sets new start offsets.
@@ -22,10 +22,10 @@ pub(crate) fn handle(
     broker: &Context,
     request: AlterShareGroupOffsetsRequest,
 ) -> impl Future<Output = AlterShareGroupOffsetsResponse> + Send + use<> {
-    let (is_on, image) = (is_on(broker), broker.metadata.image());
+    let (is_enabled, image) = (is_enabled(broker), broker.metadata.image());
     let (groups, shares) = (broker.groups.clone(), broker.shares.clone());
     async move {
-        if !is_on {
+        if !is_enabled {
             return error_response(ErrorCode::UNSUPPORTED_VERSION);
         }
         if request.group_id.is_empty() {
@@ -55,13 +55,13 @@ pub(crate) fn handle(
         // To unset a start offset, the state must therefore be deleted first.
         let unset = offsets.iter().filter(|(_, start_offset)| **start_offset < 0);
         let deletions: Vec<_> = unset.map(|(partition, _)| (*partition, StateRequest::Delete)).collect();
-        let deleted = ask_all(&shares, &group, deletions.into_iter()).await;
+        let deleted = send_all(&shares, &group, deletions.into_iter()).await;
 
         // Initialize the states. If a deletion failed, the old state remains, so report that error for the partition.
         let requests = offsets.into_iter().map(|(partition, start_offset)| {
             (partition, StateRequest::Initialize { state_epoch, start_offset })
         });
-        let mut done: BTreeMap<_, _> = ask_all(&shares, &group, requests).await.into_iter().collect();
+        let mut done: BTreeMap<_, _> = send_all(&shares, &group, requests).await.into_iter().collect();
         done.extend(deleted.into_iter().filter(|(_, deleted)| deleted.is_err()));
 
         // Record the initialized partitions in the group, so that it can assign them to members.

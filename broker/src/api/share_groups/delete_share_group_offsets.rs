@@ -10,7 +10,7 @@ use protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsets
 use protocol::{ErrorCode, StrBytes};
 use uuid::Uuid;
 
-use super::share_group_heartbeat::{ask_all, is_on};
+use super::share_group_heartbeat::{is_enabled, send_all};
 use crate::context::Context;
 use crate::share::SharePartitions;
 
@@ -19,10 +19,10 @@ pub(crate) fn handle(
     broker: &Context,
     request: DeleteShareGroupOffsetsRequest,
 ) -> impl Future<Output = DeleteShareGroupOffsetsResponse> + Send + use<> {
-    let (is_on, image) = (is_on(broker), broker.metadata.image());
+    let (is_enabled, image) = (is_enabled(broker), broker.metadata.image());
     let (groups, shares) = (broker.groups.clone(), broker.shares.clone());
     async move {
-        if !is_on {
+        if !is_enabled {
             return error_response(ErrorCode::UNSUPPORTED_VERSION);
         }
         if request.group_id.is_empty() {
@@ -59,7 +59,7 @@ pub(crate) fn handle(
 }
 
 /// Deletes all share state of an empty group, before DeleteGroups deletes the group. Fails if any topic fails.
-pub(crate) async fn forget_group(
+pub(crate) async fn delete_group_state(
     groups: Arc<GroupCoordinator>,
     shares: Arc<SharePartitions>,
     group_id: GroupId,
@@ -79,7 +79,7 @@ async fn delete_states(
     // The group coordinator goes first. It checks that the group is empty, and knows which partitions have state.
     let partitions = groups.delete_share_states(group_id, topics).await?;
     let requests = partitions.iter().map(|partition| (partition, StateRequest::Delete));
-    let results = ask_all(shares, &group_id.into(), requests).await;
+    let results = send_all(shares, &group_id.into(), requests).await;
 
     // A topic fails if any of its partitions fails.
     let mut done: BTreeMap<Uuid, ErrorCode> = BTreeMap::new();

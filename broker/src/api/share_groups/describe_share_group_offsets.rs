@@ -18,11 +18,11 @@ use protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOff
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
-use super::share_group_heartbeat::{ask_all, is_on};
+use super::share_group_heartbeat::{is_enabled, send_all};
 use crate::api::call::Client;
 use crate::context::Context;
 use crate::replica::manager::ReplicaManager;
-use crate::share::{Ends, SharePartitions, TopicPartition};
+use crate::share::{EndOffsets, SharePartitions, TopicPartition};
 
 /// The value of an unknown lag, and of the start offset of a partition that the group has not read yet.
 const UNKNOWN: i64 = -1;
@@ -42,7 +42,7 @@ pub(crate) fn handle(
     client: &Client,
     request: DescribeShareGroupOffsetsRequest,
 ) -> impl Future<Output = DescribeShareGroupOffsetsResponse> + Send + use<> {
-    let is_on = is_on(broker);
+    let is_enabled = is_enabled(broker);
     let sources = Sources {
         groups: broker.groups.clone(),
         shares: broker.shares.clone(),
@@ -56,7 +56,7 @@ pub(crate) fn handle(
         let mut described = Vec::with_capacity(request.groups.len());
         for group in request.groups {
             let id = group.group_id.clone();
-            let result = match is_on {
+            let result = match is_enabled {
                 true => sources.describe(group).await,
                 false => Err(ErrorCode::UNSUPPORTED_VERSION),
             };
@@ -95,10 +95,10 @@ impl Sources {
         // Request summaries, because a full read could fence the partition's leader.
         let id: Arc<str> = group.group_id.into();
         let requests = selected.into_iter().map(|partition| (partition, StateRequest::Summary));
-        let states = ask_all(&self.shares, &id, requests).await;
+        let states = send_all(&self.shares, &id, requests).await;
         let ends = match self.has_lag {
             true => self.ends(&states).await,
-            false => Ends::new(),
+            false => EndOffsets::new(),
         };
 
         // `states` is sorted, so the partitions of a topic are adjacent. If a state could not be read, its start offset
@@ -131,9 +131,9 @@ impl Sources {
     }
 
     /// Looks up the high watermark of each partition that the group has started to read. Failed lookups are omitted.
-    async fn ends(&self, states: &[(TopicPartition, Result<PartitionState, ErrorCode>)]) -> Ends {
+    async fn ends(&self, states: &[(TopicPartition, Result<PartitionState, ErrorCode>)]) -> EndOffsets {
         // Read the offsets of partitions that this broker leads, and group the other partitions by leader.
-        let mut ends = Ends::new();
+        let mut ends = EndOffsets::new();
         let mut elsewhere: BTreeMap<i32, Vec<(TopicName, i32)>> = BTreeMap::new();
         for ((topic_id, index), state) in states {
             // The lag cannot be computed without a start offset and a count of finished records.
@@ -164,7 +164,7 @@ impl Sources {
     /// Returns a partition's high watermark, or `None` if this broker does not lead the partition.
     fn local_end(&self, topic: Uuid, partition: i32) -> Option<i64> {
         let partition = self.replicas.by_id(topic, partition).ok()?;
-        let is_leader = partition.enter_soon().is_some_and(|state| state.is_leader());
+        let is_leader = partition.lock_unless_hung().is_some_and(|state| state.is_leader());
         is_leader.then(|| partition.high_watermark())
     }
 }

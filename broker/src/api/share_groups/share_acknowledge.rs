@@ -15,7 +15,7 @@ use protocol::messages::share_groups::share_acknowledge::{PartitionData, ShareAc
 use protocol::messages::share_groups::{AcknowledgementBatch, LeaderIdAndEpoch};
 use protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
-use super::share_group_heartbeat::is_on;
+use super::share_group_heartbeat::is_enabled;
 use crate::context::Context;
 use crate::share::{
     AcknowledgeError, Acknowledgement, FINAL_EPOCH, Member, Outcome, SharePartitions, TopicPartition,
@@ -31,8 +31,8 @@ pub(crate) fn handle(
     request: &ShareAcknowledgeRequest,
 ) -> impl Future<Output = ShareAcknowledgeResponse> + Send + use<> {
     let shares = broker.shares.clone();
-    let member = match is_on(broker) {
-        true => member(request.group_id.as_deref(), request.member_id.as_deref()),
+    let member = match is_enabled(broker) {
+        true => validate_member(request.group_id.as_deref(), request.member_id.as_deref()),
         false => Err(ErrorCode::UNSUPPORTED_VERSION),
     };
 
@@ -42,7 +42,7 @@ pub(crate) fn handle(
         shares.sessions.acknowledge(&member, epoch)?;
         let acks = request.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| {
-                let acks = read(&partition.acknowledgement_batches, renews);
+                let acks = decode_acknowledgements(&partition.acknowledgement_batches, renews);
                 ((topic.topic_id, partition.partition_index), acks)
             })
         });
@@ -50,9 +50,9 @@ pub(crate) fn handle(
 
         // Apply the acknowledgements and start their writes now. The returned future only waits for the results.
         let image = broker.metadata.image();
-        refuse_unreadable(&image, access, &mut acks);
+        reject_unreadable(&image, access, &mut acks);
         let lock_ms = shares.group_config(&image, &member.group).record_lock_ms;
-        Ok((begin(&shares, &member, lock_ms, acks), member, lock_ms))
+        Ok((apply_acknowledgements(&shares, &member, lock_ms, acks), member, lock_ms))
     });
 
     async move {
@@ -97,7 +97,7 @@ fn error_response(error: ErrorCode) -> ShareAcknowledgeResponse {
 }
 
 /// Validates the group id and member id of a request.
-pub(crate) fn member(group: Option<&str>, member: Option<&str>) -> Result<Member, ErrorCode> {
+pub(crate) fn validate_member(group: Option<&str>, member: Option<&str>) -> Result<Member, ErrorCode> {
     match (group, member) {
         (Some(group), Some(id)) if !group.is_empty() && (1..=MAX_MEMBER_ID).contains(&id.chars().count()) => {
             Ok(Member { group: group.into(), id: id.into() })
@@ -111,7 +111,7 @@ pub(crate) type PartitionAcknowledgements = Vec<(TopicPartition, Result<Vec<Ackn
 
 /// Rejects the acknowledgements for topics that the member may not read. The member may have lost the permission
 /// after it acquired the records.
-pub(crate) fn refuse_unreadable(
+pub(crate) fn reject_unreadable(
     image: &MetadataImage,
     access: &Access,
     acks: &mut PartitionAcknowledgements,
@@ -129,7 +129,7 @@ pub(crate) fn refuse_unreadable(
 
 /// Passes a member's acknowledgements to the share partitions. The result has one error code for each
 /// partition. Renewed locks last for `lock_ms`.
-pub(crate) fn begin(
+pub(crate) fn apply_acknowledgements(
     shares: &Arc<SharePartitions>,
     member: &Member,
     lock_ms: i32,
@@ -158,7 +158,7 @@ pub(crate) fn begin(
 
 /// Validates and decodes the acknowledgement batches of one partition. Renewals are valid only if `renews` is set,
 /// which is the request's `is_renew_ack` flag.
-pub(crate) fn read(
+pub(crate) fn decode_acknowledgements(
     batches: &[AcknowledgementBatch],
     renews: bool,
 ) -> Result<Vec<Acknowledgement>, ErrorCode> {
@@ -200,7 +200,8 @@ mod tests {
                 acknowledge_types: types.to_vec(),
             };
             let batches: Vec<_> = batches.iter().map(batch).collect();
-            let (strict, renewing) = (read(&batches, false), read(&batches, true));
+            let (strict, renewing) =
+                (decode_acknowledgements(&batches, false), decode_acknowledgements(&batches, true));
             if strict.is_ok() {
                 assert_eq!(strict, renewing);
             }

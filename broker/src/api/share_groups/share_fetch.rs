@@ -22,21 +22,24 @@ use protocol::{Decodable, ErrorCode};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use self::response::{Found, encode, refuse};
-use super::share_acknowledge::{PartitionAcknowledgements, begin, member, read, refuse_unreadable};
-use super::share_group_heartbeat::is_on;
+use self::response::{PartitionResult, encode, encode_error};
+use super::share_acknowledge::{
+    PartitionAcknowledgements, apply_acknowledgements, decode_acknowledgements, reject_unreadable,
+    validate_member,
+};
+use super::share_group_heartbeat::is_enabled;
 use crate::api::Request;
 use crate::api::fetch::read::{Limits, ReadResult, read_loaded};
-use crate::api::fetch::{MAX_ANSWER_BYTES, count};
+use crate::api::fetch::{MAX_RESPONSE_RECORD_BYTES, count};
 use crate::clock::millis;
 use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
-use crate::limits::client_quotas::Consumer;
+use crate::limits::client_quotas::QuotaClient;
 use crate::replica::partition::ReadBound;
 use crate::replica::waiters::{Wait, WaitsFor};
 use crate::share::{
-    FINAL_EPOCH, INITIAL_EPOCH, Member, Portion, SessionRequest, SharePartition, TopicPartition, Wanted,
-    log_start,
+    AcquireLimit, AcquireRequest, FINAL_EPOCH, INITIAL_EPOCH, Member, SessionRequest, SharePartition,
+    TopicPartition, log_start,
 };
 use crate::wire::TopicKey;
 
@@ -56,13 +59,13 @@ struct ShareFetch {
     min_bytes: usize,
     /// Whether the request opens a session. If so, the response also lists the partitions that have no records.
     is_first: bool,
-    acquisition: Wanted,
+    acquisition: AcquireRequest,
     deadline: Instant,
     wait: Arc<Wait>,
 }
 
 /// Handles a ShareFetch request.
-pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let Request { ctx, connection, header, frame } = request;
     let mut body = Bytes::copy_from_slice(&frame[header.body_start..]);
     let request = match <ShareFetchRequest as Decodable>::decode(&mut body, header.api_version) {
@@ -74,15 +77,15 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     // Authorize the group first, so that an unauthorized client cannot occupy a session.
     let access = ctx.access(connection, header.api_key);
     if !access.may(Operation::Read, Resource::group(request.group_id.as_deref().unwrap_or_default())) {
-        refuse(correlation_id, ErrorCode::GROUP_AUTHORIZATION_FAILED, out);
-        return RequestOutcome::Answered;
+        encode_error(correlation_id, ErrorCode::GROUP_AUTHORIZATION_FAILED, out);
+        return RequestOutcome::Responded;
     }
 
     // A member that renews its locks is still busy with its records, so the request must not fetch more.
     let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
     if request.is_renew_ack && limits != [0; 4] {
-        refuse(correlation_id, ErrorCode::INVALID_REQUEST, out);
-        return RequestOutcome::Answered;
+        encode_error(correlation_id, ErrorCode::INVALID_REQUEST, out);
+        return RequestOutcome::Responded;
     }
 
     // Open or update the session, which determines the partitions to fetch.
@@ -92,12 +95,12 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         Ok(opened) => opened,
         Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
             let wait = Wait::for_bytes(0);
-            connection.kept.wait = Some(wait.clone());
+            connection.retained.wait = Some(wait.clone());
             return reject_session(correlation_id, request.max_wait_ms, wait);
         }
         Err(error) => {
-            refuse(correlation_id, error, out);
-            return RequestOutcome::Answered;
+            encode_error(correlation_id, error, out);
+            return RequestOutcome::Responded;
         }
     };
 
@@ -108,30 +111,32 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
 
     // Authorize the topics on every request, because the ACLs may have changed since the session was opened.
     let forbidden = forbidden(ctx, &access, &mut partitions);
-    refuse_unreadable(&ctx.metadata.image(), &access, &mut acks);
+    reject_unreadable(&ctx.metadata.image(), &access, &mut acks);
 
     // Limit the response to the number of bytes that the client's quota allows in one window.
     let max_response_bytes = match ctx.client_quotas.is_on() {
         true => {
             let client_id = header.client_id(frame).unwrap_or_default();
-            let client = Consumer { user: &connection.principal.name, client_id: &client_id };
-            ctx.client_quotas.most_fetched(&ctx.metadata.image(), client).min(MAX_ANSWER_BYTES)
+            let client = QuotaClient { user: &connection.principal.name, client_id: &client_id };
+            ctx.client_quotas.max_fetch_bytes(&ctx.metadata.image(), client).min(MAX_RESPONSE_RECORD_BYTES)
         }
-        false => MAX_ANSWER_BYTES,
+        false => MAX_RESPONSE_RECORD_BYTES,
     };
 
     // Apply the acknowledgements before fetching. They can free room under the in-flight limit, which this fetch may need.
     let fetch = ShareFetch::new(ctx, &request, member, partitions, max_response_bytes);
-    let acknowledged = begin(&ctx.shares, &fetch.member, fetch.acquisition.lock_ms, acks);
+    let acknowledged = apply_acknowledgements(&ctx.shares, &fetch.member, fetch.acquisition.lock_ms, acks);
     let is_last = request.share_session_epoch == FINAL_EPOCH;
 
     // Give the connection a handle to the wait, so that it can end the fetch if the client disconnects.
-    connection.kept.wait = Some(fetch.wait.clone());
+    connection.retained.wait = Some(fetch.wait.clone());
     let listener = connection.listener.clone();
     RequestOutcome::Exclusive(Box::pin(async move {
         let mut found = fetch.run().await;
         found.extend(
-            forbidden.into_iter().map(|key| Found::failed(key, ErrorCode::TOPIC_AUTHORIZATION_FAILED)),
+            forbidden
+                .into_iter()
+                .map(|key| PartitionResult::failed(key, ErrorCode::TOPIC_AUTHORIZATION_FAILED)),
         );
 
         // Respond only when the acknowledgements are persisted. The final request then ends the session, which
@@ -155,7 +160,7 @@ fn reject_session(correlation_id: i32, max_wait_ms: i32, wait: Arc<Wait>) -> Req
         // The wait ends early if the connection closes.
         let _ = tokio::time::timeout(millis(max_wait_ms.into()), wait.woken()).await;
         let mut out = Outbox::new();
-        refuse(correlation_id, ErrorCode::SHARE_SESSION_LIMIT_REACHED, &mut out);
+        encode_error(correlation_id, ErrorCode::SHARE_SESSION_LIMIT_REACHED, &mut out);
         Some(out)
     }))
 }
@@ -180,10 +185,10 @@ fn open_session(
     request: &ShareFetchRequest,
     has_acknowledgements: bool,
 ) -> Result<Opened, ErrorCode> {
-    if !is_on(ctx) {
+    if !is_enabled(ctx) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    let member = member(request.group_id.as_deref(), request.member_id.as_deref())?;
+    let member = validate_member(request.group_id.as_deref(), request.member_id.as_deref())?;
 
     // A request lists only the changes to the session's partitions.
     let added = request.topics.iter().flat_map(|topic| {
@@ -224,7 +229,7 @@ fn acknowledgements(request: &ShareFetchRequest) -> PartitionAcknowledgements {
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, p)));
     let acks = partitions.filter(|(_, partition)| !partition.acknowledgement_batches.is_empty());
     let acks = acks.map(|(topic, partition)| {
-        let acks = read(&partition.acknowledgement_batches, request.is_renew_ack);
+        let acks = decode_acknowledgements(&partition.acknowledgement_batches, request.is_renew_ack);
         ((topic, partition.partition_index), acks)
     });
     acks.collect()
@@ -257,12 +262,12 @@ impl ShareFetch {
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None, wants_records: true },
             min_bytes: bytes(request.min_bytes).min(max_bytes),
             is_first: request.share_session_epoch == INITIAL_EPOCH,
-            acquisition: Wanted {
+            acquisition: AcquireRequest {
                 member: member.id.clone(),
                 // `batch_size` splits the acquired records into ranges. With a strict limit, it is ignored.
                 portion: match request.share_acquire_mode {
-                    EXACT => Portion { records, is_exact: true, range: i64::MAX },
-                    _ => Portion { records, is_exact: false, range: request.batch_size.into() },
+                    EXACT => AcquireLimit { records, is_exact: true, range: i64::MAX },
+                    _ => AcquireLimit { records, is_exact: false, range: request.batch_size.into() },
                 },
                 lock_ms: config.record_lock_ms,
             },
@@ -273,7 +278,7 @@ impl ShareFetch {
     }
 
     /// Runs the fetch. Returns the records that the member has acquired, and the partitions that have an error.
-    async fn run(&self) -> Vec<Found> {
+    async fn run(&self) -> Vec<PartitionResult> {
         // Unload stale share partitions first, so that `open` reloads them.
         self.confirm().await;
         let (opened, mut found) = self.open().await;
@@ -283,7 +288,7 @@ impl ShareFetch {
 
         // Record the use again, so that the time spent waiting does not count as idle time.
         for (_, partition) in &opened {
-            self.ctx.shares.note_use(partition);
+            self.ctx.shares.record_use(partition);
         }
 
         // The first response of a session lists every loaded partition, even if it has no records.
@@ -291,7 +296,7 @@ impl ShareFetch {
             let named: HashSet<_> = found.iter().map(|found| found.read.key.clone()).collect();
             let rest =
                 opened.iter().filter(|((topic, index), _)| !named.contains(&(TopicKey::Id(*topic), *index)));
-            found.extend(rest.map(|(key, _)| Found::failed(*key, ErrorCode::NONE)));
+            found.extend(rest.map(|(key, _)| PartitionResult::failed(*key, ErrorCode::NONE)));
         }
         found
     }
@@ -302,7 +307,7 @@ impl ShareFetch {
         let (shares, mut checks) = (&self.ctx.shares, JoinSet::new());
         for (topic, partition) in self.partitions.iter().copied() {
             let key = ShareKey { group: self.member.group.clone(), topic, partition };
-            if let Some(known) = shares.get(&key).filter(|known| shares.note_use(known) || self.is_first) {
+            if let Some(known) = shares.get(&key).filter(|known| shares.record_use(known) || self.is_first) {
                 checks.spawn(shares.clone().confirm(known));
             }
         }
@@ -313,7 +318,11 @@ impl ShareFetch {
     }
 
     /// Waits until `min_bytes` are available or the fetch must respond, and acquires records into `found`.
-    async fn wait_and_take(&self, opened: &[(TopicPartition, Arc<SharePartition>)], found: &mut Vec<Found>) {
+    async fn wait_and_take(
+        &self,
+        opened: &[(TopicPartition, Arc<SharePartition>)],
+        found: &mut Vec<PartitionResult>,
+    ) {
         // Records become available when the log commits new ones, or when the share partition releases some. Wait for both.
         let wait = &self.wait;
         let logs = opened.iter().filter_map(|(key, _)| self.ctx.replicas.by_id(key.0, key.1).ok());
@@ -327,7 +336,7 @@ impl ShareFetch {
 
             // Stop waiting if a partition has an error, so that the member learns of it at once. Also stop if a share
             // partition was unloaded: it will never have records again, and the next fetch reloads it or reports the error.
-            let has_news = found.iter().any(Found::is_news)
+            let has_news = found.iter().any(PartitionResult::has_records_or_error)
                 || opened.iter().any(|(_, partition)| partition.is_unloaded());
             let must_respond =
                 has_news || self.min_bytes == 0 || wait.is_ended() || Instant::now() >= self.deadline;
@@ -346,7 +355,7 @@ impl ShareFetch {
                 for (partition, from, read) in read {
                     has_moved |= self.take(&partition, from, read, found);
                 }
-                if must_respond || found.iter().any(Found::is_news) {
+                if must_respond || found.iter().any(PartitionResult::has_records_or_error) {
                     return;
                 }
                 if has_moved {
@@ -363,7 +372,7 @@ impl ShareFetch {
 
     /// Returns the session's share partitions, loading them if necessary, and the errors of those that failed. A partition
     /// that is not loaded by the deadline is left for a later fetch.
-    async fn open(&self) -> (Vec<(TopicPartition, Arc<SharePartition>)>, Vec<Found>) {
+    async fn open(&self) -> (Vec<(TopicPartition, Arc<SharePartition>)>, Vec<PartitionResult>) {
         // Load the missing share partitions concurrently, because each needs a request to the share coordinator.
         let mut loads = JoinSet::new();
         let mut opened = Vec::with_capacity(self.partitions.len());
@@ -395,7 +404,7 @@ impl ShareFetch {
         for (_, key, partition) in opened {
             match partition {
                 Ok(partition) => ready.push((key, partition)),
-                Err(error) => found.push(Found::failed(key, error)),
+                Err(error) => found.push(PartitionResult::failed(key, error)),
             }
         }
         (ready, found)
@@ -436,7 +445,7 @@ impl ShareFetch {
         partition: &Arc<SharePartition>,
         from: i64,
         mut read: ReadResult,
-        found: &mut Vec<Found>,
+        found: &mut Vec<PartitionResult>,
     ) -> bool {
         // If the records were deleted from the log, skip to the log start offset, because a member cannot seek by itself.
         if read.error == ErrorCode::OFFSET_OUT_OF_RANGE {
@@ -447,11 +456,11 @@ impl ShareFetch {
         }
 
         // `max_records` applies to the whole response, so subtract the records from earlier partitions.
-        let taken: i64 = found.iter().map(Found::records).sum();
+        let taken: i64 = found.iter().map(PartitionResult::records).sum();
         let mut acquisition = self.acquisition.clone();
         acquisition.portion.records -= taken;
         if read.error != ErrorCode::NONE {
-            found.push(Found { read, acquired: Vec::new() });
+            found.push(PartitionResult { read, acquired: Vec::new() });
             return false;
         }
 
@@ -462,7 +471,7 @@ impl ShareFetch {
             Err(error) => {
                 let error =
                     read.owner.as_ref().map_or(ErrorCode::KAFKA_STORAGE_ERROR, |owner| owner.failed(error));
-                found.push(Found::failed_read(read, error));
+                found.push(PartitionResult::failed_read(read, error));
                 return false;
             }
         };
@@ -479,7 +488,7 @@ impl ShareFetch {
 
         // Send only the part of the slice that contains the acquired records.
         read.slice = read.slice.map(|slice| scan::narrow(slice, &batches, &acquired));
-        found.push(Found { read, acquired });
+        found.push(PartitionResult { read, acquired });
         false
     }
 }

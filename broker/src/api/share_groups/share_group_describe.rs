@@ -5,16 +5,16 @@ use protocol::messages::share_group_describe_response::DescribedGroup;
 use protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
 use super::share_group_heartbeat;
-use crate::api::groups::describe_groups::{ALL_OPERATIONS, each_newer};
+use crate::api::groups::describe_groups::{ALL_OPERATIONS, describe_each};
 use crate::context::Context;
 
 /// Describes share groups.
 pub(crate) fn handle(broker: &Context, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
-    let is_on = share_group_heartbeat::is_on(broker);
+    let is_enabled = share_group_heartbeat::is_enabled(broker);
     let operations = if request.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
-    let described = each_newer(
+    let described = describe_each(
         request.group_ids,
-        is_on,
+        is_enabled,
         |id: &GroupId| id.as_str(),
         |id| broker.groups.describe_share(id),
     );

@@ -8,7 +8,7 @@ use std::future::Future;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use coordinator::group::{GroupCoordinator, Heartbeat, Partitions, Refused, wire_text};
+use coordinator::group::{GroupCoordinator, Heartbeat, Partitions, Rejected, wire_text};
 use coordinator::share::{PartitionState, ShareKey, StateRequest};
 use net::LogPause;
 use protocol::ErrorCode;
@@ -24,20 +24,20 @@ use crate::context::Context;
 use crate::share::SharePartitions;
 
 /// Whether share groups are enabled.
-pub(crate) fn is_on(broker: &Context) -> bool {
+pub(crate) fn is_enabled(broker: &Context) -> bool {
     broker.metadata.image().features.level(SHARE_VERSION) > 0
 }
 
 /// Returns the error for a heartbeat while share groups are disabled. The remedy is also logged, because the Java client
 /// replaces the error message with its own.
-fn switched_off() -> Refused {
+fn switched_off() -> Rejected {
     const REMEDY: &str = "Share groups are disabled in this cluster, because upgrading does not enable new features. Run \
          `kafka-features --bootstrap-server HOST:PORT upgrade --feature share.version=1`";
     static WARNINGS: LazyLock<LogPause> = LazyLock::new(LogPause::default);
     if WARNINGS.is_over(Instant::now()) {
         tracing::warn!("A share consumer was refused. {REMEDY}");
     }
-    Refused { error: ErrorCode::UNSUPPORTED_VERSION, message: REMEDY.to_owned() }
+    Rejected { error: ErrorCode::UNSUPPORTED_VERSION, message: REMEDY.to_owned() }
 }
 
 /// The maximum time that a response waits for the share coordinator. The wait is also limited to a quarter of the heartbeat
@@ -50,7 +50,7 @@ pub(crate) fn handle(
     client: Client,
     request: ShareGroupHeartbeatRequest,
 ) -> impl Future<Output = ShareGroupHeartbeatResponse> + Send + use<> {
-    let checked = if is_on(broker) { check(&request) } else { Err(switched_off()) };
+    let checked = if is_enabled(broker) { check(&request) } else { Err(switched_off()) };
     let beat = checked.map(|()| broker.groups.share_heartbeat(client.context(), &request));
     let (groups, shares) = (broker.groups.clone(), broker.shares.clone());
 
@@ -84,7 +84,7 @@ pub(crate) fn handle(
                     .filter(|r| r.assignment.is_some())
                     .unwrap_or(response)
             }
-            Err(Refused { error, message }) => {
+            Err(Rejected { error, message }) => {
                 let message = Some(message).filter(|message| !message.is_empty());
                 ShareGroupHeartbeatResponse::default()
                     .with_error_code(error.code())
@@ -109,7 +109,7 @@ async fn initialize_states(
         let start_offset = if added.contains(topic, partition) { 0 } else { -1 };
         ((topic, partition), StateRequest::Initialize { state_epoch: epoch, start_offset })
     });
-    let done = ask_all(&shares, &group, requests).await;
+    let done = send_all(&shares, &group, requests).await;
 
     // If one partition fails, retry its whole topic. Otherwise the retry would mistake the failed partitions for newly
     // added ones, and start them at 0.
@@ -133,7 +133,7 @@ async fn initialize_states(
 }
 
 /// Sends a request for each partition to its share coordinator, concurrently. The results are sorted by partition.
-pub(crate) async fn ask_all(
+pub(crate) async fn send_all(
     shares: &Arc<SharePartitions>,
     group: &Arc<str>,
     requests: impl Iterator<Item = ((Uuid, i32), StateRequest)>,
@@ -141,7 +141,7 @@ pub(crate) async fn ask_all(
     let mut tasks = JoinSet::new();
     for ((topic, partition), request) in requests {
         let (shares, key) = (shares.clone(), ShareKey { group: group.clone(), topic, partition });
-        tasks.spawn(async move { ((topic, partition), shares.persister().ask(&key, &request).await) });
+        tasks.spawn(async move { ((topic, partition), shares.persister().send(&key, &request).await) });
     }
     let mut results = tasks.join_all().await;
     results.sort_by_key(|(partition, _)| *partition);
@@ -149,9 +149,9 @@ pub(crate) async fn ask_all(
 }
 
 /// Validates the fields that do not depend on the group's state.
-fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), Refused> {
+fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), Rejected> {
     let reject =
-        |message: &str| Err(Refused { error: ErrorCode::INVALID_REQUEST, message: message.to_owned() });
+        |message: &str| Err(Rejected { error: ErrorCode::INVALID_REQUEST, message: message.to_owned() });
     if request.member_id.trim().is_empty() {
         return reject("MemberId can't be empty.");
     }

@@ -35,8 +35,8 @@ macro_rules! handle_each {
         let pending = pending.map(|(topic, $partition)| {
             let key = ShareKey { group: group.clone(), topic, partition: $partition.partition };
             let reply = match $to_request {
-                Some(state_request) => $coordinator.ask(&key, &state_request),
-                None => coordinator::Reply::ready(Err(ErrorCode::INVALID_REQUEST)),
+                Some(state_request) => $coordinator.handle(&key, &state_request),
+                None => coordinator::ResponseFuture::ready(Err(ErrorCode::INVALID_REQUEST)),
             };
             (key, reply)
         });

@@ -1,13 +1,13 @@
 //! AddOffsetsToTxn (key 25), versions 0-4: adds a group's offset commits to a transaction.
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::group::{GroupCoordinator, OFFSETS_TOPIC};
 use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
 use coordinator::transaction::{Adding, TransactionCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use crate::api::transactions::init_producer_id::fenced_for;
+use crate::api::transactions::init_producer_id::fenced_error_for_version;
 
 /// Adds the group's partition of `__consumer_offsets` to the transaction.
 pub(crate) fn handle(
@@ -15,12 +15,12 @@ pub(crate) fn handle(
     groups: &GroupCoordinator,
     version: i16,
     request: &AddOffsetsToTxnRequest,
-) -> Reply<AddOffsetsToTxnResponse> {
+) -> ResponseFuture<AddOffsetsToTxnResponse> {
     let response = move |error: ErrorCode| {
-        AddOffsetsToTxnResponse::default().with_error_code(fenced_for(version, 2, error).code())
+        AddOffsetsToTxnResponse::default().with_error_code(fenced_error_for_version(version, 2, error).code())
     };
     if request.transactional_id.is_empty() {
-        return Reply::ready(response(ErrorCode::INVALID_REQUEST));
+        return ResponseFuture::ready(response(ErrorCode::INVALID_REQUEST));
     }
 
     // When the transaction ends, this partition gets a marker, which commits or discards the pending offsets.

@@ -4,7 +4,7 @@
 //! partition leader appends the first records of a transaction, it either verifies that the partition is in the
 //! transaction (`verify_only`), or adds it.
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
 use coordinator::transaction::{Adding, TransactionCoordinator};
 use metadata::image::MetadataImage;
@@ -17,7 +17,7 @@ use protocol::messages::add_partitions_to_txn_response::{
 };
 use protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-use crate::api::transactions::init_producer_id::fenced_for;
+use crate::api::transactions::init_producer_id::fenced_error_for_version;
 
 /// Adds partitions to transactions, or verifies that they have been added.
 pub(crate) fn handle(
@@ -25,14 +25,14 @@ pub(crate) fn handle(
     image: &MetadataImage,
     version: i16,
     request: AddPartitionsToTxnRequest,
-) -> Reply<AddPartitionsToTxnResponse> {
+) -> ResponseFuture<AddPartitionsToTxnResponse> {
     // A broker's request batches independent transactions. Start them all, and respond when the last has a result.
     if version >= 4 {
         let replies = request
             .transactions
             .into_iter()
             .map(|requested| add_or_verify(transactions, image, version, requested));
-        return Reply::all(replies.collect())
+        return ResponseFuture::all(replies.collect())
             .map(|results| AddPartitionsToTxnResponse::default().with_results_by_transaction(results));
     }
 
@@ -53,7 +53,7 @@ fn add_or_verify(
     image: &MetadataImage,
     version: i16,
     requested: AddPartitionsToTxnTransaction,
-) -> Reply<AddPartitionsToTxnResult> {
+) -> ResponseFuture<AddPartitionsToTxnResult> {
     let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, topics, .. } =
         requested;
 
@@ -65,7 +65,7 @@ fn add_or_verify(
     let all_exist = topics.iter().all(|topic| topic.partitions.iter().all(|one| exists(&topic.name, *one)));
     let result = AddPartitionsToTxnResult::default().with_transactional_id(transactional_id.clone());
     if !all_exist {
-        return Reply::ready(result.with_topic_results(results(&topics, |topic, partition| {
+        return ResponseFuture::ready(result.with_topic_results(results(&topics, |topic, partition| {
             match exists(topic, partition) {
                 true => ErrorCode::OPERATION_NOT_ATTEMPTED,
                 false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -73,7 +73,9 @@ fn add_or_verify(
         })));
     }
     if transactional_id.is_empty() {
-        return Reply::ready(result.with_topic_results(results(&topics, |_, _| ErrorCode::INVALID_REQUEST)));
+        return ResponseFuture::ready(
+            result.with_topic_results(results(&topics, |_, _| ErrorCode::INVALID_REQUEST)),
+        );
     }
 
     // Verification changes nothing, so it needs no write. If a partition is not in the transaction, the producer can
@@ -81,10 +83,12 @@ fn add_or_verify(
     let producer = Producer { id: producer_id.0, epoch: producer_epoch };
     if requested.verify_only {
         let known = transactions.verify(&transactional_id, producer);
-        return Reply::ready(result.with_topic_results(results(&topics, |topic, partition| match &known {
-            Ok(transaction) if transaction.has(topic, partition) => ErrorCode::NONE,
-            Ok(_) => ErrorCode::TRANSACTION_ABORTABLE,
-            Err(error) => *error,
+        return ResponseFuture::ready(result.with_topic_results(results(&topics, |topic, partition| {
+            match &known {
+                Ok(transaction) if transaction.has(topic, partition) => ErrorCode::NONE,
+                Ok(_) => ErrorCode::TRANSACTION_ABORTABLE,
+                Err(error) => *error,
+            }
         })));
     }
 
@@ -97,7 +101,7 @@ fn add_or_verify(
     let transaction_version = if version >= 5 { TransactionVersion::V2 } else { TransactionVersion::V1 };
     let sender = Adding { producer, version: transaction_version, may_wait: version <= 3 };
     transactions.add(&transactional_id, sender, &partitions).map(move |error| {
-        let error = fenced_for(version, 2, error);
+        let error = fenced_error_for_version(version, 2, error);
         result.with_topic_results(results(&topics, |_, _| error))
     })
 }

@@ -55,7 +55,7 @@ pub(crate) fn handle(
 
 fn producers(replicas: &ReplicaManager, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
     let partition = replicas.by_name(topic, index)?;
-    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
 
     // A producer without an open transaction has the start offset -1.
     let open = |offset: Option<i64>| offset.unwrap_or(-1);

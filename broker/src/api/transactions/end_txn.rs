@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use coordinator::transaction::state::{End, Outcome, Producer, TransactionVersion};
-use coordinator::transaction::{Answer, TransactionCoordinator};
+use coordinator::transaction::{TransactionCoordinator, TransactionResponse};
 use protocol::ErrorCode;
 use protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 
-use crate::api::transactions::init_producer_id::fenced_for;
+use crate::api::transactions::init_producer_id::fenced_error_for_version;
 use crate::cluster::producer_ids::ProducerIds;
 
 /// Commits or aborts the transaction of a producer.
@@ -22,7 +22,9 @@ pub(crate) async fn handle(
         Ok(next) => {
             EndTxnResponse::default().with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch)
         }
-        Err(error) => EndTxnResponse::default().with_error_code(fenced_for(version, 2, error).code()),
+        Err(error) => {
+            EndTxnResponse::default().with_error_code(fenced_error_for_version(version, 2, error).code())
+        }
     }
 }
 
@@ -49,9 +51,9 @@ async fn end_transaction(
     // here and retry.
     loop {
         match transactions.end(&request.transactional_id, end).await {
-            Answer::Done(next) => return Ok(next),
-            Answer::Refused(error) => return Err(error),
-            Answer::NeedsProducerId => end.fresh_id = Some(ids.next().await?),
+            TransactionResponse::Done(next) => return Ok(next),
+            TransactionResponse::Rejected(error) => return Err(error),
+            TransactionResponse::NeedsProducerId => end.fresh_id = Some(ids.next().await?),
         }
     }
 }

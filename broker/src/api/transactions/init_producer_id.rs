@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use coordinator::transaction::state::{Init, Producer};
-use coordinator::transaction::{Answer, TransactionCoordinator};
+use coordinator::transaction::{TransactionCoordinator, TransactionResponse};
 use protocol::ErrorCode;
 use protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 
@@ -21,7 +21,7 @@ pub(crate) async fn handle(
             .with_producer_id(ProducerId(producer.id))
             .with_producer_epoch(producer.epoch),
         Err(error) => InitProducerIdResponse::default()
-            .with_error_code(fenced_for(version, 4, error).code())
+            .with_error_code(fenced_error_for_version(version, 4, error).code())
             .with_producer_id(ProducerId(-1))
             .with_producer_epoch(-1),
     }
@@ -57,15 +57,15 @@ async fn init_producer(
     let mut init = Init { timeout_ms, expected: (current.id >= 0).then_some(current), fresh_id: None };
     loop {
         match transactions.init(transactional_id, init).await {
-            Answer::Done(producer) => return Ok(producer),
-            Answer::Refused(error) => return Err(error),
-            Answer::NeedsProducerId => init.fresh_id = Some(ids.next().await?),
+            TransactionResponse::Done(producer) => return Ok(producer),
+            TransactionResponse::Rejected(error) => return Err(error),
+            TransactionResponse::NeedsProducerId => init.fresh_id = Some(ids.next().await?),
         }
     }
 }
 
 /// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions before `since`, which lack that code.
-pub(crate) fn fenced_for(version: i16, since: i16, error: ErrorCode) -> ErrorCode {
+pub(crate) fn fenced_error_for_version(version: i16, since: i16, error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::PRODUCER_FENCED if version < since => ErrorCode::INVALID_PRODUCER_EPOCH,
         error => error,

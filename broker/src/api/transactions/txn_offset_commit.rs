@@ -122,15 +122,16 @@ impl OffsetsLog {
                 return Ok(guard);
             }
 
-            let codes = self.verifier.ask(transaction.clone(), vec![partition.name.clone()], protocol).await;
-            if !retries.is_asking_again(&codes) {
+            let codes =
+                self.verifier.verify(transaction.clone(), vec![partition.name.clone()], protocol).await;
+            if !retries.should_retry(&codes) {
                 break (guard, codes);
             }
             retries.pause().await;
         };
 
         match codes.first() {
-            Some(&ErrorCode::NONE) => Ok(protocol.guard_after_answer(guard)),
+            Some(&ErrorCode::NONE) => Ok(protocol.guard_after_verification(guard)),
             // Old producers do not expect NETWORK_EXCEPTION here, but they retry after COORDINATOR_LOAD_IN_PROGRESS.
             Some(&ErrorCode::NETWORK_EXCEPTION) | None => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
             Some(error) => Err(write_error(*error)),

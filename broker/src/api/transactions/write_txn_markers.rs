@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::group::{GroupCoordinator, OFFSETS_TOPIC};
-use coordinator::{Reply, TransactionMarker};
+use coordinator::{ResponseFuture, TransactionMarker};
 use protocol::ErrorCode;
 use protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
@@ -27,7 +27,7 @@ use storage::validate::{ValidateArgs, validate};
 use tokio::time::{Instant, timeout_at};
 
 use crate::clock;
-use crate::replica::acks::{AckPlace, PendingAck};
+use crate::replica::acks::{AckEntry, PendingAck};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;
 
@@ -56,7 +56,7 @@ pub(crate) async fn handle(
     // One wait covers the markers of all partitions outside `__consumer_offsets`.
     if let Some(ack) = writer.ack {
         // A marker that is not committed by the deadline gets REQUEST_TIMED_OUT below.
-        let _ = timeout_at(deadline, ack.settled()).await;
+        let _ = timeout_at(deadline, ack.completed()).await;
     }
 
     // Collect the results. The group coordinator's writes are awaited here, with the same deadline.
@@ -65,7 +65,7 @@ pub(crate) async fn handle(
         let code = match outcome {
             Written::Rejected(error) => error,
             Written::Committed => ErrorCode::NONE,
-            Written::Waits(pending) => pending.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT),
+            Written::Waits(pending) => pending.result().unwrap_or(ErrorCode::REQUEST_TIMED_OUT),
             Written::InGroup(reply) => match timeout_at(deadline, reply).await {
                 Ok(ended) => ended.err().map_or(ErrorCode::NONE, from_group_error),
                 Err(_) => ErrorCode::REQUEST_TIMED_OUT,
@@ -102,9 +102,9 @@ enum Written {
     Rejected(ErrorCode),
     Committed,
     /// The marker is appended, and is waiting for the followers.
-    Waits(AckPlace),
+    Waits(AckEntry),
     /// The group coordinator is writing the marker.
-    InGroup(Reply<Result<(), ErrorCode>>),
+    InGroup(ResponseFuture<Result<(), ErrorCode>>),
 }
 
 struct MarkerWriter {
@@ -131,7 +131,7 @@ impl MarkerWriter {
         marker: TransactionMarker,
         topic: &str,
         index: i32,
-    ) -> Result<Option<AckPlace>, ErrorCode> {
+    ) -> Result<Option<AckEntry>, ErrorCode> {
         // As in Kafka, this is the error for every partition that is not on this broker.
         let partition =
             self.replicas.by_name(topic, index).map_err(|_| ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;

@@ -50,7 +50,7 @@ pub(crate) enum LifecycleInput {
     /// The broker has applied the metadata up to its registration.
     CaughtUp,
     /// The next heartbeat should be sent immediately.
-    Hurry,
+    HeartbeatNow,
     /// The controlled shutdown begins. `replicas` is the number of replicas on this broker.
     ShutDown { replicas: usize },
     /// The response to a registration.
@@ -147,7 +147,7 @@ impl LifecycleRules {
                 self.warned_ms = now_ms;
                 self.enter(Fenced, Some(now_ms));
             }
-            (LifecycleInput::Hurry, Fenced | Running) => self.due_ms = self.due_ms.map(|_| now_ms),
+            (LifecycleInput::HeartbeatNow, Fenced | Running) => self.due_ms = self.due_ms.map(|_| now_ms),
             (LifecycleInput::ShutDown { replicas }, Recovery | Fenced | Running) => {
                 self.allowance_ms = replicas as i64 * SHUTDOWN_MS_PER_REPLICA;
                 (self.deadline_ms, self.heard_ms) = (now_ms + SHUTDOWN_TIMEOUT_MS, now_ms);

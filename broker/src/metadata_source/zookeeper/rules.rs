@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coordinator::Reply;
+use coordinator::ResponseFuture;
 use metadata::image::Gaps;
 use metadata::zookeeper::znode::{ConfigZnode, PartitionStateZnode, TopicZnode};
 use storage::TopicPartition;
@@ -16,8 +16,8 @@ const OFFSET_VERSION_OF_3_9: i16 = 3;
 pub(super) struct ZnodeRules(pub(super) Arc<dyn ZnodeReader>);
 
 impl ZnodeRules {
-    fn read(&self, paths: impl IntoIterator<Item = String>) -> Reply<Znodes> {
-        Reply::Later(self.0.read(paths.into_iter().collect()))
+    fn read(&self, paths: impl IntoIterator<Item = String>) -> ResponseFuture<Znodes> {
+        ResponseFuture::Later(self.0.read(paths.into_iter().collect()))
     }
 }
 
@@ -30,7 +30,7 @@ impl SourceRules for ZnodeRules {
         Absence::Unconfirmed
     }
 
-    fn lost_topics(&self, names: Vec<String>, gaps: Gaps) -> Reply<Vec<String>> {
+    fn lost_topics(&self, names: Vec<String>, gaps: Gaps) -> ResponseFuture<Vec<String>> {
         let paths = names.iter().flat_map(|name| [format!("/config/topics/{name}"), TopicZnode::path(name)]);
         self.read(paths).map(move |znodes| {
             let mut lost = Vec::new();
@@ -47,7 +47,7 @@ impl SourceRules for ZnodeRules {
         })
     }
 
-    fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> Reply<bool> {
+    fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> ResponseFuture<bool> {
         self.read([PartitionStateZnode::path(&partition.topic, partition.partition)]).map(
             move |mut znodes| {
                 let state =

@@ -138,7 +138,7 @@ impl ZkState {
     }
 
     /// Stores prefetched topic configurations until a control request creates the topics. [`ZkState::observe`] keeps them current.
-    pub(super) fn keep_configs(&mut self, znodes: Znodes) {
+    pub(super) fn store_prefetched_configs(&mut self, znodes: Znodes) {
         self.configs = znodes.into_iter().collect();
     }
 
@@ -283,7 +283,7 @@ impl ZkState {
         (self.publish(delta, local), response)
     }
 
-    /// Applies the configuration of a new topic, which was prefetched before the request ([`ZkState::keep_configs`]).
+    /// Applies the configuration of a new topic, which was prefetched before the request ([`ZkState::store_prefetched_configs`]).
     fn apply_prefetched_config(&mut self, delta: &mut MetadataDelta, topic: &str) {
         let Some(path) = config_path(topic) else { return };
         let znode = self.configs.get(&path).and_then(Option::as_ref);
@@ -562,7 +562,7 @@ mod tests {
             delta.after().configs.of(&ConfigResource::topic("t"))["retention.ms"].clone()
         };
         assert_eq!(unread(&broker, TOPIC_ID), ["/config/topics/t"]);
-        broker.keep_configs(config("5"));
+        broker.store_prefetched_configs(config("5"));
         assert_eq!(retention(broker.leader_and_isr(&role(1, (0, 0)), &usable).0), "5");
         broker.observe(&config("6"));
         assert_eq!(

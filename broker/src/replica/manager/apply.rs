@@ -12,9 +12,9 @@ use storage::dirs::write_partition_metadata;
 use storage::{TopicPartition, is_shortage};
 
 use super::settings::SettingsOfTopics;
-use super::{DirAssignment, LeadershipChange, ReplicaError, ReplicaManager, Turn};
+use super::{ApplyAttempt, DirAssignment, LeadershipChange, ReplicaError, ReplicaManager};
 use crate::config::TopicSettings;
-use crate::replica::followed_leader::FollowOrder;
+use crate::replica::followed_leader::FollowRequest;
 use crate::replica::partition::{Applied, FoundLog, Partition};
 
 impl ReplicaManager {
@@ -22,11 +22,11 @@ impl ReplicaManager {
     ///
     /// Returns all leadership changes that have not been reported yet. They include the changes made by an
     /// earlier applier thread that hung and was replaced. It is safe to call this again with the same delta.
-    pub(crate) fn apply(&self, delta: &MetadataDelta, attempt: &Turn<'_>) -> Vec<LeadershipChange> {
+    pub(crate) fn apply(&self, delta: &MetadataDelta, attempt: &ApplyAttempt<'_>) -> Vec<LeadershipChange> {
         // Find the changes that concern this broker. Take out the replicas that have moved away and the logs that stay
         // unopened, and then test whether the affected log directories respond.
         let mut local_changes = delta.local_changes(self.node_id);
-        self.set_aside_moved(&mut local_changes);
+        self.mark_moved_replicas_as_strays(&mut local_changes);
         self.leave_out_unopened(&mut local_changes, delta);
         self.probe_dirs(&local_changes);
 
@@ -36,22 +36,23 @@ impl ReplicaManager {
         let is_new = |local: &&LocalPartition| self.hosted(local).is_none();
         let new: Vec<_> = local_changes.leads.iter().chain(&local_changes.follows).filter(is_new).collect();
         new.iter().for_each(|local| self.displace(local));
-        self.rename_folders(attempt);
+        self.rename_queued_dirs(attempt);
 
         // Create the new logs in parallel, which is much faster than one at a time in the loop below.
-        if !attempt.is_over() {
+        if !attempt.is_superseded() {
             self.make_logs(&new, &mut settings, attempt);
         }
 
         // Give each replica its role. A failure affects only that replica.
         for local in local_changes.leads.iter().chain(&local_changes.follows) {
-            if attempt.is_over() {
+            if attempt.is_superseded() {
                 return Vec::new();
             }
 
             self.stall_probe.lock().remove_replica(local.topic_id, local.partition);
-            let _visit =
-                self.hosted(local).and_then(|partition| self.begin_visit(partition.log_dir(), [], attempt));
+            let _operation = self
+                .hosted(local)
+                .and_then(|partition| self.begin_file_operation(partition.log_dir(), [], attempt));
             match self.apply_partition(local, &mut settings) {
                 Err(ReplicaError::DirectoryStalled) => {
                     // The directory is stalled, so try this replica again later.
@@ -73,7 +74,7 @@ impl ReplicaManager {
                 }
             }
         }
-        if attempt.is_over() {
+        if attempt.is_superseded() {
             return Vec::new();
         }
 
@@ -179,7 +180,8 @@ impl ReplicaManager {
     fn follow(&self, partition: &Arc<Partition>, applied: Applied, state: &PartitionRegistration) {
         let Some(leader) = applied.leader_to_follow(state) else { return };
         // The receiver is dropped only at shutdown.
-        let _ = self.task_senders.follow_orders.send(FollowOrder { partition: partition.clone(), leader });
+        let _ =
+            self.task_senders.follow_requests.send(FollowRequest { partition: partition.clone(), leader });
     }
 
     /// Reports the replica's directory to the controller, if the metadata names a different one (KIP-858).

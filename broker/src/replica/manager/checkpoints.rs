@@ -133,7 +133,7 @@ impl Checkpoints {
         let at = partition.log_dir();
         // Lock the checkpoint files before the partition, in the same order as when checkpoints are written.
         let mut files = self.written[at].try_lock()?;
-        let mut state = partition.try_enter()?;
+        let mut state = partition.lock_unless_stalled()?;
         let state = state.without_activating();
         if partition.is_deleted() || partition.log_dir() != at || !partition.may_become_idle(state) {
             return None;
@@ -327,8 +327,8 @@ impl Writer<'_> {
             return Some(Some(partition.high_watermark()));
         }
         let state = match self.stalled {
-            Stalled::Skip => partition.try_enter()?,
-            Stalled::WaitFor => partition.enter().ok()?,
+            Stalled::Skip => partition.lock_unless_stalled()?,
+            Stalled::WaitFor => partition.lock_unless_offline().ok()?,
         };
         Some(offset_in(partition, &state, self.kind))
     }

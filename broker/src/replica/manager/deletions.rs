@@ -15,12 +15,12 @@ use metadata::local::{DroppedReplica, LocalChanges, LocalPartition};
 use storage::TopicPartition;
 use uuid::Uuid;
 
-use super::{LeadershipChange, ReplicaManager, Turn};
-use crate::replica::followed_leader::FollowOrder;
+use super::{ApplyAttempt, LeadershipChange, ReplicaManager};
+use crate::replica::followed_leader::FollowRequest;
 use crate::replica::partition::Partition;
 
 /// A partition directory that must be renamed.
-pub(super) enum Folder {
+pub(super) enum PendingRename {
     /// The partition directory of a deleted replica.
     Deleted(Arc<Partition>),
     /// The partition directory of a replica that becomes a stray. Either its topic has been replaced by a new topic with the
@@ -33,7 +33,7 @@ pub(super) enum Folder {
 /// The deletions that are not finished.
 pub(super) struct Deletions {
     /// The partition directories that are waiting to be renamed, in one queue for each log directory.
-    queues: Vec<VecDeque<Folder>>,
+    queues: Vec<VecDeque<PendingRename>>,
     /// Deleted replicas whose logs a hung thread may still be creating, each with its topic id. Their logs
     /// are deleted once that thread has returned.
     awaited: HashSet<(Uuid, TopicPartition)>,
@@ -47,7 +47,7 @@ impl Deletions {
         Self { queues, awaited: HashSet::new(), unsynced: BTreeSet::new() }
     }
 
-    pub(super) fn add(&mut self, log_dir: usize, entry: Folder) {
+    pub(super) fn add(&mut self, log_dir: usize, entry: PendingRename) {
         self.queues[log_dir].push_back(entry);
     }
 
@@ -60,7 +60,7 @@ impl Deletions {
         !self.queues[log_dir].is_empty() || self.unsynced.contains(&log_dir)
     }
 
-    fn take(&mut self, log_dir: usize) -> Option<Folder> {
+    fn take(&mut self, log_dir: usize) -> Option<PendingRename> {
         let Some(entry) = self.queues[log_dir].pop_front() else {
             self.queues[log_dir].shrink_to_fit();
             return None;
@@ -72,14 +72,14 @@ impl Deletions {
 
 impl ReplicaManager {
     /// Takes deleted replicas out of service, and queues their partition directories for renaming. The caller must call
-    /// [`ReplicaManager::rename_folders`] afterwards.
+    /// [`ReplicaManager::rename_queued_dirs`] afterwards.
     pub(super) fn drop_replicas(&self, dropped: &[DroppedReplica]) {
         let mut unclaimed = std::mem::take(&mut self.deletions.lock().awaited);
         for dropped in dropped {
             let name = TopicPartition::new(&dropped.topic, dropped.partition);
             self.unavailable.lock().remove(dropped.topic_id, dropped.partition);
             self.stall_probe.lock().remove_replica(dropped.topic_id, dropped.partition);
-            if !self.retire(dropped.topic_id, &name, Folder::Deleted) {
+            if !self.retire(dropped.topic_id, &name, PendingRename::Deleted) {
                 unclaimed.insert((dropped.topic_id, name));
             }
         }
@@ -102,13 +102,13 @@ impl ReplicaManager {
         let Some(earlier) = earlier.filter(|topic| topic.id != local.topic_id) else { return };
         let partitions = earlier.partitions.read().clone();
         for old in partitions.into_iter().flatten() {
-            self.retire(old.topic_id, &old.name, Folder::Displaced);
+            self.retire(old.topic_id, &old.name, PendingRename::Displaced);
         }
     }
 
     /// Finds the partitions whose replica list does not include this broker, removes them from `local_changes`, and turns
     /// their local replicas into strays.
-    pub(super) fn set_aside_moved(&self, local_changes: &mut LocalChanges) {
+    pub(super) fn mark_moved_replicas_as_strays(&self, local_changes: &mut LocalChanges) {
         for moved in local_changes.follows.extract_if(.., |role| !role.state.replicas.contains(&self.node_id))
         {
             self.unavailable.lock().remove(moved.topic_id, moved.partition);
@@ -116,14 +116,19 @@ impl ReplicaManager {
             self.retire(
                 moved.topic_id,
                 &TopicPartition::new(&moved.topic, moved.partition),
-                Folder::Displaced,
+                PendingRename::Displaced,
             );
         }
     }
 
     /// Takes a replica out of service permanently, without waiting for any disk. Returns false if it is not
     /// on this node.
-    fn retire(&self, topic_id: Uuid, name: &TopicPartition, to_entry: fn(Arc<Partition>) -> Folder) -> bool {
+    fn retire(
+        &self,
+        topic_id: Uuid,
+        name: &TopicPartition,
+        to_entry: fn(Arc<Partition>) -> PendingRename,
+    ) -> bool {
         let ongoing = self.moves.lock().get(&(topic_id, name.partition)).cloned();
         if let Some(ongoing) = ongoing {
             // Only unregister the move between directories. The task that runs the move deletes the future log,
@@ -145,9 +150,9 @@ impl ReplicaManager {
             leads: false,
             is_deleted: true,
         });
-        let stop_fetching = FollowOrder { partition: partition.clone(), leader: None };
+        let stop_fetching = FollowRequest { partition: partition.clone(), leader: None };
         // The receiver is dropped only at shutdown.
-        let _ = self.task_senders.follow_orders.send(stop_fetching);
+        let _ = self.task_senders.follow_requests.send(stop_fetching);
         self.elsewhere.take_over(partition.traffic.counts());
 
         self.deletions.lock().add(partition.log_dir(), to_entry(partition));
@@ -156,18 +161,20 @@ impl ReplicaManager {
 
     /// Renames the queued partition directories in all log directories that are not stalled, and syncs those log directories.
     /// This blocks.
-    pub(super) fn rename_folders(&self, attempt: &Turn<'_>) {
+    pub(super) fn rename_queued_dirs(&self, attempt: &ApplyAttempt<'_>) {
         for at in (0..self.dirs.len()).filter(|at| !self.must_wait_for(*at)) {
-            while !attempt.is_over() {
+            while !attempt.is_superseded() {
                 let Some(entry) = self.deletions.lock().take(at) else { break };
                 self.rename(at, entry, attempt);
                 self.unavailable.lock().retry_name_clashes();
             }
 
             // One sync covers all the renames.
-            if !attempt.is_over() && self.deletions.lock().unsynced.remove(&at) && !self.dirs[at].is_offline()
+            if !attempt.is_superseded()
+                && self.deletions.lock().unsynced.remove(&at)
+                && !self.dirs[at].is_offline()
             {
-                let _visit = self.begin_visit(at, [], attempt);
+                let _operation = self.begin_file_operation(at, [], attempt);
                 let _work = self.stall_detector().work(at);
                 if let Err(error) = self.dirs[at].dir.sync() {
                     self.io_failed(at, &error);
@@ -176,15 +183,15 @@ impl ReplicaManager {
         }
     }
 
-    fn rename(&self, queued_in: usize, entry: Folder, attempt: &Turn<'_>) {
+    fn rename(&self, queued_in: usize, entry: PendingRename, attempt: &ApplyAttempt<'_>) {
         // An unclaimed log has no replica to shut down, so it can be renamed right away.
         let partition = match &entry {
-            Folder::Deleted(partition) | Folder::Displaced(partition) => partition,
-            Folder::Unclaimed(name, path) => {
-                let _visit = self.begin_visit(queued_in, [name], attempt);
+            PendingRename::Deleted(partition) | PendingRename::Displaced(partition) => partition,
+            PendingRename::Unclaimed(name, path) => {
+                let _operation = self.begin_file_operation(queued_in, [name], attempt);
                 let _work = self.stall_detector().work(queued_in);
                 let delay_ms = self.settings.default_topic().log.file_delete_delay_ms;
-                return self.mark_folder_deleted(name, queued_in, path.clone(), delay_ms);
+                return self.mark_dir_deleted(name, queued_in, path.clone(), delay_ms);
             }
         };
 
@@ -199,9 +206,9 @@ impl ReplicaManager {
 
         // Remove the replica's role and detach its log. After that, nothing can append to the log or move it
         // to another directory.
-        let _visit = self.begin_visit(written_dir, [name], attempt);
+        let _operation = self.begin_file_operation(written_dir, [name], attempt);
         partition.lose_role();
-        if let Ok(mut state) = partition.enter() {
+        if let Ok(mut state) = partition.lock_unless_offline() {
             state.log.detach();
         }
 
@@ -219,8 +226,8 @@ impl ReplicaManager {
         let _work = self.stall_detector().work(at);
         let path = self.dirs[at].dir.partition_path(name);
         match entry {
-            Folder::Displaced(_) => self.mark_stray(name, at, &path),
-            _ => self.mark_folder_deleted(name, at, path, partition.settings().log.file_delete_delay_ms),
+            PendingRename::Displaced(_) => self.mark_stray(name, at, &path),
+            _ => self.mark_dir_deleted(name, at, path, partition.settings().log.file_delete_delay_ms),
         }
         self.deletions.lock().unsynced.insert(at);
     }

@@ -37,21 +37,21 @@ impl ReplicaManager {
 
     /// Runs `read` on one of the threads for disk reads. `None` if the directory goes offline before `read`
     /// returns.
-    pub(crate) async fn read_aside<T: Send + 'static>(
+    pub(crate) async fn read_blocking<T: Send + 'static>(
         &self,
         log_dir: usize,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         let dir = &self.dirs[log_dir];
         tokio::select! {
-            found = dir.read_aside(read) => Some(found),
+            found = dir.read_blocking(read) => Some(found),
             () = self.stall_detector().wait_until(|| dir.is_offline()) => None,
         }
     }
 
     /// Takes a hung directory offline. The exception is the last online directory, which stays online if no
     /// other broker is alive to take over its partitions.
-    pub(crate) fn give_up_dir(&self, log_dir: usize, after: Duration) {
+    pub(crate) fn fail_hung_dir(&self, log_dir: usize, after: Duration) {
         let image = self.shared.metadata.image();
         let is_last = (0..self.dirs.len()).all(|at| at == log_dir || self.dirs[at].is_offline());
         if !is_last || MetadataCache::alive(&image).any(|broker| broker.id != self.node_id) {

@@ -126,9 +126,9 @@ impl ReplicaManager {
 
     /// Supports tests that advance the clock of a `dev` cluster. Records the log's end offset for each clock
     /// advance so far, and passes on to the log how much older these advances have made its records.
-    pub(crate) fn note_ages(&self, partition: &Partition) {
+    pub(crate) fn record_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
-        let Ok(mut state) = partition.enter() else { return };
+        let Ok(mut state) = partition.lock_unless_offline() else { return };
         let log = &mut state.without_activating().log;
         let end = (log.size() > 0).then(|| (log.latest_epoch().unwrap_or(-1), log.log_end_offset()));
         if let Some(ages) = ages.of_log((partition.topic_id, partition.name.partition), self.node_id, end) {
@@ -146,11 +146,11 @@ impl ReplicaManager {
         partition.track_activity(&self.active, &self.task_senders.syncs);
         self.update_sets(&partition);
 
-        self.note_ages(&partition);
+        self.record_ages(&partition);
         self.insert(&partition);
-        // Call `note_ages` again. If a test advanced the clock just before the replica was inserted, that
+        // Call `record_ages` again. If a test advanced the clock just before the replica was inserted, that
         // advance has missed this replica.
-        self.note_ages(&partition);
+        self.record_ages(&partition);
 
         if self.dirs[partition.log_dir()].is_offline() {
             // The directory failed after the log was opened, and before the replica was inserted.

@@ -446,7 +446,11 @@ pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (L
 
 impl ReplicaManager {
     /// Opens a log that was left closed at startup, and adds it to the unclaimed logs.
-    pub(super) fn find_late(&self, closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(), LoadError> {
+    pub(super) fn open_as_unclaimed(
+        &self,
+        closed: &ClosedLog,
+        config: &Arc<LogConfig>,
+    ) -> Result<(), LoadError> {
         let (found, _) = open(closed, config)?;
         self.unclaimed_logs.lock().insert(closed.name.clone(), vec![found]);
         Ok(())

@@ -58,7 +58,7 @@ pub(crate) struct Move {
     /// The copy's log end offset if it is closed and synced, and otherwise -1.
     closed_at: AtomicI64,
     /// Whether the move was aborted. The task that runs it removes the copy.
-    is_given_up: AtomicBool,
+    is_aborted: AtomicBool,
     /// The copy's log start offset, for the checkpoint of the new directory. It is -1 until the copy is about
     /// to replace the replica's log.
     log_start: AtomicI64,
@@ -130,7 +130,7 @@ impl Move {
             size: AtomicU64::new(0),
             log_end_offset: AtomicI64::new(closed_at.max(0)),
             closed_at: AtomicI64::new(closed_at),
-            is_given_up: AtomicBool::new(false),
+            is_aborted: AtomicBool::new(false),
             log_start: AtomicI64::new(-1),
             was_reported: AtomicBool::new(false),
             is_assigned: AtomicBool::new(false),
@@ -143,8 +143,8 @@ impl Move {
     }
 
     /// Whether the move was aborted.
-    pub(crate) fn is_given_up(&self) -> bool {
-        self.is_given_up.load(Ordering::Acquire)
+    pub(crate) fn is_aborted(&self) -> bool {
+        self.is_aborted.load(Ordering::Acquire)
     }
 
     /// Copies the next part of the log. This blocks on file operations.
@@ -233,8 +233,8 @@ impl FutureLog {
     ) -> Result<Progress, MoveError> {
         // Locate the next records under the partition's lock.
         let (slice, truncations) = {
-            // `enter` fails only if the directory has failed, which also ends the move.
-            let Ok(mut state) = partition.enter() else { return Ok(Progress::Copied(0)) };
+            // `lock_unless_offline` fails only if the directory has failed, which also ends the move.
+            let Ok(mut state) = partition.lock_unless_offline() else { return Ok(Progress::Copied(0)) };
             partition.write_elsewhere(&mut state, to, |state| self.reconcile(partition, state))?;
             if self.log.log_end_offset() >= state.log.log_end_offset() {
                 return Ok(Progress::CaughtUp);
@@ -247,7 +247,7 @@ impl FutureLog {
         // be invalid, so start over.
         let path = || PathBuf::from(partition.name.to_string());
         let records = slice.read().map_err(|e| ReadError::Io(StorageError::of("read", path())(e)))?;
-        if partition.enter().is_ok_and(|state| state.truncations != truncations) {
+        if partition.lock_unless_offline().is_ok_and(|state| state.truncations != truncations) {
             return Ok(Progress::Copied(0));
         }
 
@@ -348,7 +348,7 @@ impl ReplicaManager {
             if ongoing.to == to {
                 return Ok(());
             }
-            self.give_up(&ongoing);
+            self.abort_move(&ongoing);
         }
 
         if partition.log_dir() == to {
@@ -378,7 +378,7 @@ impl ReplicaManager {
         match self.moves.lock().entry((partition.topic_id, partition.name.partition)) {
             Entry::Vacant(vacant) => drop(vacant.insert(started.clone())),
             // Another thread has started a move first.
-            Entry::Occupied(_) => return self.mark_folder_deleted(&partition.name, to, path, 0),
+            Entry::Occupied(_) => return self.mark_dir_deleted(&partition.name, to, path, 0),
         }
 
         // The receiver is dropped only at shutdown. The next start finds the copy.
@@ -391,20 +391,18 @@ impl ReplicaManager {
         if topic_id_of(&found) == Some(partition.topic_id) && found.log_dir != partition.log_dir() {
             self.start_move(partition, found.log_dir, Replacement::Closed(found));
         } else {
-            self.mark_folder_deleted(&found.name, found.log_dir, found.path, 0);
+            self.mark_dir_deleted(&found.name, found.log_dir, found.path, 0);
         }
     }
 
     /// Removes the future logs that were found at startup but belong to no replica.
     pub(super) fn remove_stray_copies(&self) {
         let strays: Vec<_> = self.future_logs.lock().drain().map(|(_, found)| found).collect();
-        strays
-            .into_iter()
-            .for_each(|found| self.mark_folder_deleted(&found.name, found.log_dir, found.path, 0));
+        strays.into_iter().for_each(|found| self.mark_dir_deleted(&found.name, found.log_dir, found.path, 0));
     }
 
     /// Renames a partition directory to mark it as deleted, and schedules its removal.
-    pub(super) fn mark_folder_deleted(
+    pub(super) fn mark_dir_deleted(
         &self,
         name: &TopicPartition,
         log_dir: usize,
@@ -423,9 +421,9 @@ impl ReplicaManager {
 
     /// Aborts a move, and deletes the copy. If the new directory may already have been reported to the
     /// controller, the replica's current directory is reported again.
-    pub(crate) fn give_up(&self, ended: &Move) {
+    pub(crate) fn abort_move(&self, ended: &Move) {
         let partition = &ended.partition;
-        ended.is_given_up.store(true, Ordering::Release);
+        ended.is_aborted.store(true, Ordering::Release);
 
         // Wait for the copy's lock only briefly, because its holder may be hung in the new directory. If the
         // wait times out, the copy stays on disk until the next startup.
@@ -434,7 +432,7 @@ impl ReplicaManager {
 
         if let Some(copy) = copy {
             tracing::info!("{}: stays in {}", partition.name, self.dirs[partition.log_dir()].absolute_path());
-            self.mark_folder_deleted(&partition.name, ended.to, copy.path().to_path_buf(), 0);
+            self.mark_dir_deleted(&partition.name, ended.to, copy.path().to_path_buf(), 0);
         }
 
         if ended.was_reported.swap(false, Ordering::AcqRel)
@@ -492,8 +490,8 @@ impl ReplicaManager {
         let Some(_syncing) = partition.syncing.try_lock_for(SYNC_TIMEOUT) else {
             return Ok(Progress::Copied(0));
         };
-        let Ok(mut state) = partition.enter() else { return Ok(Progress::Copied(0)) };
-        if partition.is_deleted() || ending.is_given_up() || state.hole().is_some() {
+        let Ok(mut state) = partition.lock_unless_offline() else { return Ok(Progress::Copied(0)) };
+        if partition.is_deleted() || ending.is_aborted() || state.hole().is_some() {
             return Ok(Progress::Copied(0));
         }
 
@@ -533,7 +531,7 @@ impl ReplicaManager {
         // Delete the old log.
         let delay_ms = state.settings.log.file_delete_delay_ms;
         partition.write_elsewhere(&mut state, from, |_| {
-            self.mark_folder_deleted(&partition.name, from, old_path, delay_ms);
+            self.mark_dir_deleted(&partition.name, from, old_path, delay_ms);
         });
         self.dirs[from].remove_replica();
         self.dirs[to].add_replica();

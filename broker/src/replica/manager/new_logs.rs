@@ -20,8 +20,10 @@ use crate::config::TopicSettings;
 use crate::replica::loss::Loss;
 use crate::replica::manager::load::{loss_of_new_log, may_get_new_log};
 use crate::replica::manager::replaceable::is_awaited;
-use crate::replica::manager::stall_probe::Visiting;
-use crate::replica::manager::{ReplicaError, ReplicaManager, STRAY, SettingsOfTopics, Turn, random_uuid};
+use crate::replica::manager::stall_probe::FileOperationGuard;
+use crate::replica::manager::{
+    ApplyAttempt, ReplicaError, ReplicaManager, STRAY, SettingsOfTopics, random_uuid,
+};
 use crate::replica::partition::FoundLog;
 
 /// The number of threads that create logs.
@@ -44,7 +46,7 @@ impl ReplicaManager {
         &self,
         new: &[&LocalPartition],
         settings: &mut SettingsOfTopics,
-        attempt: &Turn<'_>,
+        attempt: &ApplyAttempt<'_>,
     ) {
         // With one directory and one log, there is nothing to run in parallel and no hang to track. `new_replica` creates the log.
         if self.dirs.len() < 2 && new.len() < 2 {
@@ -67,15 +69,15 @@ impl ReplicaManager {
         }
 
         for (log_dir, new_logs) in new_logs.iter().enumerate() {
-            if !new_logs.is_empty() && !attempt.is_over() {
+            if !new_logs.is_empty() && !attempt.is_superseded() {
                 self.make_logs_in(log_dir, new_logs, attempt);
             }
         }
     }
 
-    fn make_logs_in(&self, log_dir: usize, new_logs: &[NewLog<'_>], attempt: &Turn<'_>) {
+    fn make_logs_in(&self, log_dir: usize, new_logs: &[NewLog<'_>], attempt: &ApplyAttempt<'_>) {
         let names: HashSet<_> = new_logs.iter().map(|new_log| &new_log.name).collect();
-        let visit = self.begin_visit(log_dir, names.iter().copied(), attempt);
+        let operation = self.begin_file_operation(log_dir, names.iter().copied(), attempt);
         let work = self.stall_detector().work(log_dir);
         // Remove the checkpoint entries of earlier logs with these names, all in one write. An error can be
         // ignored, because `make_log` does the same again for each log.
@@ -89,7 +91,7 @@ impl ReplicaManager {
         let next = AtomicUsize::new(0);
         let make = || {
             while let Some(new_log) =
-                new_logs.get(next.fetch_add(1, Ordering::Relaxed)).filter(|_| !attempt.is_over())
+                new_logs.get(next.fetch_add(1, Ordering::Relaxed)).filter(|_| !attempt.is_superseded())
             {
                 let NewLog { local, name, config } = new_log;
                 match self.make_log(log_dir, local, name, config, !syncs_file_system) {
@@ -104,7 +106,7 @@ impl ReplicaManager {
                         .push(made),
                     Err(_) => {}
                 }
-                visit.iter().for_each(Visiting::record_progress);
+                operation.iter().for_each(FileOperationGuard::record_progress);
             }
         };
 

@@ -93,7 +93,7 @@ impl ReplicaManager {
     /// replica may lead or follow. Returns `None` if the replica need not wait.
     pub(super) fn awaited_epoch(&self, partition: &Partition, state: &PartitionRegistration) -> Option<i32> {
         // A replica that has already been a leader or a follower since startup does not wait.
-        let own = partition.enter().ok()?;
+        let own = partition.lock_unless_offline().ok()?;
         if own.leader_epoch >= 0 {
             return None;
         }
@@ -136,7 +136,9 @@ impl ReplicaManager {
     /// the startup has finished and no replica is still waiting for a higher leader epoch.
     pub(super) fn remove_signal_file(&self) {
         let Some(Announcement { is_ending, .. }) = &self.announcement else { return };
-        let waits = |partition: &Arc<Partition>| partition.enter().is_ok_and(|own| own.leader_epoch < 0);
+        let waits = |partition: &Arc<Partition>| {
+            partition.lock_unless_offline().is_ok_and(|own| own.leader_epoch < 0)
+        };
         if !is_ending.load(Ordering::SeqCst) || self.all().iter().any(waits) {
             return;
         }
@@ -168,12 +170,12 @@ impl ReplicaManager {
         }
 
         for (id, _) in found.log.producers().producers() {
-            self.note_producer_id(id);
+            self.record_producer_id(id);
         }
     }
 
     /// Records a producer id that must not be assigned again.
-    pub(crate) fn note_producer_id(&self, id: i64) {
+    pub(crate) fn record_producer_id(&self, id: i64) {
         let last_of_block = (id - id % PRODUCER_ID_BLOCK_SIZE).saturating_add(PRODUCER_ID_BLOCK_SIZE - 1);
         self.used_producer_ids.send_if_modified(|used| used.insert(last_of_block));
     }

@@ -9,7 +9,7 @@
 //! new logs are created elsewhere. The whole metadata is applied again periodically, until the directory
 //! responds or goes offline ([`ReplicaManager::needs_retry`]).
 //!
-//! A disk can also hang after the probe. So the applier registers each of its file operations as a [`Visit`],
+//! A disk can also hang after the probe. So the applier registers each of its file operations as a [`FileOperation`],
 //! for example when it changes a replica's role, creates logs, or renames a partition directory. If such an operation
 //! makes no progress, a new thread replaces the applier.
 //!
@@ -29,7 +29,7 @@ use rustix::fs::{Timespec, Timestamps, UTIME_NOW, futimens};
 use storage::{StorageError, TopicPartition};
 use uuid::Uuid;
 
-use crate::replica::manager::{ReplicaManager, Turn};
+use crate::replica::manager::{ApplyAttempt, ReplicaManager};
 
 /// How long a metadata change waits for a directory to respond. Only the first change after a disk has hung
 /// is delayed, because later ones skip the directory.
@@ -40,7 +40,7 @@ type ProbeResult = Receiver<Result<(), StorageError>>;
 
 /// A file operation that the applier, the thread that applies metadata, is running in a log directory. It is
 /// tracked so that a hang can be detected.
-struct Visit {
+struct FileOperation {
     log_dir: usize,
     attempt: u64,
     /// When the operation began, or last made progress.
@@ -52,27 +52,32 @@ struct Visit {
 }
 
 /// A guard that the applier holds during a file operation, so that a hang can be detected. Dropping it unregisters the
-/// operation's [`Visit`].
-pub(super) struct Visiting<'a> {
+/// operation's [`FileOperation`].
+pub(super) struct FileOperationGuard<'a> {
     manager: &'a ReplicaManager,
     attempt: u64,
     _end: Sender<Result<(), StorageError>>,
 }
 
-impl Visiting<'_> {
+impl FileOperationGuard<'_> {
     /// Records progress, which restarts the operation's timeout.
     pub(super) fn record_progress(&self) {
-        if let Some(visit) =
-            self.manager.stall_probe.lock().visit.as_mut().filter(|visit| visit.attempt == self.attempt)
+        if let Some(operation) = self
+            .manager
+            .stall_probe
+            .lock()
+            .operation
+            .as_mut()
+            .filter(|operation| operation.attempt == self.attempt)
         {
-            visit.since = Instant::now();
+            operation.since = Instant::now();
         }
     }
 }
 
-impl Drop for Visiting<'_> {
+impl Drop for FileOperationGuard<'_> {
     fn drop(&mut self) {
-        self.manager.stall_probe.lock().visit.take_if(|visit| visit.attempt == self.attempt);
+        self.manager.stall_probe.lock().operation.take_if(|operation| operation.attempt == self.attempt);
     }
 }
 
@@ -82,7 +87,7 @@ pub(super) struct StallProbe {
     /// The directories that metadata changes skip, each with a channel that signals when its hung probe or
     /// file operation returns.
     dirs: Vec<(usize, ProbeResult)>,
-    visit: Option<Visit>,
+    operation: Option<FileOperation>,
     /// The replicas whose latest metadata has not been applied, because their directory was skipped.
     replicas: HashSet<(Uuid, i32)>,
     /// The partitions whose directories a hung operation may still create or rename, each with the log directory of that
@@ -166,53 +171,54 @@ impl ReplicaManager {
     /// Registers a file operation that the applier is about to run in a directory, so that a hang can be
     /// detected. `names` are the partitions whose directories it may create or rename. Returns `None` on a node
     /// with a single log directory, where hangs are not tracked.
-    pub(super) fn begin_visit<'a>(
+    pub(super) fn begin_file_operation<'a>(
         &self,
         log_dir: usize,
         names: impl IntoIterator<Item = &'a TopicPartition>,
-        attempt: &Turn<'_>,
-    ) -> Option<Visiting<'_>> {
+        attempt: &ApplyAttempt<'_>,
+    ) -> Option<FileOperationGuard<'_>> {
         if self.dirs.len() < 2 {
             return None;
         }
 
         let (sender, end) = mpsc::channel();
         let names = names.into_iter().cloned().collect();
-        self.stall_probe.lock().visit =
-            Some(Visit { log_dir, attempt: attempt.mine, since: Instant::now(), names, end });
-        Some(Visiting { manager: self, attempt: attempt.mine, _end: sender })
+        self.stall_probe.lock().operation =
+            Some(FileOperation { log_dir, attempt: attempt.number, since: Instant::now(), names, end });
+        Some(FileOperationGuard { manager: self, attempt: attempt.number, _end: sender })
     }
 
     /// Completes when the applier is hung, and must be replaced by a new thread.
     ///
-    /// Awaiting this can revoke the current thread's [`Turn`]. So only the task that starts the replacement
+    /// Awaiting this can revoke the current thread's [`ApplyAttempt`]. So only the task that starts the replacement
     /// may await it.
     pub(crate) fn applier_hangs(&self) -> impl Future<Output = ()> + '_ {
         let offline_dir_hangs = self.hangs();
         async move {
             tokio::select! {
                 () = offline_dir_hangs => {}
-                () = self.visit_hangs() => {}
+                () = self.is_operation_hung() => {}
             }
         }
     }
 
     /// Completes when a file operation of the applier has made no progress for [`PROBE_TIMEOUT`]. Before completing, it
-    /// revokes the applier's permission to apply metadata (its [`Turn`]), and makes later metadata changes skip the hung
+    /// revokes the applier's permission to apply metadata (its [`ApplyAttempt`]), and makes later metadata changes skip the hung
     /// directory.
-    async fn visit_hangs(&self) {
+    async fn is_operation_hung(&self) {
         loop {
             tokio::time::sleep(PROBE_TIMEOUT / 4).await;
 
             let mut stall_probe = self.stall_probe.lock();
-            let current = self.turn.load(Ordering::Acquire);
-            let hangs =
-                |visit: &mut Visit| visit.attempt == current && visit.since.elapsed() >= PROBE_TIMEOUT;
-            if let Some(Visit { log_dir, names, end, .. }) = stall_probe.visit.take_if(hangs) {
+            let current = self.latest_attempt.load(Ordering::Acquire);
+            let hangs = |operation: &mut FileOperation| {
+                operation.attempt == current && operation.since.elapsed() >= PROBE_TIMEOUT
+            };
+            if let Some(FileOperation { log_dir, names, end, .. }) = stall_probe.operation.take_if(hangs) {
                 // Revoke the hung thread's permission to apply metadata while `stall_probe` is locked. That
                 // thread takes the same lock when its operation returns, so it is sure to see that it has
                 // been replaced.
-                self.begin_turn();
+                self.begin_attempt();
                 stall_probe.dirs.push((log_dir, end));
                 stall_probe.reserved.extend(names.into_iter().map(|name| (name, log_dir)));
                 drop(stall_probe);

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::ReplicaManager;
 use super::moves::Move;
-use crate::replica::followed_leader::FollowOrder;
+use crate::replica::followed_leader::FollowRequest;
 use crate::replica::partition::{IsrProposal, Partition};
 
 /// The maximum number of flush requests that are queued for the background task. Further requests are dropped, because
@@ -51,7 +51,7 @@ pub(crate) struct TaskSenders {
     /// Newly elected leaders that must compare their logs with their followers' before they serve clients.
     pub(crate) recoveries: mpsc::UnboundedSender<Arc<Partition>>,
     /// Notifies the replica fetchers of the leader that each replica must follow.
-    pub(crate) follow_orders: mpsc::UnboundedSender<FollowOrder>,
+    pub(crate) follow_requests: mpsc::UnboundedSender<FollowRequest>,
     /// Replicas that move to another directory.
     pub(crate) moves: mpsc::UnboundedSender<Arc<Move>>,
 }
@@ -64,7 +64,7 @@ pub(crate) struct TaskReceivers {
     pub(crate) syncs: mpsc::UnboundedReceiver<Arc<Partition>>,
     pub(crate) isr_proposals: mpsc::UnboundedReceiver<IsrProposal>,
     pub(crate) recoveries: mpsc::UnboundedReceiver<Arc<Partition>>,
-    pub(crate) follow_orders: mpsc::UnboundedReceiver<FollowOrder>,
+    pub(crate) follow_requests: mpsc::UnboundedReceiver<FollowRequest>,
     pub(crate) moves: mpsc::UnboundedReceiver<Arc<Move>>,
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn channels() -> (TaskSenders, TaskReceivers) {
     let (syncs, syncs_in) = mpsc::unbounded_channel();
     let (isr_proposals, proposals_in) = mpsc::unbounded_channel();
     let (recoveries, recoveries_in) = mpsc::unbounded_channel();
-    let (follow_orders, orders_in) = mpsc::unbounded_channel();
+    let (follow_requests, follow_receiver) = mpsc::unbounded_channel();
     let (moves, moves_in) = mpsc::unbounded_channel();
     let task_receivers = TaskReceivers {
         removed: removed_in,
@@ -85,11 +85,20 @@ pub(crate) fn channels() -> (TaskSenders, TaskReceivers) {
         syncs: syncs_in,
         isr_proposals: proposals_in,
         recoveries: recoveries_in,
-        follow_orders: orders_in,
+        follow_requests: follow_receiver,
         moves: moves_in,
     };
     (
-        TaskSenders { removed, assignments, flushes, syncs, isr_proposals, recoveries, follow_orders, moves },
+        TaskSenders {
+            removed,
+            assignments,
+            flushes,
+            syncs,
+            isr_proposals,
+            recoveries,
+            follow_requests,
+            moves,
+        },
         task_receivers,
     )
 }

@@ -47,7 +47,7 @@ pub(super) fn topic(id: u128, log_dir: u128) -> [Record; 2] {
 pub(super) fn apply(replicas: &ReplicaManager, image: &mut MetadataImage, records: &[Record]) {
     let mut delta = MetadataDelta::new(image.clone());
     delta.replay_all(records).unwrap();
-    replicas.apply(&delta, &replicas.begin_turn());
+    replicas.apply(&delta, &replicas.begin_attempt());
     *image = delta.after().clone();
 }
 
@@ -90,11 +90,11 @@ fn hung_log_dir_move_stalls_only_the_target_directory() {
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
     let partition = replicas.by_id(Uuid::from_u128(1), 0).unwrap();
-    let mut state = partition.enter().unwrap();
+    let mut state = partition.lock_unless_offline().unwrap();
     partition.write_elsewhere(&mut state, 1, |_| {
         (0..60).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
         assert!(!replicas.stall_detector().is_stalled(0) && replicas.stall_detector().is_stalled(1));
-        assert!(partition.try_enter().is_none());
+        assert!(partition.lock_unless_stalled().is_none());
         replicas.dir_failed(1, &"it does not respond");
         assert!(partition.is_offline(), "its lock is not free before the directory responds");
     });
@@ -120,8 +120,8 @@ fn namesake(log_dir: u128) -> [Record; 2] {
     [Record::Topic(TopicRecord { name: "T1".into(), topic_id: Uuid::from_u128(2) }), partition]
 }
 
-fn owner_of(folder: PathBuf) -> Option<u128> {
-    storage::dirs::read_partition_metadata(&folder).unwrap().map(|id| id.as_u128())
+fn owner_of(dir: PathBuf) -> Option<u128> {
+    storage::dirs::read_partition_metadata(&dir).unwrap().map(|id| id.as_u128())
 }
 
 /// `T1` is created and deleted next to `t1`, in a directory that ignores letter case.
@@ -165,7 +165,7 @@ fn log_dir_move_does_not_overwrite_a_folder_whose_name_differs_only_in_case() {
     replicas.begin_move(&partition, 1).unwrap();
     let ended = replicas.finish_move(&replicas.move_of(&partition).unwrap());
     assert!(matches!(ended, Err(moves::MoveError::NameClash(_))), "{ended:?}");
-    assert_eq!(["1/t1-0", "0/T1-0"].map(|folder| owner_of(root.path().join(folder))), [Some(1), Some(2)]);
+    assert_eq!(["1/t1-0", "0/T1-0"].map(|dir| owner_of(root.path().join(dir))), [Some(1), Some(2)]);
 }
 
 #[test]

@@ -140,7 +140,7 @@ fn load(root: &Path, image: &MetadataImage) -> (ReplicaManager, TaskReceivers) {
 
 fn start(root: &Path, image: &MetadataImage) -> (ReplicaManager, TaskReceivers) {
     let (replicas, task_receivers) = load(root, image);
-    replicas.apply(&MetadataDelta::between(MetadataImage::empty(), image.clone()), &replicas.begin_turn());
+    replicas.apply(&MetadataDelta::between(MetadataImage::empty(), image.clone()), &replicas.begin_attempt());
     replicas.shared.metadata.publish(Arc::new(image.clone()));
     (replicas, task_receivers)
 }

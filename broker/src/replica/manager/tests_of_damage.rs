@@ -23,7 +23,7 @@ fn strays(root: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
-fn copy_folder(from: &Path, to: &Path) {
+fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
         fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
@@ -113,7 +113,7 @@ fn neither_of_two_stray_logs_of_a_partition_is_restored() {
     let root = tempfile::tempdir().unwrap();
     drop(with_a_stray(root.path()));
     let stray = strays(root.path()).remove(0);
-    copy_folder(&stray, &root.path().join("1").join(stray.file_name().unwrap()));
+    copy_dir(&stray, &root.path().join("1").join(stray.file_name().unwrap()));
 
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));

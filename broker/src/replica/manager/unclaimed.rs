@@ -12,7 +12,7 @@ use uuid::Uuid;
 use crate::metadata_source::zookeeper::LogState;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::manager::checkpoints::offset_of;
-use crate::replica::manager::deletions::Folder;
+use crate::replica::manager::deletions::PendingRename;
 use crate::replica::partition::recovery_point;
 
 /// An unclaimed log, as DescribeLogDirs shows it.
@@ -60,7 +60,7 @@ impl ReplicaManager {
     pub(super) fn delete_unclaimed(&self, topic_id: Uuid, name: &TopicPartition) {
         let matches_topic = |id: Option<Uuid>| topic_id.is_nil() || id.is_none_or(|id| id == topic_id);
         let delete =
-            |log_dir, path| self.deletions.lock().add(log_dir, Folder::Unclaimed(name.clone(), path));
+            |log_dir, path| self.deletions.lock().add(log_dir, PendingRename::Unclaimed(name.clone(), path));
 
         let found = self.unclaimed_logs.lock().remove(name).unwrap_or_default();
         let (to_delete, others): (Vec<_>, Vec<_>) =

@@ -216,7 +216,7 @@ impl ReplicaManager {
         settings: &mut SettingsOfTopics,
     ) -> Result<(), Failure> {
         let of_topic = settings.of(&local.topic);
-        self.find_late(closed, &of_topic.log)?;
+        self.open_as_unclaimed(closed, &of_topic.log)?;
         let partition = self.new_replica(local, of_topic)?;
         if local.state.replicas.len() == 1 && self.awaited_epoch(&partition, &local.state).is_none() {
             // Give the replica its role before `host` makes it visible. Otherwise a request could find it

@@ -10,7 +10,7 @@
 use std::sync::atomic::Ordering;
 
 use metadata::restore::Restore;
-use storage::{AppendError, AppendInfo, DoomedFiles, Log, StorageError};
+use storage::{AppendError, AppendInfo, Log, PendingDeletion, StorageError};
 
 use super::{Partition, PartitionState};
 use crate::metrics::Flow;
@@ -88,7 +88,7 @@ impl Partition {
             let write = || append_copied(&mut state.log, records, now_ms);
             appended = Some(self.shared.stall_detector.write_inside(self.log_dir(), write)?);
 
-            state.note_expiring(records, now_ms);
+            state.record_expiring(records, now_ms);
             self.request_sync(state);
             self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
 
@@ -140,7 +140,7 @@ impl Partition {
         &self,
         state: &mut PartitionState,
         truncation: Truncation,
-    ) -> Result<DoomedFiles, StorageError> {
+    ) -> Result<PendingDeletion, StorageError> {
         state.truncations += 1;
         let checkpointed = state.log.log_start_offset().max(state.log.recovery_point());
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use metadata::partition::HANDOVER_PARTITION_EPOCH;
-use net::steady_ms;
+use net::monotonic_ms;
 use protocol::ErrorCode;
 
 use super::{Partition, PartitionState, Role};
@@ -24,7 +24,7 @@ pub(crate) struct IsrProposal {
 impl IsrProposal {
     /// Whether the partition has not changed since this proposal.
     pub(crate) fn is_current(&self) -> bool {
-        let Some(state) = self.partition.try_enter() else { return !self.partition.is_offline() };
+        let Some(state) = self.partition.lock_unless_stalled() else { return !self.partition.is_offline() };
         let unchanged =
             state.leader_epoch == self.leader_epoch && state.partition_epoch == self.partition_epoch;
         unchanged && state.is_elected()
@@ -72,7 +72,7 @@ impl Partition {
             Role::None | Role::Follower => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
 
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         let log_start_moved = leadership.log_start_offset(fetch.id) != fetch.log_start_offset;
         if !leadership.fetched(fetch, leader_end, now_ms) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -100,13 +100,13 @@ impl Partition {
 
     /// Proposes an ISR without the lagging followers. `None` if there are none.
     pub(crate) fn shrink_isr(self: &Arc<Self>) -> Option<IsrProposal> {
-        let mut state = self.try_enter()?;
+        let mut state = self.lock_unless_stalled()?;
         let state = state.without_activating();
         let leader_end = state.log.log_end_offset();
         let lag_max_ms = state.settings.replica_lag_max_ms;
 
         let Role::Leader(leadership) = &mut state.role else { return None };
-        let isr = leadership.shrink(&state.isr, leader_end, steady_ms(), lag_max_ms)?;
+        let isr = leadership.shrink(&state.isr, leader_end, monotonic_ms(), lag_max_ms)?;
         Some(self.proposal(state, isr))
     }
 
@@ -114,12 +114,12 @@ impl Partition {
     /// that they cannot be elected without those records.
     pub(crate) fn shrink_isr_for_space(self: &Arc<Self>, state: &mut PartitionState) -> Option<IsrProposal> {
         let Role::Leader(leadership) = &mut state.role else { return None };
-        if !leadership.has_refusing_member(&state.isr) {
+        if !leadership.has_member_out_of_space(&state.isr) {
             return None;
         }
 
         let lag_max_ms = state.settings.replica_lag_max_ms;
-        let isr = leadership.shrink(&state.isr, state.log.log_end_offset(), steady_ms(), lag_max_ms)?;
+        let isr = leadership.shrink(&state.isr, state.log.log_end_offset(), monotonic_ms(), lag_max_ms)?;
         Some(self.proposal(state, isr))
     }
 
@@ -134,7 +134,7 @@ impl Partition {
         }
 
         let Role::Leader(leadership) = &mut state.role else { return None };
-        let successors = leadership.successors(&state.isr, leader_end, min_isr, steady_ms())?;
+        let successors = leadership.successors(&state.isr, leader_end, min_isr, monotonic_ms())?;
         tracing::info!("{}: offering the leadership to {successors:?}, which have free space", self.name);
         Some(IsrProposal { partition_epoch: HANDOVER_PARTITION_EPOCH, ..self.proposal(state, successors) })
     }
@@ -161,7 +161,7 @@ impl Partition {
         partition_epoch: i32,
         committed: Option<CommittedIsr>,
     ) {
-        let Ok(mut state) = self.enter() else { return };
+        let Ok(mut state) = self.lock_unless_offline() else { return };
         let state = &mut *state;
         let Role::Leader(leadership) = &mut state.role else { return };
 

@@ -2,8 +2,8 @@
 //!
 //! A thread that writes to a hung disk holds the lock, maybe forever. So the methods differ in when they give up:
 //!
-//! - [`Partition::try_enter`] gives up as soon as the directory is stalled.
-//! - [`Partition::enter_soon`] gives a stalled directory a few seconds to recover.
+//! - [`Partition::lock_unless_stalled`] gives up as soon as the directory is stalled.
+//! - [`Partition::lock_unless_hung`] gives a stalled directory a few seconds to recover.
 //! - [`Partition::enter`] waits until the directory responds or goes offline.
 //! - [`Partition::lock`] never gives up.
 
@@ -45,7 +45,7 @@ impl Drop for Committed<'_> {
         if let Some(on_commit) = self.on_commit.get() {
             on_commit(high_watermark);
         }
-        crate::hooks::changes::tell();
+        crate::hooks::changes::notify();
     }
 }
 
@@ -118,20 +118,20 @@ impl Partition {
 
     /// Locks the partition. Returns an error if the thread that holds the lock hangs in a directory that has
     /// failed.
-    pub(crate) fn enter(&self) -> Result<Locked<'_>, ErrorCode> {
+    pub(crate) fn lock_unless_offline(&self) -> Result<Locked<'_>, ErrorCode> {
         self.lock_while(|| !self.is_offline()).ok_or(ErrorCode::KAFKA_STORAGE_ERROR)
     }
 
     /// Locks the partition. `None` if its directory is stalled, or becomes stalled during the wait.
-    pub(crate) fn try_enter(&self) -> Option<Locked<'_>> {
+    pub(crate) fn lock_unless_stalled(&self) -> Option<Locked<'_>> {
         if self.is_stalled() { None } else { self.lock_while(|| !self.is_stalled()) }
     }
 
-    /// Like [`Partition::try_enter`], for a request that cannot wait asynchronously. It blocks for a limited
+    /// Like [`Partition::lock_unless_stalled`], for a request that cannot wait asynchronously. It blocks for a limited
     /// time, so that a disk that is merely slow causes no error.
-    pub(crate) fn enter_soon(&self) -> Option<Locked<'_>> {
+    pub(crate) fn lock_unless_hung(&self) -> Option<Locked<'_>> {
         loop {
-            if let Some(state) = self.try_enter() {
+            if let Some(state) = self.lock_unless_stalled() {
                 return Some(state);
             }
             if !self.responds_soon() {

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use metadata::partition::{LeaderRecoveryState, PartitionRegistration};
-use net::steady_ms;
+use net::monotonic_ms;
 use storage::{Log, StorageError};
 
 use super::{IsrProposal, Partition, PartitionState, Reader, Role};
@@ -167,11 +167,11 @@ impl Partition {
     /// # Errors
     /// The disk failed.
     pub(crate) fn recover(self: &Arc<Self>) -> Result<RecoveryStep, StorageError> {
-        let Some(mut state) = self.try_enter() else {
+        let Some(mut state) = self.lock_unless_stalled() else {
             return Ok(if self.is_offline() { RecoveryStep::Over } else { RecoveryStep::Wait });
         };
         let state = &mut *state;
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         let Role::Recovering(recovery) = &mut state.role else { return Ok(RecoveryStep::Over) };
 
         // The second step of a handover: the successor is in the ISR, so this replica can leave it.
@@ -345,7 +345,7 @@ mod tests {
     fn following_after_loss(dir: &std::path::Path, lost_from: i64) -> Arc<Partition> {
         let mut partition = partition(&dir.join("t-0"), i64::MAX);
         let (_, controller) = tokio::sync::watch::channel(None);
-        partition.shared.metadata = Arc::new(MetadataCache::new(1, "", "").naming(Some(controller)));
+        partition.shared.metadata = Arc::new(MetadataCache::new(1, "", "").with_controller(Some(controller)));
         let mut settings = settings_source().default_topic();
         Arc::make_mut(&mut settings.log).cleanup_compact = true;
         partition.set_settings(&Arc::new(settings));

@@ -135,7 +135,7 @@ impl Partition {
             return false;
         }
 
-        self.enter()
+        self.lock_unless_offline()
             .is_ok_and(|state| state.role.is_follower() && state.loss.is_known() && !state.has_rejoined)
     }
 }

@@ -29,7 +29,7 @@ use storage::StorageError;
 use tokio::sync::oneshot;
 
 use super::{Partition, PartitionState};
-use crate::replica::acks::{AckPlace, PendingAck};
+use crate::replica::acks::{AckEntry, PendingAck};
 
 /// The shortest delay of a sync that waits for more appends. This is the resolution of the timers. If the
 /// computed delay is shorter, as on a fast disk, the sync starts at once.
@@ -121,7 +121,7 @@ impl PartitionState {
     /// Looks for fetched batches whose delete horizon is near, and records where the last of them ends, so
     /// that the log is synced up to there. Such batches are common when a follower catches up after a long
     /// outage.
-    pub(super) fn note_expiring(&mut self, records: &[u8], now_ms: i64) {
+    pub(super) fn record_expiring(&mut self, records: &[u8], now_ms: i64) {
         if !self.settings.log.cleanup_compact {
             return;
         }
@@ -179,14 +179,14 @@ impl Partition {
         state: &PartitionState,
         offset: i64,
         ack: &mut Option<Arc<PendingAck>>,
-    ) -> Option<AckPlace> {
+    ) -> Option<AckEntry> {
         (state.sync_limit() < offset).then(|| self.enqueue(&self.sync_acks, offset, ack))
     }
 
     /// Called just before a sync. Returns the number of appends that share it, or `None` if the log needs no
     /// sync.
     pub(crate) fn begin_sync(&self) -> Option<usize> {
-        let mut state = self.enter().ok()?;
+        let mut state = self.lock_unless_offline().ok()?;
         state.sync.linger = None;
         let appends = std::mem::take(&mut state.sync.appends);
 
@@ -198,7 +198,7 @@ impl Partition {
 
     /// Releases the waiters after a successful sync. `appends` is the result of [`Partition::begin_sync`].
     pub(crate) fn end_sync(&self, appends: usize, took: Duration) -> NextSync {
-        let Ok(mut state) = self.enter() else { return NextSync::None };
+        let Ok(mut state) = self.lock_unless_offline() else { return NextSync::None };
 
         // Acknowledge nothing if the directory went offline during the sync. Another replica may be the
         // leader by now and lack these records.

@@ -16,7 +16,7 @@ struct World {
     records: InFlight,
     /// The batches of the log.
     log: Vec<FetchedBatch>,
-    kept: PartitionState,
+    retained: PartitionState,
     now_ms: i64,
     /// Writes in progress.
     writes: Vec<Write>,
@@ -24,8 +24,8 @@ struct World {
 
 impl World {
     fn new(log: Vec<FetchedBatch>) -> Self {
-        let kept = PartitionState::default();
-        Self { records: InFlight::new(&kept, 0, LIMITS), log, kept, now_ms: 0, writes: Vec::new() }
+        let retained = PartitionState::default();
+        Self { records: InFlight::new(&retained, 0, LIMITS), log, retained, now_ms: 0, writes: Vec::new() }
     }
 
     fn fetch(&mut self, member: &str, most: i64) -> Vec<AcquiredRange> {
@@ -33,7 +33,7 @@ impl World {
         let read: Vec<_> = self.log.iter().filter(|batch| batch.last >= from).copied().collect();
         let (lock, is_exact) = (self.lock(member), member.starts_with("exact"));
         let acquired =
-            self.records.acquire(from, &read, &lock, Portion { records: most, is_exact, range: 1 });
+            self.records.acquire(from, &read, &lock, AcquireLimit { records: most, is_exact, range: 1 });
         let count: i64 = acquired.iter().map(|range| range.last - range.first + 1).sum();
         assert!(!is_exact || count <= most, "{acquired:?} for {most}");
         if acquired.is_empty() {
@@ -49,7 +49,7 @@ impl World {
 
     /// The share coordinator commits a write.
     fn keep(&mut self, write: &Write) {
-        self.kept.take(&ShareUpdateValue {
+        self.retained.take(&ShareUpdateValue {
             snapshot_epoch: 0,
             leader_epoch: 1,
             start_offset: write.start_offset,
@@ -89,7 +89,7 @@ impl World {
     /// Another broker leads from now on.
     fn fail_over(&mut self) {
         self.writes.clear();
-        self.records = InFlight::new(&self.kept, self.kept.start_offset, LIMITS);
+        self.records = InFlight::new(&self.retained, self.retained.start_offset, LIMITS);
     }
 
     fn run(&mut self, command: &str) -> String {
@@ -130,7 +130,7 @@ impl World {
 }
 
 fn batch(first: i64, last: i64) -> FetchedBatch {
-    FetchedBatch { first, last, is_void: false }
+    FetchedBatch { first, last, is_skipped: false }
 }
 
 /// Each line has a command and what must come of it. Empty lines begin a new partition.
@@ -138,7 +138,7 @@ fn batch(first: i64, last: i64) -> FetchedBatch {
 fn share_partition_scripts_produce_the_expected_output() {
     let script = include_str!("tests/scripts.txt");
     let log = || {
-        let aborted = FetchedBatch { is_void: true, ..batch(15, 19) };
+        let aborted = FetchedBatch { is_skipped: true, ..batch(15, 19) };
         // The records from 20 to 24 were compacted.
         vec![batch(0, 4), batch(5, 9), batch(10, 14), aborted, batch(25, 29), batch(30, 34)]
     };
@@ -163,7 +163,7 @@ fn share_partition_scripts_produce_the_expected_output() {
 #[test]
 fn repeated_redeliveries_acquire_fewer_and_fewer_records() {
     let mut world = World::new(vec![batch(0, 15)]);
-    world.records = InFlight::new(&world.kept, 0, Limits { deliveries: 6, ..LIMITS });
+    world.records = InFlight::new(&world.retained, 0, Limits { deliveries: 6, ..LIMITS });
     let sizes = [(); 6].map(|()| {
         let first = world.fetch("a", 100)[0];
         world.tick(LOCK_MS);
@@ -178,7 +178,8 @@ fn acquired_batches_are_merged_into_ranges() {
     let lock = Lock { member: "a".into(), until_ms: LOCK_MS };
     let ranges = |range| {
         let mut records = World::new(Vec::new()).records;
-        let acquired = records.acquire(0, &batches, &lock, Portion { records: 15, is_exact: false, range });
+        let acquired =
+            records.acquire(0, &batches, &lock, AcquireLimit { records: 15, is_exact: false, range });
         acquired.iter().map(|acquired| (acquired.first, acquired.last)).collect::<Vec<_>>()
     };
     assert_eq!(ranges(100), [(0, 15)]);
@@ -350,8 +351,8 @@ proptest! {
                 world.complete_write(0, true);
             }
         }
-        prop_assert_eq!((world.records.start, world.kept.start_offset), (end, end));
-        prop_assert_eq!(world.kept.finished, 0);
+        prop_assert_eq!((world.records.start, world.retained.start_offset), (end, end));
+        prop_assert_eq!(world.retained.finished, 0);
         for offset in 0..end {
             let is_done = model.accepted.contains(&offset) || model.rejected.contains(&offset);
             prop_assert!(is_done || model.deliveries[&offset] >= LIMITS.deliveries, "{} was lost", offset);

@@ -13,7 +13,7 @@ use protocol::messages::{
 };
 use protocol::{ErrorCode, Message};
 
-use super::Ends;
+use super::EndOffsets;
 
 /// The versions of ListOffsets that are used to fetch end offsets.
 const LIST_OFFSETS: std::ops::RangeInclusive<i16> = 1..=9;
@@ -43,7 +43,7 @@ macro_rules! exchange {
 }
 
 /// Sends a state request. The outer error comes from the connection, and the inner one from the coordinator.
-pub(super) async fn ask(
+pub(super) async fn send(
     connection: &Connection,
     key: &ShareKey,
     request: &StateRequest,
@@ -127,7 +127,7 @@ fn stored(batch: read_share_group_state_response::StateBatch) -> StateBatch {
 pub(super) async fn ends(
     connection: &Connection,
     partitions: &[(TopicName, i32)],
-) -> Result<Ends, ClientError> {
+) -> Result<EndOffsets, ClientError> {
     let mut topics: Vec<ListOffsetsTopic> = Vec::new();
     for (name, partition) in partitions {
         let requested =

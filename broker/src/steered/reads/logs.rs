@@ -68,7 +68,7 @@ impl LedLog {
     /// Reads committed batches, starting with the one that contains `offset`. `None` if the log cannot be read. This may block on the disk.
     pub fn read(&self, offset: i64, max_bytes: usize) -> Option<LogPiece> {
         let partition = self.partition.upgrade()?;
-        let state = partition.try_enter()?;
+        let state = partition.lock_unless_stalled()?;
         let log_start = state.log.log_start_offset();
         let offset = offset.max(log_start);
         let slice = partition.read(&state, offset, max_bytes, ReadBound::HighWatermark, true).ok()?;
@@ -85,8 +85,10 @@ impl LedLog {
     /// The offset of the first record at or after `timestamp`, or [`Self::end`] if there is none. `None` if the log cannot be read.
     pub fn offset_at(&self, timestamp: i64) -> Option<i64> {
         let partition = self.partition.upgrade()?;
-        let found =
-            offset_for_timestamp(|| partition.try_enter().map(LockedLog).ok_or(Unreadable), timestamp);
+        let found = offset_for_timestamp(
+            || partition.lock_unless_stalled().map(LockedLog).ok_or(Unreadable),
+            timestamp,
+        );
         Some(found.ok()?.map_or(self.end, |found| found.offset))
     }
 }
@@ -110,7 +112,7 @@ impl BrokerService {
 async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog> {
     // A leader's high watermark is reliable once it has reached the start of the leader's epoch.
     let read_offsets = || {
-        let state = partition.try_enter()?;
+        let state = partition.lock_unless_stalled()?;
         let Role::Leader(leadership) = &state.role else { return None };
         let offsets = partition.offsets(&state);
         let (start, end) = (offsets.log_start, offsets.high_watermark);

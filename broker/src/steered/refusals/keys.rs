@@ -6,7 +6,7 @@ use protocol::compress::{CLIENT_RATIO, max_decompressed};
 use protocol::request::HeaderView;
 
 use crate::api::produce::request::{ProduceRequest, ProducedTopic};
-use crate::blocking::aside;
+use crate::blocking::run_blocking;
 use crate::server::BrokerService;
 
 /// The maximum size of a request, before and after decompression, that is read directly on the async worker.
@@ -29,11 +29,12 @@ impl BrokerService {
         let mut read = |allowance| self.read_keys(header, frame, allowance, found);
 
         // Try again with a higher limit each time. As in record validation, only a request that decompresses to a large size has to queue for a slot.
-        let is_done = (frame.len() <= INLINE_BYTES && read(INLINE_BYTES)) || aside(|| read(LIGHT_BYTES));
+        let is_done =
+            (frame.len() <= INLINE_BYTES && read(INLINE_BYTES)) || run_blocking(|| read(LIGHT_BYTES));
         if !is_done {
             let _permit =
-                self.ctx.unpackers.take().map_err(|freed| RequestOutcome::Early(Box::pin(freed)))?;
-            aside(|| read(usize::MAX));
+                self.ctx.decompressors.take().map_err(|freed| RequestOutcome::Early(Box::pin(freed)))?;
+            run_blocking(|| read(usize::MAX));
         }
         Ok(())
     }

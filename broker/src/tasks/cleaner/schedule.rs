@@ -16,7 +16,7 @@ const MAX_RETRY_BACKOFF: Duration = Duration::from_secs(300);
 
 /// The scheduling state of the compacted logs.
 #[derive(Default)]
-pub(super) struct Turns {
+pub(super) struct Schedule {
     /// Logs that are being cleaned.
     busy: HashSet<LogId>,
     /// Logs that were taken in this round.
@@ -32,7 +32,7 @@ struct Failures {
     retry_at: Instant,
 }
 
-impl Turns {
+impl Schedule {
     /// Takes the dirtiest of the logs that are due, and were not taken in this round. The caller calls
     /// [`Turns::release`] afterwards.
     pub(super) fn take<T>(
@@ -95,7 +95,7 @@ mod tests {
     }
 
     /// Takes one of the partitions 1 to `count`, which are always due. The first one is the dirtiest.
-    fn next(turns: &mut Turns, count: i32, now: Instant) -> Option<i32> {
+    fn next(turns: &mut Schedule, count: i32, now: Instant) -> Option<i32> {
         let cleanable = |partition: i32| Cleanable {
             first_dirty_offset: 0,
             first_uncleanable_offset: 10,
@@ -111,14 +111,14 @@ mod tests {
 
     #[test]
     fn dirtiest_log_does_not_starve_the_others() {
-        let (mut turns, now) = (Turns::default(), Instant::now());
+        let (mut turns, now) = (Schedule::default(), Instant::now());
         let taken: Vec<_> = (0..7).filter_map(|_| next(&mut turns, 3, now)).collect();
         assert_eq!(taken, [1, 2, 3, 1, 2, 3, 1]);
     }
 
     #[test]
     fn failing_log_is_retried_with_exponential_backoff() {
-        let (mut turns, now) = (Turns::default(), Instant::now());
+        let (mut turns, now) = (Schedule::default(), Instant::now());
         assert_eq!(turns.failed(id(1), SECOND, now), SECOND);
         assert_eq!([(); 2].map(|()| next(&mut turns, 2, now)), [Some(2); 2]);
         assert_eq!(next(&mut turns, 1, now), None);

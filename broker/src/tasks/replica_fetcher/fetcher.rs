@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use net::client::Backoff;
-use net::{LogPause, steady_ms};
+use net::{LogPause, monotonic_ms};
 use protocol::ErrorCode;
 use protocol::messages::{FetchRequest, FetchResponse};
 use storage::TopicPartition;
@@ -26,7 +26,7 @@ use super::response::{self, FetcherStep};
 use super::session::{FetchSettings, FollowerSession, Position};
 use crate::clock::millis;
 use crate::context::Context;
-use crate::replica::acks::{AckPlace, PendingAck};
+use crate::replica::acks::{AckEntry, PendingAck};
 use crate::replica::partition::Partition;
 use crate::replica::waiters::{IdlePartitions, IdleRegistration, WaitsFor};
 use crate::wire::TopicKey;
@@ -64,7 +64,7 @@ pub(super) enum Input {
     Offsets(Option<(i64, i64)>),
     /// The result of writing the checkpoints. The set lists the log directories whose checkpoints could not
     /// be written.
-    LogStartsKept(BTreeSet<usize>),
+    LogStartsPersisted(BTreeSet<usize>),
 }
 
 /// What the caller, which does the IO, must do next. It must complete each action before it passes in another
@@ -82,7 +82,7 @@ pub(super) enum Action {
     },
     /// Writes the checkpoints of these log directories, to make new log start offsets and truncations
     /// durable.
-    KeepLogStarts(BTreeSet<usize>),
+    PersistLogStarts(BTreeSet<usize>),
     /// Waits briefly for these log syncs. If a partition's sync is still running afterwards, the next request
     /// omits that partition.
     AwaitSyncs(Arc<PendingAck>),
@@ -113,7 +113,7 @@ struct Followed {
     idle: Option<IdleRegistration>,
     /// Set once the fetcher has started waiting for a sync of this log. The fetcher waits only once for each
     /// sync, so that a hung disk does not delay the other partitions.
-    sync: Option<AckPlace>,
+    sync: Option<AckEntry>,
 }
 
 /// How the next request treats a partition.
@@ -201,7 +201,7 @@ impl Fetcher {
             Input::Oversized(key) => self.handle_oversized(key, now_ms, ctx),
             Input::Fetched(response) => self.fetched(&response, now_ms, ctx),
             Input::Offsets(range) => self.handle_out_of_range(range, now_ms, ctx),
-            Input::LogStartsKept(unwritten) => self.trimmed = unwritten,
+            Input::LogStartsPersisted(unwritten) => self.trimmed = unwritten,
         }
     }
 
@@ -209,7 +209,7 @@ impl Fetcher {
     pub(super) fn poll(&mut self, now_ms: i64, ctx: &Context) -> Option<Action> {
         // Persist new log start offsets first, because the next request reports them to the leader.
         if !self.trimmed.is_empty() && !std::mem::replace(&mut self.has_tried_trimmed, true) {
-            return Some(Action::KeepLogStarts(std::mem::take(&mut self.trimmed)));
+            return Some(Action::PersistLogStarts(std::mem::take(&mut self.trimmed)));
         }
 
         // Connect, or send a request. If the connection has failed or has no partitions left, close it
@@ -350,7 +350,7 @@ impl Fetcher {
         for topic in &response.responses {
             for data in &topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
-                let Some(requested) = self.session.asked(&key) else { continue };
+                let Some(requested) = self.session.requested_position(&key) else { continue };
 
                 self.due.insert(key);
                 let Some(followed) = self.followed.get_mut(&key) else { continue };
@@ -375,7 +375,7 @@ impl Fetcher {
         }
 
         self.has_tried_trimmed = false;
-        self.session.answered();
+        self.session.complete_request();
         if !matches!(self.link, Link::Failed) {
             self.backoff.reset();
         }
@@ -406,7 +406,7 @@ impl Fetcher {
         let Some(key) = self.out_of_range.pop() else { return };
         let Some(followed) = self.followed.get_mut(&key) else { return };
 
-        let step = followed.partition.try_enter().and_then(|mut state| {
+        let step = followed.partition.lock_unless_stalled().and_then(|mut state| {
             if !response::is_followed(&state, followed.leader_epoch) {
                 return Some(FetcherStep::Stop);
             }
@@ -438,7 +438,7 @@ impl Followed {
         }
 
         let partition = &self.partition;
-        let Some(mut state) = partition.try_enter() else {
+        let Some(mut state) = partition.lock_unless_stalled() else {
             // The directory does not respond, or has failed.
             return if partition.is_offline() {
                 NextFetch::Gone
@@ -496,7 +496,7 @@ impl Followed {
 
 /// Whether `follower.replication.throttled.rate` is currently exceeded.
 fn is_over_quota(ctx: &Context) -> bool {
-    ctx.throttles.follower.is_exceeded(ctx.settings().follower_replication_throttled_rate, steady_ms())
+    ctx.throttles.follower.is_exceeded(ctx.settings().follower_replication_throttled_rate, monotonic_ms())
 }
 
 fn backoff_max(ctx: &Context) -> Duration {

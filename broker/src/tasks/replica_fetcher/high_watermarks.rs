@@ -56,8 +56,12 @@ enum Outcome {
 
 /// Fetches the high watermarks of the partitions that broker `leader` leads. Never returns.
 pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
-    let peers =
-        Peers::new(ctx.config.asker(), HIGH_WATERMARK_CLIENT, ctx.settings.clone(), ctx.metadata.clone());
+    let peers = Peers::new(
+        ctx.config.peer_identity(),
+        HIGH_WATERMARK_CLIENT,
+        ctx.settings.clone(),
+        ctx.metadata.clone(),
+    );
     let peers = Arc::new(peers);
     let mut requests: JoinSet<(RequestedPartitions, Outcome)> = JoinSet::new();
     let mut in_flight: BTreeSet<Key> = BTreeSet::new();
@@ -103,7 +107,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
 /// The partitions that still follow `leader` and have uncommitted records, with their positions.
 fn positions(partitions: Partitions, leader: i32) -> RequestedPartitions {
     let with_position = |(key, partition): (Key, Arc<Partition>)| {
-        let state = partition.try_enter()?;
+        let state = partition.lock_unless_stalled()?;
         let position = Position::of(&state, partition.log_start_on_disk(&state), false);
         let is_served = state.role.is_follower() && state.leader == leader && state.hole().is_none();
         drop(state);
@@ -127,11 +131,11 @@ async fn fetch_high_watermarks(
     let retry_at = Instant::now() + max_wait;
 
     let exchange = async {
-        let peer = peers.reach(leader).await?;
+        let peer = peers.acquire(leader).await?;
         let connection = peer.connection.with_timeout(max_wait + RESPONSE_TIMEOUT);
         let (_, response) =
             connection.request(FETCH_VERSIONS, |version| request(&settings, version, &requested)).await?;
-        peer.keep();
+        peer.release();
         Ok::<_, ClientError>(response)
     };
     let outcome = match peers.while_alive(leader, exchange).await {
@@ -188,7 +192,7 @@ fn follow_high_watermark(partition: &Partition, position: &Position, data: &Part
     if data.error_code != 0 || data.diverging_epoch.epoch >= 0 {
         return false;
     }
-    let Some(mut state) = partition.try_enter() else { return false };
+    let Some(mut state) = partition.lock_unless_stalled() else { return false };
     if !is_followed(&state, position.leader_epoch) || state.hole().is_some() {
         return false;
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use net::{LogPause, steady_ms};
+use net::{LogPause, monotonic_ms};
 use protocol::ErrorCode;
 use protocol::batch::BatchHeader;
 use protocol::messages::fetch_response::PartitionData;
@@ -41,7 +41,7 @@ pub(super) fn take(
     requested: Position,
     data: &PartitionData,
 ) -> FetcherStep {
-    let Some(mut state) = partition.try_enter() else { return FetcherStep::Dropped };
+    let Some(mut state) = partition.lock_unless_stalled() else { return FetcherStep::Dropped };
     match classify(&state, requested, data) {
         ResponseKind::NotFollowed => FetcherStep::Stop,
         ResponseKind::Stale => FetcherStep::Fetch,
@@ -91,7 +91,7 @@ pub(super) fn take(
             FetcherStep::Stop
         }
         ResponseKind::Rejected(code) => {
-            log_refusal(&partition.name, "Fetch", code);
+            log_leader_error(&partition.name, "Fetch", code);
             FetcherStep::Pause
         }
     }
@@ -101,7 +101,7 @@ pub(super) fn take(
 /// logged at debug level. Others, such as a missing ACL, last until an operator acts, and are logged as
 /// warnings.
 #[cold]
-pub(super) fn log_refusal(name: &TopicPartition, request: &str, code: ErrorCode) {
+pub(super) fn log_leader_error(name: &TopicPartition, request: &str, code: ErrorCode) {
     if code.is_retriable() {
         tracing::debug!("{name}: the leader answered {request} with {code}");
     } else {
@@ -250,7 +250,7 @@ fn append(
                 return after_failed_append(ctx, partition, &error);
             }
         };
-    ctx.awaited_commits.note_change(partition, &state);
+    ctx.awaited_commits.record_change(partition, &state);
     let is_throttled = state.settings.follower_throttled.has(partition.name.partition, ctx.config.node_id);
     let is_trimmed = state.log.log_start_offset() > partition.log_start_on_disk(&state);
     drop(state);
@@ -258,7 +258,7 @@ fn append(
     // Account for the written bytes, and flush the previous segment if the log has rolled.
     ctx.replicas.reserve_of(partition).record_write(records.len());
     if is_throttled && !records.is_empty() {
-        ctx.throttles.follower.record(records.len(), steady_ms());
+        ctx.throttles.follower.record(records.len(), monotonic_ms());
     }
     if let Some(rolled_at) = appended.and_then(|info| info.rolled_at) {
         ctx.replicas.flush_later(partition, rolled_at);

@@ -141,13 +141,13 @@ impl FollowerSession {
     }
 
     /// The partition's position in the oldest request in flight.
-    pub(super) fn asked(&self, key: &Key) -> Option<Position> {
+    pub(super) fn requested_position(&self, key: &Key) -> Option<Position> {
         let earlier = self.in_flight.front()?.get(key).copied();
         earlier.unwrap_or_else(|| self.positions.get(key).copied())
     }
 
     /// Forgets the oldest request in flight, once its response has been processed.
-    pub(super) fn answered(&mut self) {
+    pub(super) fn complete_request(&mut self) {
         self.in_flight.pop_front();
     }
 
@@ -275,11 +275,12 @@ mod tests {
         // one follows after the first response had records for partition 0.
         request(&mut session, &[(0, 5), (1, 0)]);
         request(&mut session, &[(0, 9), (1, 0), (2, 0)]);
-        let asked = [(); 3].map(|()| {
-            let asked = [0, 1].map(|index| session.asked(&key(index)).map(|position| position.offset));
-            session.answered();
-            asked
+        let requested_position = [(); 3].map(|()| {
+            let requested_position =
+                [0, 1].map(|index| session.requested_position(&key(index)).map(|position| position.offset));
+            session.complete_request();
+            requested_position
         });
-        assert_eq!(asked, [[Some(5), None], [Some(5), Some(0)], [Some(9), Some(0)]]);
+        assert_eq!(requested_position, [[Some(5), None], [Some(5), Some(0)], [Some(9), Some(0)]]);
     }
 }

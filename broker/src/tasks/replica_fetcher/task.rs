@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use net::client::{ClientError, ClientLimits, Connection};
-use net::steady_ms;
+use net::monotonic_ms;
 use protocol::ErrorCode;
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::{BrokerId, FetchResponse, ListOffsetsRequest, TopicName};
@@ -18,7 +18,7 @@ use tokio::task::block_in_place;
 
 use super::fetcher::{Action, Fetcher, Input};
 use super::oversized;
-use super::response::log_refusal;
+use super::response::log_leader_error;
 use super::session::FETCH_VERSIONS;
 use crate::clock::millis;
 use crate::cluster::peers::connection_limits;
@@ -47,7 +47,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
     let mut in_flight = VecDeque::new();
     loop {
         // Apply all pending commands first, so that one request covers them.
-        let now_ms = steady_ms();
+        let now_ms = monotonic_ms();
         while let Ok(command) = inputs.try_recv() {
             fetcher.step(command, now_ms, ctx);
         }
@@ -73,13 +73,13 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
                 range(ctx, connection, &name, leader_epoch).await.map(Input::Offsets)
             }
             (Some(Action::Fetch(_) | Action::ListOffsets { .. }), None) => Err(ClientError::Disconnected),
-            (Some(Action::KeepLogStarts(log_dirs)), _) => {
+            (Some(Action::PersistLogStarts(log_dirs)), _) => {
                 let mut unwritten = block_in_place(|| ctx.replicas.persist_log_starts(&log_dirs));
                 unwritten.retain(|at| !ctx.replicas.dirs()[*at].is_offline());
-                Ok(Input::LogStartsKept(unwritten))
+                Ok(Input::LogStartsPersisted(unwritten))
             }
             (Some(Action::AwaitSyncs(syncs)), _) => {
-                let _ = tokio::time::timeout(millis(SYNC_WAIT_MS), syncs.settled()).await;
+                let _ = tokio::time::timeout(millis(SYNC_WAIT_MS), syncs.completed()).await;
                 continue;
             }
             (None, _) => tokio::select! {
@@ -100,7 +100,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
             });
             oversized.map_or(Input::Disconnected, Input::Oversized)
         });
-        fetcher.step(input, steady_ms(), ctx);
+        fetcher.step(input, monotonic_ms(), ctx);
     }
 }
 
@@ -159,7 +159,7 @@ async fn range(
 /// Whether the leader responded without an error. Logs the error otherwise.
 fn succeeded(name: &TopicPartition, request: &str, error_code: i16) -> bool {
     if error_code != 0 {
-        log_refusal(name, request, ErrorCode(error_code));
+        log_leader_error(name, request, ErrorCode(error_code));
     }
     error_code == 0
 }

@@ -66,7 +66,7 @@ impl World {
                     "unknown" => ErrorCode::UNKNOWN_MEMBER_ID,
                     _ => ErrorCode::UNRELEASED_INSTANCE_ID,
                 };
-                if let Err(code) = self.member.refused(code) {
+                if let Err(code) = self.member.rejected(code) {
                     return vec![format!("  the group refuses it: {code:?}")];
                 }
             }

@@ -99,7 +99,7 @@ impl Task {
         let target = Target::Group(&self.client.config().group_id);
         let attempt = async {
             let node = self.client.find(target).await?;
-            self.client.ask(&node, &|version| self.request(&beat, version)).await
+            self.client.send_once(&node, &|version| self.request(&beat, version)).await
         };
 
         let limit = self.client.config().request_timeout;
@@ -139,8 +139,8 @@ impl Task {
         }
 
         let message = body.error_message.map(|message| message.to_string());
-        let error = refused(&node, code, message);
-        self.membership.refused(code).or_else(|_| self.failed(error))
+        let error = rejected(&node, code, message);
+        self.membership.rejected(code).or_else(|_| self.failed(error))
     }
 
     fn request(&self, beat: &HeartbeatFields, version: i16) -> ConsumerGroupHeartbeatRequest {
@@ -221,7 +221,7 @@ pub(super) fn new_id() -> Result<String> {
     Ok(base64_id(uuid::Builder::from_random_bytes(random).into_uuid()))
 }
 
-fn refused(node: &Arc<Node>, code: ErrorCode, message: Option<String>) -> Error {
+fn rejected(node: &Arc<Node>, code: ErrorCode, message: Option<String>) -> Error {
     Error::Refused { api: "ConsumerGroupHeartbeat", node: node.clone(), code, message }
 }
 

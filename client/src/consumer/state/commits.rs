@@ -164,7 +164,7 @@ impl State {
     ) -> Result<()> {
         let lost =
             offsets.keys().find(|partition| self.is_expelled() && self.positions.is_assigned(partition));
-        match self.ledger.refuse(offsets, |partition| self.positions.position(partition)).or(lost.cloned()) {
+        match self.ledger.reject(offsets, |partition| self.positions.position(partition)).or(lost.cloned()) {
             Some(partition) => Err(Error::NotAssigned(partition)),
             None => Ok(()),
         }

@@ -82,7 +82,7 @@ impl State {
         };
 
         self.needs_plan = true;
-        self.effects.push(Effect::Tell(Command::Subscribe(subscription)));
+        self.effects.push(Effect::SendCommand(Command::Subscribe(subscription)));
         Ok(())
     }
 
@@ -90,7 +90,7 @@ impl State {
     pub(in crate::consumer) fn assign(&mut self, partitions: Vec<TopicPartition>) {
         if self.subscription.is_some() {
             self.release_all();
-            self.effects.push(Effect::Tell(Command::Subscribe(Subscription::none())));
+            self.effects.push(Effect::SendCommand(Command::Subscribe(Subscription::none())));
         }
 
         (self.subscription, self.is_reading) = (None, false);
@@ -276,7 +276,7 @@ impl State {
             self.commits.released(partition);
         }
         if is_awaited {
-            self.effects.push(Effect::Tell(Command::Released));
+            self.effects.push(Effect::SendCommand(Command::Released));
         }
 
         self.member.callbacks -= 1;

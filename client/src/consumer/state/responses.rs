@@ -12,7 +12,7 @@ use super::{Effect, State};
 use crate::admin::{Committed, FoundOffset, OffsetAt};
 use crate::config::OffsetReset;
 use crate::consumer::buffer::Buffered;
-use crate::consumer::positions::{Asked, Mark, NO_EPOCH, Wanted};
+use crate::consumer::positions::{FetchTarget, Mark, NO_EPOCH, RequestedPartition};
 use crate::error::{Error, Result};
 use crate::node::Node;
 use crate::partition::TopicPartition;
@@ -33,17 +33,17 @@ impl State {
 
     pub(in crate::consumer) fn committed_found(
         &mut self,
-        asked: &[Asked],
+        requested: &[RequestedPartition],
         committed: &Result<BTreeMap<TopicPartition, Committed>>,
         now: Instant,
     ) {
         self.needs_plan = true;
-        for asked in asked {
+        for requested in requested {
             let committed = match committed {
-                _ if !self.positions.is_current(asked) => continue,
-                Ok(committed) => committed.get(&*asked.partition),
+                _ if !self.positions.is_current(requested) => continue,
+                Ok(committed) => committed.get(&*requested.partition),
                 Err(error) => {
-                    self.failed(asked, error.clone(), now);
+                    self.failed(requested, error.clone(), now);
                     continue;
                 }
             };
@@ -52,15 +52,15 @@ impl State {
                 offset: committed.offset,
                 epoch: committed.leader_epoch.unwrap_or(NO_EPOCH),
             });
-            mark.into_iter().for_each(|mark| self.commits.found(&asked.partition, mark));
+            mark.into_iter().for_each(|mark| self.commits.found(&requested.partition, mark));
             let rewind = self
                 .subscription
                 .as_ref()
-                .and_then(|_| self.ledger.found(&asked.partition, mark.map(|mark| mark.offset)));
+                .and_then(|_| self.ledger.found(&requested.partition, mark.map(|mark| mark.offset)));
 
             match rewind.map(Mark::from).or(mark) {
-                Some(mark) => self.positions.resume(asked, mark),
-                None => self.reset(asked, "the group has no committed offset", now),
+                Some(mark) => self.positions.resume(requested, mark),
+                None => self.reset(requested, "the group has no committed offset", now),
             }
         }
     }
@@ -68,32 +68,34 @@ impl State {
     /// Applies the results of ListOffsets.
     pub(in crate::consumer) fn offsets_found(
         &mut self,
-        asked: &[(Asked, OffsetAt)],
+        requested: &[(RequestedPartition, OffsetAt)],
         mut found: BTreeMap<TopicPartition, Result<FoundOffset>>,
         now: Instant,
     ) {
         self.needs_plan = true;
-        for (asked, _) in asked {
-            match found.remove(&*asked.partition) {
-                Some(Ok(FoundOffset { offset: Some(offset), .. })) => self.positions.found(asked, Ok(offset)),
+        for (requested, _) in requested {
+            match found.remove(&*requested.partition) {
+                Some(Ok(FoundOffset { offset: Some(offset), .. })) => {
+                    self.positions.found(requested, Ok(offset))
+                }
                 // All records are older than the timestamp, so start at the end.
-                Some(Ok(_)) => self.positions.found(asked, Err(OffsetAt::Latest)),
-                Some(Err(error)) => self.failed(asked, error, now),
-                None => self.positions.failed(asked, now, self.client.config().retry_backoff),
+                Some(Ok(_)) => self.positions.found(requested, Err(OffsetAt::Latest)),
+                Some(Err(error)) => self.failed(requested, error, now),
+                None => self.positions.failed(requested, now, self.client.config().retry_backoff),
             }
         }
     }
 
     /// Schedules a retry after a backoff. A non-retriable error is also queued for the application.
-    fn failed(&mut self, asked: &Asked, error: Error, now: Instant) {
+    fn failed(&mut self, requested: &RequestedPartition, error: Error, now: Instant) {
         let pause = if error.is_retriable() {
-            tracing::debug!("{}: {error}", asked.partition);
+            tracing::debug!("{}: {error}", requested.partition);
             self.client.config().retry_backoff
         } else {
-            self.report(Some(asked), error);
+            self.report(Some(requested), error);
             self.client.config().retry_backoff_max
         };
-        self.positions.failed(asked, now, pause);
+        self.positions.failed(requested, now, pause);
     }
 
     /// Applies the result of a Fetch request. `parts` has an entry for each of `targets`, which is `None` if an
@@ -101,19 +103,19 @@ impl State {
     pub(in crate::consumer) fn fetched(
         &mut self,
         node: &Arc<Node>,
-        targets: Vec<Wanted>,
+        targets: Vec<FetchTarget>,
         parts: Result<&mut [Option<PartitionData>]>,
         now: Instant,
     ) {
-        self.positions.answered(node.id);
+        self.positions.on_response(node.id);
         self.needs_plan = true;
 
         let parts = match parts {
             Ok(parts) => parts,
             Err(error) => {
-                for Wanted { asked, .. } in targets {
-                    self.invalidate_topic(&asked.partition);
-                    self.failed(&asked, error.clone(), now);
+                for FetchTarget { requested, .. } in targets {
+                    self.invalidate_topic(&requested.partition);
+                    self.failed(&requested, error.clone(), now);
                 }
                 return;
             }
@@ -121,18 +123,18 @@ impl State {
         for (target, part) in targets.into_iter().zip(parts) {
             match part.take() {
                 Some(part) => self.fetched_part(node, target, part, now),
-                None => drop(self.positions.fetched(&target.asked, None)),
+                None => drop(self.positions.fetched(&target.requested, None)),
             }
         }
     }
 
-    fn fetched_part(&mut self, node: &Arc<Node>, target: Wanted, part: PartitionData, now: Instant) {
-        let asked = &target.asked;
+    fn fetched_part(&mut self, node: &Arc<Node>, target: FetchTarget, part: PartitionData, now: Instant) {
+        let requested = &target.requested;
         let Node { id, .. } = **node;
         match ErrorCode(part.error_code) {
             ErrorCode::NONE if part.preferred_read_replica.0 >= 0 && part.preferred_read_replica.0 != id => {
                 let until = now + self.client.config().metadata_max_age;
-                self.positions.prefer(asked, part.preferred_read_replica.0, until);
+                self.positions.prefer(requested, part.preferred_read_replica.0, until);
             }
             ErrorCode::NONE if part.diverging_epoch.end_offset >= 0 => {
                 self.diverged(&target, part.diverging_epoch.end_offset, part.diverging_epoch.epoch, now);
@@ -140,7 +142,7 @@ impl State {
             ErrorCode::NONE => {
                 let records = part.records.unwrap_or_default();
                 if records.is_empty() {
-                    self.positions.fetched(asked, None);
+                    self.positions.fetched(requested, None);
                     return;
                 }
                 // A broker never truncates the first batch, so an incomplete one means corruption.
@@ -151,35 +153,38 @@ impl State {
                 let aborted = part.aborted_transactions.unwrap_or_default();
                 let aborted = aborted.iter().map(|aborted| (aborted.first_offset, aborted.producer_id.0));
                 let reading = Reading { check_crcs: self.client.config().check_crcs };
-                let topic: Arc<str> = asked.partition.topic.as_str().into();
+                let topic: Arc<str> = requested.partition.topic.as_str().into();
                 let size = records.len();
                 let chunk = Chunk::new(
-                    asked.partition.clone(),
+                    requested.partition.clone(),
                     topic,
                     target.offset,
                     records,
                     aborted.collect(),
                     reading,
                 );
-                if self.positions.fetched(asked, Some((chunk.end(), size))) {
-                    self.buffer.push(Buffered::new(target.asked, chunk), &self.positions);
+                if self.positions.fetched(requested, Some((chunk.end(), size))) {
+                    self.buffer.push(Buffered::new(target.requested, chunk), &self.positions);
                     self.effects.push(Effect::Wake);
                 }
             }
             // A follower may be lagging, so ask the leader before resetting the offset.
-            ErrorCode::OFFSET_OUT_OF_RANGE if self.positions.return_to_leader(asked) => {}
+            ErrorCode::OFFSET_OUT_OF_RANGE if self.positions.return_to_leader(requested) => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
-                self.reset(asked, &format!("offset {} is out of range", target.offset), now);
+                self.reset(requested, &format!("offset {} is out of range", target.offset), now);
             }
             ErrorCode::CORRUPT_MESSAGE => self.corrupt(node, &target, now),
             code => {
                 if is_elsewhere(code)
                     || matches!(code, ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::INCONSISTENT_TOPIC_ID)
                 {
-                    self.client.invalidate(Target::Leader(&asked.partition.topic, asked.partition.partition));
+                    self.client.invalidate(Target::Leader(
+                        &requested.partition.topic,
+                        requested.partition.partition,
+                    ));
                 }
                 self.failed(
-                    asked,
+                    requested,
                     Error::Refused { api: "Fetch", node: node.clone(), code, message: None },
                     now,
                 );
@@ -189,30 +194,30 @@ impl State {
 
     /// Handles a corrupt batch. The error is reported only after the application has read the earlier
     /// records.
-    fn corrupt(&mut self, node: &Arc<Node>, target: &Wanted, now: Instant) {
-        let asked = &target.asked;
+    fn corrupt(&mut self, node: &Arc<Node>, target: &FetchTarget, now: Instant) {
+        let requested = &target.requested;
         // The leader's copy may be intact.
-        if self.positions.return_to_leader(asked) {
+        if self.positions.return_to_leader(requested) {
             return;
         }
 
         let mut pause = self.client.config().retry_backoff;
-        if self.positions.is_reached(asked) {
-            let (partition, offset) = (&asked.partition, target.offset);
+        if self.positions.is_reached(requested) {
+            let (partition, offset) = (&requested.partition, target.offset);
             let message = Some(format!("the log of {partition} is corrupt at offset {offset}"));
             let code = ErrorCode::CORRUPT_MESSAGE;
-            self.report(Some(asked), Error::Refused { api: "Fetch", node: node.clone(), code, message });
+            self.report(Some(requested), Error::Refused { api: "Fetch", node: node.clone(), code, message });
             pause = self.client.config().retry_backoff_max;
         }
-        self.positions.failed(asked, now, pause);
+        self.positions.failed(requested, now, pause);
     }
 
     /// Handles log divergence: from `offset` on, the broker's log differs from the records already fetched,
     /// for example after an unclean leader election.
-    fn diverged(&mut self, target: &Wanted, offset: i64, epoch: i32, now: Instant) {
-        let asked = &target.asked;
+    fn diverged(&mut self, target: &FetchTarget, offset: i64, epoch: i32, now: Instant) {
+        let requested = &target.requested;
         // A follower may be lagging, so ask the leader before truncating.
-        if self.positions.return_to_leader(asked) {
+        if self.positions.return_to_leader(requested) {
             return;
         }
 
@@ -220,11 +225,11 @@ impl State {
         // Without a leader election, the log can diverge only if the topic was recreated.
         let had_election = target.leader_epoch > target.last_epoch;
         if !had_election || self.client.config().auto_offset_reset == OffsetReset::None {
-            return self.reset(asked, &why, now);
+            return self.reset(requested, &why, now);
         }
 
-        tracing::warn!("{}: {why}", asked.partition);
-        self.truncations.push((asked.clone(), offset, epoch));
+        tracing::warn!("{}: {why}", requested.partition);
+        self.truncations.push((requested.clone(), offset, epoch));
         self.effects.push(Effect::Wake);
     }
 }

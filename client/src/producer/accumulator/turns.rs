@@ -12,7 +12,7 @@ use super::Addressed;
 use crate::producer::delivery::Delivery;
 
 #[derive(Debug, Default)]
-pub(in crate::producer) struct Turns {
+pub(in crate::producer) struct WaitingSends {
     /// The waiting records of each topic, by the numbers of their turns. No queue is empty.
     queues: HashMap<String, BTreeMap<u64, Waiting>>,
     next: u64,
@@ -28,7 +28,7 @@ struct Waiting {
     appended: oneshot::Sender<Delivery>,
 }
 
-impl Turns {
+impl WaitingSends {
     pub(in crate::producer) fn is_empty(&self) -> bool {
         self.queues.is_empty()
     }

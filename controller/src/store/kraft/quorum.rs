@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use net::steady_ms;
+use net::monotonic_ms;
 use raft::{Address, Effect, Input, Log as _, Node, OffsetAndEpoch, Peer};
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -127,7 +127,7 @@ impl<P: Peers> Quorum<P> {
         let leaderless_since = Some(Instant::now());
         let quorum_state = log.read_quorum_state().map_err(|error| error.to_string())?;
         let (node, effects) =
-            Node::start(config, log, quorum_state, steady_ms()).map_err(|error| error.to_string())?;
+            Node::start(config, log, quorum_state, monotonic_ms()).map_err(|error| error.to_string())?;
 
         let mut quorum = Self {
             node,
@@ -165,7 +165,7 @@ impl<P: Peers> Quorum<P> {
         if self.is_stopped {
             return;
         }
-        let effects = self.node.step(input, steady_ms());
+        let effects = self.node.step(input, monotonic_ms());
         self.perform(effects);
     }
 
@@ -496,7 +496,7 @@ impl<P: Peers> Quorum<P> {
 
     /// Starts a graceful shutdown, which ends with [`QuorumEvent::Stopped`].
     pub(super) fn shutdown(&mut self) {
-        self.shutdown_deadline = Some(steady_ms() + RESIGN_TIMEOUT_MS);
+        self.shutdown_deadline = Some(monotonic_ms() + RESIGN_TIMEOUT_MS);
         self.step(Input::Shutdown);
         self.reschedule();
     }
@@ -533,12 +533,12 @@ impl<P: Peers> Quorum<P> {
         if self.is_stopped {
             return None;
         }
-        Some(self.sleeps_until.saturating_sub(steady_ms()).max(0))
+        Some(self.sleeps_until.saturating_sub(monotonic_ms()).max(0))
     }
 
     /// Does the work that is due.
     pub(super) fn tick(&mut self) {
-        if self.shutdown_deadline.take_if(|at| *at <= steady_ms()).is_some() {
+        if self.shutdown_deadline.take_if(|at| *at <= monotonic_ms()).is_some() {
             self.close_log();
         } else {
             self.step(Input::Tick);

@@ -20,7 +20,7 @@ use super::snapshot_file::{self, SnapshotError};
 /// The files in the directory of a metadata log.
 #[derive(Debug)]
 pub struct StoredLog {
-    folder: PathBuf,
+    dir: PathBuf,
     /// Base offsets of the segments, in ascending order.
     segments: Vec<i64>,
     /// The ids of the snapshots, in ascending order. The bootstrap snapshot from `storage format` is left out.
@@ -41,9 +41,9 @@ impl StoredLog {
     ///
     /// # Errors
     /// The folder cannot be read.
-    pub fn list(folder: &Path) -> io::Result<Self> {
-        let mut log = Self { folder: folder.to_owned(), segments: Vec::new(), snapshots: Vec::new() };
-        let entries = match fs::read_dir(folder) {
+    pub fn list(dir: &Path) -> io::Result<Self> {
+        let mut log = Self { dir: dir.to_owned(), segments: Vec::new(), snapshots: Vec::new() };
+        let entries = match fs::read_dir(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(log),
             entries => entries?,
         };
@@ -63,8 +63,8 @@ impl StoredLog {
     }
 
     /// The directory of the log.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// The newest snapshot that contains only records below `end`.
@@ -80,7 +80,7 @@ impl StoredLog {
         &self,
         id: OffsetAndEpoch,
     ) -> Result<Vec<protocol::records::Record>, SnapshotError> {
-        Ok(snapshot_file::decode(&fs::read(self.folder.join(file_name(id)))?)?.0)
+        Ok(snapshot_file::decode(&fs::read(self.dir.join(file_name(id)))?)?.0)
     }
 
     /// The election state that was written last.
@@ -88,7 +88,7 @@ impl StoredLog {
     /// # Errors
     /// The file cannot be read or parsed.
     pub fn quorum_state(&self) -> io::Result<Option<QuorumState>> {
-        super::log::read_quorum_state(&self.folder)
+        super::log::read_quorum_state(&self.dir)
     }
 
     /// Visits the intact batches from the offset `from` on, in order.
@@ -103,7 +103,7 @@ impl StoredLog {
         let first = self.segments.partition_point(|base_offset| *base_offset <= from).saturating_sub(1);
         let mut bytes = Vec::new();
         for base_offset in &self.segments[first..] {
-            let mut file = BufReader::new(File::open(self.folder.join(FileKind::Log.name(*base_offset)))?);
+            let mut file = BufReader::new(File::open(self.dir.join(FileKind::Log.name(*base_offset)))?);
             loop {
                 // Read only the prefix of the batch, which has its offset and size.
                 bytes.clear();
@@ -141,20 +141,20 @@ impl StoredLog {
     /// # Errors
     /// A file cannot be read or written, or records are missing.
     pub fn copy(&self, end: i64, state: &QuorumState, metadata_log_dir: &Path) -> io::Result<()> {
-        let folder = metadata_log_dir.join(CLUSTER_METADATA_DIR);
-        durable::create_dir_all(&folder)?;
+        let dir = metadata_log_dir.join(CLUSTER_METADATA_DIR);
+        durable::create_dir_all(&dir)?;
 
         // Copy the snapshot before opening the new log, so that the new log starts at the snapshot's end offset.
         if let Some(name) = self.snapshot_before(end).map(file_name) {
-            let snapshot = fs::read(self.folder.join(&name))?;
-            durable::replace(&folder.join(name), &snapshot).map_err(io::Error::other)?;
+            let snapshot = fs::read(self.dir.join(&name))?;
+            durable::replace(&dir.join(name), &snapshot).map_err(io::Error::other)?;
         }
 
         let config = KraftLogConfig {
             segment_bytes: 1 << 30,
             segment_ms: i64::MAX,
             durable: true,
-            now_ms: net::steady_ms,
+            now_ms: net::monotonic_ms,
         };
         let mut log = KraftLog::open(metadata_log_dir, config).map_err(io::Error::other)?;
 
@@ -170,9 +170,9 @@ impl StoredLog {
         appended.map_err(io::Error::other)?;
 
         if log.log_end_offset() != end {
-            let folder = self.folder.display();
+            let dir = self.dir.display();
             let missing = log.log_end_offset();
-            return Err(io::Error::other(format!("{folder} lacks the record at offset {missing}")));
+            return Err(io::Error::other(format!("{dir} lacks the record at offset {missing}")));
         }
 
         log.write_quorum_state(state)?;

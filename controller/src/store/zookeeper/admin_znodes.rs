@@ -65,7 +65,7 @@ pub(super) fn admin_request(
     is_known: impl Fn(&str) -> bool,
 ) -> Option<AdminRequest> {
     match (target, found) {
-        (Target::Children(folder), Found::Children(names)) if folder == DELETIONS => {
+        (Target::Children(parent), Found::Children(names)) if parent == DELETIONS => {
             let names: Vec<&String> = names.iter().filter(|name| !is_known(name)).collect();
             if names.is_empty() {
                 return None;
@@ -73,7 +73,7 @@ pub(super) fn admin_request(
 
             let topic_names = names.iter().map(|name| topic_name(name)).collect();
             let request = DeleteTopicsRequest::default().with_topic_names(topic_names);
-            let paths = names.iter().map(|name| format!("{folder}/{name}")).collect();
+            let paths = names.iter().map(|name| format!("{parent}/{name}")).collect();
             Some(AdminRequest { event: event(request), paths })
         }
         (Target::Data(path), Found::Data(Some(znode))) if path == PartitionsZnode::PREFERRED_ELECTION => {

@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use zookeeper::client::{Client, Error, Stat, Watcher};
 
 use crate::liveness::addresses::{AddressLearner, BrokerProcess, KnownAddresses};
-use crate::liveness::probe::all_refuse;
+use crate::liveness::probe::all_refuse_connections;
 use crate::store::zookeeper::session::{RETRY_BACKOFF, Sessions};
 
 /// The backoff after a failed attempt to connect to the controller.
@@ -85,7 +85,7 @@ async fn monitor(client: &Client, candidate: &Candidate, controller: i32) -> Res
         // Read the registration again, because the broker may have changed its addresses.
         let latest = client.get_data(&BrokerZnode::path(controller)).await.ok();
         let latest = latest.map(|(data, stat)| decode(controller, &data, &stat));
-        if all_refuse(&candidate.addresses.of(&latest.unwrap_or(process))).await {
+        if all_refuse_connections(&candidate.addresses.of(&latest.unwrap_or(process))).await {
             return Ok(());
         }
         tokio::time::sleep(backoff).await;

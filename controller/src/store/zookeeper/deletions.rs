@@ -56,7 +56,7 @@ impl Deletions {
     }
 
     /// Records that a topic leaves the image although it was not deleted.
-    pub(crate) fn note_vanished(&self, topic_id: Uuid) {
+    pub(crate) fn record_vanished(&self, topic_id: Uuid) {
         self.vanished.lock().insert(topic_id);
     }
 

@@ -13,7 +13,7 @@ pub(super) mod rules;
 
 use std::time::Duration;
 
-use net::{LogPause, steady_ms};
+use net::{LogPause, monotonic_ms};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use zookeeper::client::{Client, Error};
@@ -84,10 +84,10 @@ impl Keeper {
     /// Sends the state machine's requests with this client, until the client ends.
     async fn use_client(&mut self, client: &Client, candidate: &Candidate, warned: &LogPause) {
         let mut reader = Reader::new(client.clone()).skipping_denied_settings();
-        self.rules.step(Input::Connected(client.session().id), steady_ms());
+        self.rules.step(Input::Connected(client.session().id), monotonic_ms());
         loop {
             let has_ended = client.has_ended();
-            self.step(if has_ended { Input::Disconnected } else { Input::Tick }, steady_ms());
+            self.step(if has_ended { Input::Disconnected } else { Input::Tick }, monotonic_ms());
 
             // When the state machine restarts the election, it forgets which watches are set. Create a new reader, so
             // that the old watches are dropped too.
@@ -101,16 +101,16 @@ impl Keeper {
                 return;
             }
 
-            let input = match self.rules.ask() {
+            let input = match self.rules.next_request() {
                 Some(request) => self.send_request(client, &mut reader, request).await,
                 None => self.wait(client, &mut reader, candidate).await,
             };
 
             // Deliver the reply before any watch events. The reply tells the state machine which watches the read has
             // set, and it ignores events from watches that it does not know.
-            self.rules.step(input, steady_ms());
+            self.rules.step(input, monotonic_ms());
             for target in reader.fired_so_far() {
-                self.rules.step(Input::Fired(target), steady_ms());
+                self.rules.step(Input::Fired(target), monotonic_ms());
             }
         }
     }
@@ -118,7 +118,7 @@ impl Keeper {
     /// Waits for the next input while no request is in flight.
     async fn wait(&mut self, client: &Client, reader: &mut Reader, candidate: &Candidate) -> Input {
         if let Some(until) = self.rules.next_deadline() {
-            tokio::time::sleep(Duration::from_millis((until - steady_ms()).max(0).unsigned_abs())).await;
+            tokio::time::sleep(Duration::from_millis((until - monotonic_ms()).max(0).unsigned_abs())).await;
             return Input::Tick;
         }
 

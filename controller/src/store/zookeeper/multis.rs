@@ -35,7 +35,7 @@ impl MultiBuilder {
     }
 
     /// Records the version of a znode that was read.
-    pub(super) fn note(&mut self, path: &str, znode: Option<&Znode>) {
+    pub(super) fn record_version(&mut self, path: &str, znode: Option<&Znode>) {
         if is_shared(path) {
             self.set_version(path, znode.map(|znode| znode.version));
         }

@@ -62,8 +62,8 @@ mod tests {
             let data = data.to_owned().into();
             tree.apply(&[Op::Create { path: path.to_owned(), data }]).unwrap();
         };
-        for folder in ["/brokers", "/brokers/ids", "/brokers/topics"] {
-            put(folder, "");
+        for parent in ["/brokers", "/brokers/ids", "/brokers/topics"] {
+            put(parent, "");
         }
         let broker = r#"{"version":5,"jmx_port":-1,"endpoints":["PLAINTEXT://h:1"]}"#;
         let register = |put: &mut dyn FnMut(&str, &str), ids: &mut dyn Iterator<Item = i32>| {

@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use zookeeper::client::{Client, CreateMode, Error, Security, Servers, Session};
 
 /// The parent znodes that every broker creates at startup.
-const FOLDERS: [&str; 13] = [
+const PARENT_PATHS: [&str; 13] = [
     "/consumers",
     "/brokers/ids",
     "/brokers/topics",
@@ -54,7 +54,7 @@ const RESERVED: [&str; 5] = [
     "/delegation_token/token_changes",
 ];
 /// Each of these has a child for each of the [`RESOURCE_TYPES`], which are reserved too.
-const ACL_FOLDERS: [&str; 2] = ["/kafka-acl", "/kafka-acl-extended/prefixed"];
+const ACL_PARENT_PATHS: [&str; 2] = ["/kafka-acl", "/kafka-acl-extended/prefixed"];
 const RESOURCE_TYPES: [&str; 6] = ["Topic", "Group", "Cluster", "TransactionalId", "DelegationToken", "User"];
 
 /// The pause before a retry.
@@ -107,7 +107,7 @@ pub(crate) enum NoSession {
     #[error(transparent)]
     Client(#[from] Error),
     #[error("{0} cannot be created: {1}")]
-    Folder(String, Error),
+    ParentPath(String, Error),
     #[error(
         "it has {found}, but this broker belongs to the cluster {expected}. ZooKeeper has lost its data, or \
          is a different ensemble. The broker keeps serving its records, but the metadata cannot change \
@@ -173,32 +173,34 @@ impl Sessions {
     async fn open(&self, session: Option<&Session>) -> Result<Client, NoSession> {
         let client = Client::open(Arc::clone(&self.servers), session).await?;
         if session.is_none() {
-            self.create_folders(&client).await?;
+            self.create_parents(&client).await?;
         }
         client.share_zxids();
         Ok(client)
     }
 
-    /// Creates the chroot and the [`FOLDERS`] where missing. Fails without creating anything if ZooKeeper has the wrong
+    /// Creates the chroot and the [`PARENT_PATHS`] where missing. Fails without creating anything if ZooKeeper has the wrong
     /// cluster id.
-    pub(crate) async fn create_folders(&self, client: &Client) -> Result<(), NoSession> {
+    pub(crate) async fn create_parents(&self, client: &Client) -> Result<(), NoSession> {
         self.check_cluster(client).await?;
 
-        let mut paths = Vec::from(FOLDERS.map(str::to_owned));
+        let mut paths = Vec::from(PARENT_PATHS.map(str::to_owned));
         if self.ensemble.security.always_sets_acl() {
             paths.extend(RESERVED.map(str::to_owned));
             paths.extend(
-                ACL_FOLDERS.iter().flat_map(|folder| RESOURCE_TYPES.map(|name| format!("{folder}/{name}"))),
+                ACL_PARENT_PATHS
+                    .iter()
+                    .flat_map(|parent| RESOURCE_TYPES.map(|name| format!("{parent}/{name}"))),
             );
         }
 
         // Create them concurrently. In sequence, they would take more than 30 round trips.
-        let creations = try_join_all(paths.iter().map(|path| self.create_folder(client, path)));
+        let creations = try_join_all(paths.iter().map(|path| self.create_parent(client, path)));
         creations.await.map(drop)
     }
 
-    async fn create_folder(&self, client: &Client, path: &str) -> Result<(), NoSession> {
-        let failed = |error| NoSession::Folder(format!("{}{path}", self.servers.chroot()), error);
+    async fn create_parent(&self, client: &Client, path: &str) -> Result<(), NoSession> {
+        let failed = |error| NoSession::ParentPath(format!("{}{path}", self.servers.chroot()), error);
         client.create_all(path).await.map_err(failed)
     }
 

@@ -12,7 +12,7 @@ use zookeeper::client::{Client, CreateMode};
 
 use super::*;
 use crate::store::conformance::{
-    VERSION, appends_in_order, refuses_what_does_not_fit, reports_everything_before_it_leads, stops_in_order,
+    VERSION, appends_in_order, rejects_what_does_not_fit, reports_everything_before_it_leads, stops_in_order,
     topics, until_it_leads, wait_for,
 };
 use crate::store::zookeeper::session::Ensemble;
@@ -77,7 +77,7 @@ async fn zookeeper_store_passes_the_conformance_tests() {
     let server = server(&dir, 0).await;
     let mut first = store(&server, 1);
     appends_in_order(&mut first).await;
-    refuses_what_does_not_fit(&mut first).await;
+    rejects_what_does_not_fit(&mut first).await;
     stops_in_order(&mut first).await;
     reports_everything_before_it_leads(&mut store(&server, 2)).await;
 }

@@ -100,7 +100,7 @@ pub(super) async fn check_predecessor(
 
     let listeners = BrokerZnode::decode(&data).map(|old| old.listeners).unwrap_or_default();
     let reached = probe_each(&listeners, PROBE_TIMEOUT).join_all().await;
-    if reached.contains(&Reach::Answering) {
+    if reached.contains(&Reach::Responding) {
         return Ok(Err(taken(id, &data)));
     }
 

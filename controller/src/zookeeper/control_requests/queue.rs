@@ -205,7 +205,7 @@ impl ControlQueue {
         let replicas = request.topic_states.iter().flat_map(|topic| {
             topic.partition_states.iter().map(|state| (topic.topic_id, state.partition_index))
         });
-        let rejected = Event::RolesRefused {
+        let rejected = Event::RolesRejected {
             broker: self.route.broker,
             epoch: self.route.broker_epoch,
             replicas: replicas.collect(),
@@ -344,7 +344,7 @@ mod tests {
         assert_eq!(queue.take(&ControlResponse::UpdateMetadata(UpdateMetadataResponse::default())), Ok(None));
         assert!(matches!(*queue.next().unwrap(), ControlRequest::LeaderAndIsr(_)));
         let rejected = LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() };
-        let event = Event::RolesRefused { broker: 2, epoch: 40, replicas: vec![(TOPIC, 0)] };
+        let event = Event::RolesRejected { broker: 2, epoch: 40, replicas: vec![(TOPIC, 0)] };
         assert_eq!(queue.take(&ControlResponse::LeaderAndIsr(rejected)), Ok(Some(event)));
         assert_eq!((queue.next(), queue.backoff()), (None, RESEND_BACKOFF));
     }

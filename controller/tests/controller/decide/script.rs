@@ -425,7 +425,7 @@ impl World {
         let (offline, online) = match args.plain[1] {
             "offline" => (replicas, Vec::new()),
             "online" => (Vec::new(), replicas),
-            _ => return self.event(&Event::RolesRefused { broker, epoch, replicas }),
+            _ => return self.event(&Event::RolesRejected { broker, epoch, replicas }),
         };
         self.event(&Event::ReplicasReported { broker, epoch, offline, online })
     }
@@ -482,7 +482,7 @@ impl World {
         for update in decision.liveness {
             self.liveness.update(update, self.now_ms, last_offset);
         }
-        out.extend(decision.reply.iter().flat_map(print_response));
+        out.extend(decision.response.iter().flat_map(print_response));
         (out, decision.rest)
     }
 }

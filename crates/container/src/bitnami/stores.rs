@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::variables::Pairs;
 
 /// The directories where people mount the keystores.
-const FOLDERS: [&str; 2] = ["/opt/bitnami/kafka/config/certs", "/bitnami/kafka/config/certs"];
+const DIRS: [&str; 2] = ["/opt/bitnami/kafka/config/certs", "/bitnami/kafka/config/certs"];
 
 /// Reads a file.
 pub(super) type Read<'a> = &'a dyn Fn(&str) -> io::Result<String>;
@@ -16,7 +16,7 @@ type Found = Vec<(&'static str, String)>;
 
 /// Whether a keystore is mounted in one of the directories.
 pub(crate) fn are_mounted() -> bool {
-    let has = |file: &str| FOLDERS.iter().any(|folder| Path::new(folder).join(file).exists());
+    let has = |file: &str| DIRS.iter().any(|dir| Path::new(dir).join(file).exists());
     has("kafka.keystore.jks") || has("kafka.keystore.key")
 }
 
@@ -27,7 +27,7 @@ fn exists(path: &str, read: Read<'_>) -> bool {
 
 /// The path of a file that is in one of the directories.
 pub(super) fn find(file: &str, read: Read<'_>) -> Option<String> {
-    FOLDERS.iter().map(|folder| format!("{folder}/{file}")).find(|path| exists(path, read))
+    DIRS.iter().map(|dir| format!("{dir}/{file}")).find(|path| exists(path, read))
 }
 
 /// The file that a variable names, or else one with its name in the directories. A missing file keeps its path, so that

@@ -200,8 +200,8 @@ fn add_defaults(properties: &mut Pairs, variables: &Pairs, volumes: &Volumes<'_>
         properties.entry("tickTime".to_owned()).or_insert_with(|| "2000".to_owned());
     }
     let (data, log) = match properties.get("dataDir") {
-        Some(data) => (data.clone(), volumes.log_folder(data, OFFICIAL.1)),
-        None => volumes.folders(usual),
+        Some(data) => (data.clone(), volumes.log_dir(data, OFFICIAL.1)),
+        None => volumes.dirs(usual),
     };
     properties.insert("dataDir".to_owned(), data);
     properties.entry("dataLogDir".to_owned()).or_insert(log);
@@ -209,13 +209,13 @@ fn add_defaults(properties: &mut Pairs, variables: &Pairs, volumes: &Volumes<'_>
 
 impl Volumes<'_> {
     /// Whether a directory outlives the container.
-    fn is_persistent(&self, folder: &str) -> bool {
-        self.mounts.iter().any(|mount| *mount != "/" && Path::new(folder).starts_with(mount))
+    fn is_persistent(&self, dir: &str) -> bool {
+        self.mounts.iter().any(|mount| *mount != "/" && Path::new(dir).starts_with(mount))
     }
 
     /// The directories of the image whose volume is mounted. The old images declare volumes, so without one the data goes into the
     /// volume that this image declares: a broker must not keep its data while ZooKeeper loses its own.
-    fn folders(&self, usual: DataDirs) -> (String, String) {
+    fn dirs(&self, usual: DataDirs) -> (String, String) {
         let of_wurstmeister = self.mounts.iter().filter(|mount| mount.starts_with("/opt/zookeeper-"));
         let of_wurstmeister =
             of_wurstmeister.filter(|mount| mount.ends_with("/data")).map(|data| (*data, *data));
@@ -225,7 +225,7 @@ impl Volumes<'_> {
         let mounted = || all.iter().find(|(data, log)| self.is_persistent(data) || self.is_persistent(log));
         match (used.or_else(mounted), DECLARED.iter().find(|volume| self.is_persistent(volume))) {
             (Some((data, log)), _) if self.is_persistent(data) => {
-                ((*data).to_owned(), self.log_folder(data, log))
+                ((*data).to_owned(), self.log_dir(data, log))
             }
             // Snapshots that end with the container would leave a log without its beginning.
             (Some((data, log)), _) if self.is_persistent(log) && !(self.has_files)(data, "") => {
@@ -238,7 +238,7 @@ impl Volumes<'_> {
     }
 
     /// The log stays where it is. A new one lies beside the snapshots, unless its own directory is mounted.
-    fn log_folder(&self, data: &str, log: &str) -> String {
+    fn log_dir(&self, data: &str, log: &str) -> String {
         let is_apart =
             (self.has_files)(log, "log.") || (self.is_persistent(log) && !(self.has_files)(data, "log."));
         if is_apart { log } else { data }.to_owned()
@@ -255,7 +255,7 @@ mod tests {
 
     /// `used` are the directories that have a log.
     fn translated(text: &str, mounts: &[&str], used: &[&str]) -> Result<Translation, String> {
-        let volumes = Volumes { mounts: mounts.to_vec(), has_files: &|folder, _| used.contains(&folder) };
+        let volumes = Volumes { mounts: mounts.to_vec(), has_files: &|dir, _| used.contains(&dir) };
         translate(&variables(text), None, &volumes)
     }
 
@@ -309,18 +309,18 @@ mod tests {
 
     #[test]
     fn data_directories_are_placed_in_mounted_volumes() {
-        let folders = |mounts: &[&str], used: &[&str]| {
+        let dirs = |mounts: &[&str], used: &[&str]| {
             let mounts = [mounts, &["/", "/var/lib/kafka/data"]].concat();
             let properties = translated("ZOO_TICK_TIME=1", &mounts, used).unwrap().properties;
             format!("{} {}", properties["dataDir"], properties["dataLogDir"])
         };
-        assert_eq!(folders(&[], &[]), "/var/lib/kafka/data/zookeeper /var/lib/kafka/data/zookeeper");
-        assert_eq!(folders(&["/data", "/datalog"], &[]), "/data /datalog");
-        assert_eq!(folders(&["/data"], &[]), "/data /data");
-        assert_eq!(folders(&["/datalog"], &[]), "/datalog /datalog");
-        assert_eq!(folders(&["/data", "/datalog"], &["/data"]), "/data /data");
-        assert_eq!(folders(&["/bitnami"], &[]), "/bitnami/zookeeper/data /bitnami/zookeeper/data");
-        assert_eq!(folders(&["/var/lib/zookeeper"], &[]), "/var/lib/zookeeper/data /var/lib/zookeeper/log");
-        assert_eq!(folders(&["/opt/zookeeper-3/data"], &[]), "/opt/zookeeper-3/data /opt/zookeeper-3/data");
+        assert_eq!(dirs(&[], &[]), "/var/lib/kafka/data/zookeeper /var/lib/kafka/data/zookeeper");
+        assert_eq!(dirs(&["/data", "/datalog"], &[]), "/data /datalog");
+        assert_eq!(dirs(&["/data"], &[]), "/data /data");
+        assert_eq!(dirs(&["/datalog"], &[]), "/datalog /datalog");
+        assert_eq!(dirs(&["/data", "/datalog"], &["/data"]), "/data /data");
+        assert_eq!(dirs(&["/bitnami"], &[]), "/bitnami/zookeeper/data /bitnami/zookeeper/data");
+        assert_eq!(dirs(&["/var/lib/zookeeper"], &[]), "/var/lib/zookeeper/data /var/lib/zookeeper/log");
+        assert_eq!(dirs(&["/opt/zookeeper-3/data"], &[]), "/opt/zookeeper-3/data /opt/zookeeper-3/data");
     }
 }

@@ -40,9 +40,9 @@ use protocol::internal_topics::offsets::{GroupMember, GroupMetadataValue};
 
 pub use crate::runtime::Token;
 
-pub use self::join::{JoinMember, JoinReply, JoinRequest};
+pub use self::join::{JoinMember, JoinRequest, JoinResponse};
 pub use self::session::{LeaveRequest, LeaveResult};
-pub use self::sync::{SyncReply, SyncRequest};
+pub use self::sync::{SyncRequest, SyncResponse};
 
 use super::name_counts::NameCounts;
 use super::{Now, subscription};
@@ -101,9 +101,9 @@ pub enum Timer {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     /// Send the response to a JoinGroup.
-    Join(Token, JoinReply),
+    Join(Token, JoinResponse),
     /// Send the response to a SyncGroup.
-    Sync(Token, SyncReply),
+    Sync(Token, SyncResponse),
     /// Append the group's record, and report the result to [`ClassicGroup::written`]. A failed append is
     /// reported at once. Otherwise the result is reported when the record is committed, or when the commit
     /// timeout expires.
@@ -380,10 +380,10 @@ impl ClassicGroup {
 
         if let Some(token) = member.joining.take() {
             self.joining -= 1;
-            out.push(Effect::Join(token, JoinReply::error("".into(), ErrorCode::UNKNOWN_MEMBER_ID)));
+            out.push(Effect::Join(token, JoinResponse::error("".into(), ErrorCode::UNKNOWN_MEMBER_ID)));
         }
         if let Some(token) = member.syncing.take() {
-            out.push(Effect::Sync(token, SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID)));
+            out.push(Effect::Sync(token, SyncResponse::error(ErrorCode::UNKNOWN_MEMBER_ID)));
         }
 
         if let Some(instance) = &member.instance_id {
@@ -465,7 +465,7 @@ impl ClassicGroup {
 
     /// Restarts the session timer of a member.
     fn restart_session(&self, id: &Arc<str>, member: &Member, now: Now, out: &mut Vec<Effect>) {
-        let deadline = now.ticks_ms + i64::from(member.session_timeout_ms);
+        let deadline = now.monotonic_ms + i64::from(member.session_timeout_ms);
         out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));
     }
 }

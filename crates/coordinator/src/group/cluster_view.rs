@@ -67,7 +67,7 @@ impl ClusterView {
 
     /// Records which topics a metadata change affects. A group that uses one of these topics checks its topic
     /// metadata again at its next heartbeat.
-    pub(super) fn note(&self, delta: &MetadataDelta) {
+    pub(super) fn record(&self, delta: &MetadataDelta) {
         let changes = &delta.changes;
         let offset = delta.after().provenance.last_offset;
         if !changes.topics_created.is_empty() {
@@ -76,7 +76,7 @@ impl ClusterView {
 
         let changed = changes.partitions.keys().filter_map(|id| delta.after().topics.by_id(*id));
         let deleted = changes.topics_deleted.values().map(|topic| topic.0.name.as_str());
-        self.changes.write().note(changed.map(|topic| topic.name.as_str()).chain(deleted), offset);
+        self.changes.write().record(changed.map(|topic| topic.name.as_str()).chain(deleted), offset);
     }
 
     /// A snapshot that is not specific to a group. Its `topics_changed` is the offset of the last change to

@@ -41,7 +41,7 @@ use protocol::internal_topics::offsets::OffsetsRecord;
 use uuid::Uuid;
 
 use super::classic::ClassicGroup;
-use super::modern::{Alarm, Applied, ModernGroup, STATIC_LEAVE_EPOCH};
+use super::modern::{Applied, ModernGroup, STATIC_LEAVE_EPOCH, TimerUpdate};
 use super::name_counts::NameCounts;
 
 pub use self::assignor::Assignor;
@@ -120,21 +120,21 @@ pub struct Settings {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Change<T> {
     pub(crate) records: Vec<OffsetsRecord>,
-    pub(crate) alarms: Vec<Alarm>,
+    pub(crate) timer_updates: Vec<TimerUpdate>,
     pub(crate) soft: SoftState,
     /// The subscription patterns that the caller must resolve to topics. It passes the result to
     /// [`ConsumerGroup::patterns_resolved`].
     pub(crate) look_up: BTreeSet<Arc<str>>,
     /// The classic group that replaces this one in a downgrade.
     pub(crate) classic: Option<Box<ClassicGroup>>,
-    pub(crate) answer: T,
+    pub(crate) response: T,
 }
 
 impl<T> Change<T> {
     /// Replaces the response.
-    pub(crate) fn map<U>(self, answer: impl FnOnce(T) -> U) -> Change<U> {
-        let Self { records, alarms, soft, look_up, classic, answer: before } = self;
-        Change { records, alarms, soft, look_up, classic, answer: answer(before) }
+    pub(crate) fn map<U>(self, response: impl FnOnce(T) -> U) -> Change<U> {
+        let Self { records, timer_updates, soft, look_up, classic, response: before } = self;
+        Change { records, timer_updates, soft, look_up, classic, response: response(before) }
     }
 }
 
@@ -213,7 +213,7 @@ impl ModernGroup for ConsumerGroup {
         Applied::Exists
     }
 
-    fn note(&mut self, soft: SoftState) -> bool {
+    fn record(&mut self, soft: SoftState) -> bool {
         self.soft = soft;
         false
     }
@@ -228,15 +228,15 @@ impl ModernGroup for ConsumerGroup {
 }
 
 impl ConsumerGroup {
-    /// A change that only returns `answer`, without records or timers.
-    fn unchanged<T>(&self, answer: T) -> Change<T> {
+    /// A change that only returns `response`, without records or timers.
+    fn unchanged<T>(&self, response: T) -> Change<T> {
         Change {
             records: Vec::new(),
-            alarms: Vec::new(),
+            timer_updates: Vec::new(),
             soft: self.soft,
             look_up: BTreeSet::new(),
             classic: None,
-            answer,
+            response,
         }
     }
 

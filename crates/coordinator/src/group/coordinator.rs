@@ -21,13 +21,13 @@ use protocol::messages::{
 };
 
 use crate::runtime::marker::TransactionMarker;
-use crate::runtime::{Coordinator, Reply, Token, TopicLog, write_error};
+use crate::runtime::{Coordinator, ResponseFuture, Token, TopicLog, write_error};
 
-use super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest};
+use super::classic::{JoinRequest, JoinResponse, LeaveRequest, LeaveResult, SyncRequest, SyncResponse};
 use super::cluster_view::ClusterView;
 use super::consumer::look_up;
 use super::member_memory::MemberMemory;
-use super::modern::Refused;
+use super::modern::Rejected;
 use super::observer::ChangeCause;
 use super::offset_metrics::{SelectedOffsets, Selection};
 use super::shard::{
@@ -72,7 +72,7 @@ impl GroupCoordinator {
         client: ClientContext<'_>,
         request: JoinRequest,
         reason: Option<&str>,
-    ) -> Reply<JoinReply> {
+    ) -> ResponseFuture<JoinResponse> {
         let member_id = request.member_id.clone();
         let parked = self.parked(group_id, |shard, token, cx| {
             shard.observed(group_id, ChangeCause::Join(reason), |shard| {
@@ -81,12 +81,17 @@ impl GroupCoordinator {
         });
         parked.map(move |response| match response {
             ShardResponse::Join(reply) => reply,
-            other => JoinReply::error(member_id, other.error()),
+            other => JoinResponse::error(member_id, other.error()),
         })
     }
 
     /// SyncGroup.
-    pub fn sync(&self, group_id: &str, client: ClientContext<'_>, request: SyncRequest) -> Reply<SyncReply> {
+    pub fn sync(
+        &self,
+        group_id: &str,
+        client: ClientContext<'_>,
+        request: SyncRequest,
+    ) -> ResponseFuture<SyncResponse> {
         let parked = self.parked(group_id, |shard, token, cx| {
             shard.observed(group_id, ChangeCause::AssignmentWrite, |shard| {
                 shard.charge_and_sync((group_id, client), request, token, cx)
@@ -96,9 +101,9 @@ impl GroupCoordinator {
             ShardResponse::Sync(reply) => reply,
             // The Java consumer does not retry this error in SyncGroup. As in Kafka 3.9, make it join again.
             ShardResponse::Done(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)) => {
-                SyncReply::error(ErrorCode::REBALANCE_IN_PROGRESS)
+                SyncResponse::error(ErrorCode::REBALANCE_IN_PROGRESS)
             }
-            other => SyncReply::error(other.error()),
+            other => SyncResponse::error(other.error()),
         })
     }
 
@@ -132,7 +137,11 @@ impl GroupCoordinator {
     }
 
     /// Expires the sessions of members, and responds once their removal is committed.
-    pub fn end_sessions(&self, group_id: &str, member_ids: &[String]) -> Reply<Result<(), ErrorCode>> {
+    pub fn end_sessions(
+        &self,
+        group_id: &str,
+        member_ids: &[String],
+    ) -> ResponseFuture<Result<(), ErrorCode>> {
         self.written(self.partition_for(group_id), |shard, token, cx| {
             let end = |shard: &mut Shard| shard.end_sessions(group_id, member_ids, token, cx);
             Ok(((), shard.observed(group_id, ChangeCause::ControlApi, end)))
@@ -140,7 +149,7 @@ impl GroupCoordinator {
     }
 
     /// Starts a rebalance for the control API.
-    pub fn rebalance(&self, group_id: &str) -> Reply<Result<(), ErrorCode>> {
+    pub fn rebalance(&self, group_id: &str) -> ResponseFuture<Result<(), ErrorCode>> {
         self.written(self.partition_for(group_id), |shard, token, cx| {
             let start = |shard: &mut Shard| shard.rebalance(group_id, token, cx);
             Ok(((), shard.observed(group_id, ChangeCause::ControlApi, start)?))
@@ -153,7 +162,7 @@ impl GroupCoordinator {
         self: &Arc<Self>,
         (client, access): (ClientContext<'_>, &Access),
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Reply<Result<ConsumerGroupHeartbeatResponse, Refused>> {
+    ) -> ResponseFuture<Result<ConsumerGroupHeartbeatResponse, Rejected>> {
         let this = self.clone();
         let id = request.group_id.clone();
         let access = access.clone();
@@ -174,7 +183,7 @@ impl GroupCoordinator {
         client: ClientContext<'_>,
         request: &StreamsGroupHeartbeatRequest,
         if_missing: IfMissing,
-    ) -> Reply<Result<StreamsHeartbeat, Refused>> {
+    ) -> ResponseFuture<Result<StreamsHeartbeat, Rejected>> {
         self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
             shard.streams_heartbeat((request, client), if_missing, token, cx)
         })
@@ -212,7 +221,11 @@ impl GroupCoordinator {
 
     /// Handles an OffsetCommit atomically: all its offsets are stored, or none. The response is sent once
     /// their records are committed.
-    pub fn commit(&self, group_id: &str, request: CommitRequest<'_>) -> Reply<Result<(), ErrorCode>> {
+    pub fn commit(
+        &self,
+        group_id: &str,
+        request: CommitRequest<'_>,
+    ) -> ResponseFuture<Result<(), ErrorCode>> {
         self.written(self.partition_for(group_id), |shard, token, cx| {
             Ok(((), shard.commit(group_id, request, token, cx)?))
         })
@@ -220,7 +233,11 @@ impl GroupCoordinator {
 
     /// Writes a transaction marker to a partition of `__consumer_offsets`. The response is sent once the
     /// marker is replicated. If it is a commit marker, the transaction's offsets are visible from then on.
-    pub fn end_transaction(&self, partition: i32, marker: TransactionMarker) -> Reply<Result<(), ErrorCode>> {
+    pub fn end_transaction(
+        &self,
+        partition: i32,
+        marker: TransactionMarker,
+    ) -> ResponseFuture<Result<(), ErrorCode>> {
         self.written(partition, |shard, token, cx| Ok(((), shard.end_transaction(marker, token, cx)?)))
     }
 
@@ -233,7 +250,7 @@ impl GroupCoordinator {
         group_id: &str,
         topics: Option<&[(&str, &[i32])]>,
         require_stable: bool,
-    ) -> Reply<Result<FetchedTopics, ErrorCode>> {
+    ) -> ResponseFuture<Result<FetchedTopics, ErrorCode>> {
         let token = self.token();
         let called = self.with_parking(self.partition_for(group_id), |shard, cx| {
             let fetch_request = FetchRequest { group_id, topics, is_stable: require_stable };
@@ -242,8 +259,8 @@ impl GroupCoordinator {
         });
 
         let (fetched, parked) = match called {
-            Err(error) => return Reply::ready(Err(error)),
-            Ok((fetched, None)) => return Reply::ready(Ok(fetched.in_time)),
+            Err(error) => return ResponseFuture::ready(Err(error)),
+            Ok((fetched, None)) => return ResponseFuture::ready(Ok(fetched.in_time)),
             Ok((fetched, Some(parked))) => (fetched, parked),
         };
 
@@ -263,14 +280,14 @@ impl GroupCoordinator {
         &self,
         group_id: &str,
         partitions: &[(&str, i32)],
-    ) -> Reply<Result<Vec<ErrorCode>, ErrorCode>> {
+    ) -> ResponseFuture<Result<Vec<ErrorCode>, ErrorCode>> {
         self.written(self.partition_for(group_id), |shard, token, cx| {
             shard.delete_offsets(group_id, partitions, token, cx)
         })
     }
 
     /// DeleteGroups, for one group.
-    pub fn delete_group(&self, group_id: &str) -> Reply<Result<(), ErrorCode>> {
+    pub fn delete_group(&self, group_id: &str) -> ResponseFuture<Result<(), ErrorCode>> {
         self.written(self.partition_for(group_id), |shard, token, cx| {
             Ok(((), shard.delete_group(group_id, token, cx)?))
         })
@@ -335,8 +352,8 @@ impl GroupCoordinator {
         &self,
         group_id: &str,
         member_epoch: i32,
-        beat: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), Refused>,
-    ) -> Reply<Result<T, Refused>> {
+        beat: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), Rejected>,
+    ) -> ResponseFuture<Result<T, Rejected>> {
         let cause = ChangeCause::of_heartbeat(member_epoch);
         self.after_commit(self.partition_for(group_id), |shard, token, cx| {
             shard.observed(group_id, cause, |shard| beat(shard, token, cx))
@@ -361,7 +378,7 @@ impl GroupCoordinator {
         &self,
         partition: i32,
         call: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), ErrorCode>,
-    ) -> Reply<Result<T, ErrorCode>> {
+    ) -> ResponseFuture<Result<T, ErrorCode>> {
         self.after_commit(partition, |shard, token, cx| call(shard, token, cx).map_err(write_error))
     }
 
@@ -371,7 +388,7 @@ impl GroupCoordinator {
         &self,
         partition: i32,
         call: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), E>,
-    ) -> Reply<Result<T, E>> {
+    ) -> ResponseFuture<Result<T, E>> {
         let token = self.token();
         let called = self.with_parking(partition, |shard, cx| match call(shard, token, cx) {
             Ok((value, wait)) => (Ok(value), (wait == Wait::Yes).then_some(token)),
@@ -379,8 +396,8 @@ impl GroupCoordinator {
         });
 
         match called {
-            Err(error) => Reply::ready(Err(error.into())),
-            Ok((result, None)) => Reply::ready(result),
+            Err(error) => ResponseFuture::ready(Err(error.into())),
+            Ok((result, None)) => ResponseFuture::ready(result),
             Ok((result, Some(parked))) => parked.map(move |response| match response {
                 ShardResponse::Done(Ok(())) => result,
                 other => Err(other.error().into()),

@@ -45,7 +45,7 @@ pub(in crate::group) trait ModernGroup {
 
     /// Stores the in-memory state that results from a change, after the change's records have been applied.
     /// Returns whether this may have changed the group state that ListGroups reports.
-    fn note(&mut self, soft: Self::SoftState) -> bool;
+    fn record(&mut self, soft: Self::SoftState) -> bool;
 
     /// Whether the assignment depends on any of these topics.
     fn depends_on(&self, topics: &[Arc<str>]) -> bool;
@@ -77,7 +77,7 @@ impl<Settings> View<'_, Settings> {
     /// Whether a new assignment may be computed: `interval_ms` must have passed since the previous one, which
     /// was computed at `assigned_ms`. Until then, members keep their target assignments.
     pub(super) fn may_assign(&self, assigned_ms: Option<i64>, interval_ms: i32) -> bool {
-        assigned_ms.is_none_or(|at| self.now.ticks_ms - at >= i64::from(interval_ms))
+        assigned_ms.is_none_or(|at| self.now.monotonic_ms - at >= i64::from(interval_ms))
     }
 }
 
@@ -86,9 +86,9 @@ impl<Settings> View<'_, Settings> {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Change<T, SoftState> {
     pub(crate) records: Vec<OffsetsRecord>,
-    pub(crate) alarms: Vec<Alarm>,
+    pub(crate) timer_updates: Vec<TimerUpdate>,
     pub(crate) soft: SoftState,
-    pub(crate) answer: T,
+    pub(crate) response: T,
 }
 
 /// A member's progress towards its target assignment of partitions or tasks.
@@ -120,7 +120,7 @@ impl Reconciliation {
 
 /// An instruction to set or stop one of a member's timers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Alarm {
+pub(crate) struct TimerUpdate {
     pub(crate) member: Arc<str>,
     pub(crate) timer: MemberTimer,
     pub(crate) when: When,
@@ -150,20 +150,20 @@ pub(crate) enum MemberTimer {
 
 /// Why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct Rejected {
     /// The error code.
     pub error: ErrorCode,
     /// The error message. Empty if the code needs no explanation.
     pub message: String,
 }
 
-impl From<ErrorCode> for Refused {
+impl From<ErrorCode> for Rejected {
     fn from(error: ErrorCode) -> Self {
         Self { error, message: String::new() }
     }
 }
 
-impl Refused {
+impl Rejected {
     pub(crate) fn new(error: ErrorCode, message: impl Into<String>) -> Self {
         Self { error, message: message.into() }
     }

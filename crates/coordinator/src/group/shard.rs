@@ -48,7 +48,7 @@ use crate::runtime::{
     self, Appended, DeletedTopics, Entry, Now, StoredRecord, Token, TransactionalBatch, write_error,
 };
 
-use super::classic::{AfterWrite, ClassicGroup, Effect, JoinReply, Settings, SyncReply, Timer};
+use super::classic::{AfterWrite, ClassicGroup, Effect, JoinResponse, Settings, SyncResponse, Timer};
 use super::cluster_view::ClusterView;
 use super::consumer::ConsumerGroup;
 use super::member_memory::MemberMemory;
@@ -65,8 +65,8 @@ use transactions::PendingMarker;
 /// The response to a parked request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ShardResponse {
-    Join(JoinReply),
-    Sync(SyncReply),
+    Join(JoinResponse),
+    Sync(SyncResponse),
     /// The outcome of waiting for a write: the records are committed, or the write failed or timed out. An
     /// error has not yet been converted into the code for clients by [`write_error`].
     Done(Result<(), ErrorCode>),
@@ -108,7 +108,7 @@ enum Deferred {
     /// Report the outcome of a write to a classic group.
     Group(Arc<str>, AfterWrite),
     /// Send [`ShardResponse::Done`].
-    Answer(Token),
+    Respond(Token),
     /// Send this response, or an error if the write times out.
     Response(Token, Box<ShardResponse>),
 }
@@ -203,7 +203,7 @@ impl runtime::Shard for Shard {
         self.arm_retention(cx.now);
     }
 
-    fn note_deleted(&mut self, topics: &DeletedTopics) {
+    fn record_deleted(&mut self, topics: &DeletedTopics) {
         if let Some(topics_to_check) = &mut self.topics_to_check {
             topics_to_check.extend(topics.names.iter().filter(|name| self.offsets.has_topic(name)).cloned());
         }
@@ -238,7 +238,7 @@ impl runtime::Shard for Shard {
         }
 
         for deferred in self.deferred.into_values() {
-            if let Deferred::Answer(token) | Deferred::Response(token, _) = deferred {
+            if let Deferred::Respond(token) | Deferred::Response(token, _) = deferred {
                 responses.push((token, ShardResponse::Done(Err(error))));
             }
         }
@@ -248,7 +248,7 @@ impl runtime::Shard for Shard {
         self.timers.next_ms()
     }
 
-    fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
+    fn advance_to(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
         self.high_watermark = self.high_watermark.max(high_watermark);
 
         // Fire at most one member timer per call. Removing a member from a large group is slow, and many
@@ -267,10 +267,10 @@ impl runtime::Shard for Shard {
                 let (id, deferred) = first.remove_entry();
                 self.timers.cancel(&ShardTimer::Deferred(id));
                 self.complete(deferred, Ok(()), cx);
-            } else if !has_removed && let Some(timer) = self.timers.pop_due(cx.now.ticks_ms) {
+            } else if !has_removed && let Some(timer) = self.timers.pop_due(cx.now.monotonic_ms) {
                 // Postpone the timer if the control API has asked to keep members past their timeouts.
                 if let Some(spared_ms) = self.spared_ms(&timer) {
-                    self.timers.set(timer, cx.now.ticks_ms + spared_ms);
+                    self.timers.set(timer, cx.now.monotonic_ms + spared_ms);
                     continue;
                 }
                 has_removed = matches!(timer, ShardTimer::Member(..));
@@ -372,7 +372,7 @@ impl Shard {
     /// Finishes deferred work once its write has committed or timed out.
     fn complete(&mut self, deferred: Deferred, outcome: Result<(), ErrorCode>, cx: &mut Cx<'_>) {
         match deferred {
-            Deferred::Answer(token) => cx.responses.push((token, ShardResponse::Done(outcome))),
+            Deferred::Respond(token) => cx.responses.push((token, ShardResponse::Done(outcome))),
             Deferred::Response(token, response) => {
                 let response = outcome.map_or_else(ShardResponse::from, |()| *response);
                 cx.responses.push((token, response));
@@ -459,7 +459,7 @@ impl Shard {
     }
 
     /// Sends a classic group's SyncGroup response, but holds back a loaded assignment until it is committed.
-    fn respond_to_sync(&mut self, id: &str, token: Token, reply: SyncReply, cx: &mut Cx<'_>) {
+    fn respond_to_sync(&mut self, id: &str, token: Token, reply: SyncResponse, cx: &mut Cx<'_>) {
         let end_offset = self.groups.get(id).map_or(0, |group| group.loaded_end);
         if reply.error == ErrorCode::NONE && end_offset > self.high_watermark {
             let written = Written { end_offset, ..self.written(cx.now) };
@@ -471,7 +471,7 @@ impl Shard {
 
     fn append(&mut self, entries: &[Entry], cx: &Cx<'_>) -> Result<Appended, ErrorCode> {
         let appended = cx.append(entries)?;
-        self.note_append(appended);
+        self.record_append(appended);
         Ok(appended)
     }
 
@@ -481,11 +481,11 @@ impl Shard {
         cx: &Cx<'_>,
     ) -> Result<Appended, ErrorCode> {
         let appended = cx.log.append_transactional(cx.leader_epoch, batch, cx.now)?;
-        self.note_append(appended);
+        self.record_append(appended);
         Ok(appended)
     }
 
-    fn note_append(&mut self, appended: Appended) {
+    fn record_append(&mut self, appended: Appended) {
         self.end_offset = appended.end_offset;
         self.high_watermark = self.high_watermark.max(appended.high_watermark);
     }
@@ -500,7 +500,7 @@ impl Shard {
 
     /// The log end offset after the latest write, and the commit deadline for a write made at `now`.
     fn written(&self, now: Now) -> Written {
-        Written { end_offset: self.end_offset, deadline_ms: now.ticks_ms + self.config.commit_timeout_ms }
+        Written { end_offset: self.end_offset, deadline_ms: now.monotonic_ms + self.config.commit_timeout_ms }
     }
 
     /// Parks a request until the latest write is committed, then sends it [`ShardResponse::Done`]. Returns
@@ -545,7 +545,8 @@ impl Shard {
             && self.streams.is_empty()
             && self.offsets.is_empty();
         if !idle && !self.timers.is_set(&ShardTimer::Retention) {
-            self.timers.set(ShardTimer::Retention, now.ticks_ms + self.config.retention_check_interval_ms);
+            self.timers
+                .set(ShardTimer::Retention, now.monotonic_ms + self.config.retention_check_interval_ms);
         }
     }
 }

@@ -57,7 +57,7 @@ pub(crate) struct SoftState {
     /// The metadata offset at which the group last checked whether its subscribed topics had changed.
     checked_at: Option<i64>,
     /// When the share coordinator was last asked to initialize partitions.
-    asked_ms: Option<i64>,
+    init_requested_ms: Option<i64>,
 }
 
 /// A member of a share group.
@@ -174,7 +174,7 @@ impl ModernGroup for ShareGroup {
         Applied::Exists
     }
 
-    fn note(&mut self, soft: SoftState) -> bool {
+    fn record(&mut self, soft: SoftState) -> bool {
         self.soft = soft;
         false
     }

@@ -87,7 +87,7 @@ pub(crate) struct SoftState {
     /// tasks.
     initial_delay_end_ms: i64,
     /// The task offsets from the current heartbeat, with the id of the member that sent them. They are held
-    /// here only until [`StreamsGroup::note`] stores them in the member.
+    /// here only until [`StreamsGroup::record`] stores them in the member.
     reported: Option<(Arc<str>, TaskOffsets)>,
 }
 
@@ -219,7 +219,7 @@ impl ModernGroup for StreamsGroup {
         Applied::Exists
     }
 
-    fn note(&mut self, soft: SoftState) -> bool {
+    fn record(&mut self, soft: SoftState) -> bool {
         let configured = |soft: &SoftState| soft.configured.as_ref().map(Arc::as_ptr);
         let has_rechecked_topics = configured(&self.soft) != configured(&soft);
         self.soft = soft;

@@ -32,7 +32,7 @@ impl TopicChanges {
     }
 
     /// Records that these topics were changed or deleted at this metadata offset.
-    pub(super) fn note<'a>(&mut self, topics: impl Iterator<Item = &'a str>, offset: i64) {
+    pub(super) fn record<'a>(&mut self, topics: impl Iterator<Item = &'a str>, offset: i64) {
         for topic in topics {
             if self.recent.len() == 2 * MIN_RETAINED_CHANGES {
                 self.recent.drain(..MIN_RETAINED_CHANGES);
@@ -77,13 +77,13 @@ mod tests {
                 topics.contains(&"mine".into())
             })
         };
-        changes.note(["other"].into_iter(), 1);
+        changes.record(["other"].into_iter(), 1);
         assert_eq!(follow(&changes), 1, "the group is new");
-        changes.note(["other", "another"].into_iter(), 2);
+        changes.record(["other", "another"].into_iter(), 2);
         assert_eq!([follow(&changes), follow(&changes)], [1, 1]);
-        changes.note(["mine", "other"].into_iter(), 3);
+        changes.record(["mine", "other"].into_iter(), 3);
         assert_eq!([follow(&changes), follow(&changes)], [3, 3]);
-        changes.note(std::iter::repeat_n("other", 3 * MIN_RETAINED_CHANGES), 4);
+        changes.record(std::iter::repeat_n("other", 3 * MIN_RETAINED_CHANGES), 4);
         assert_eq!(follow(&changes), 4, "the group has missed too much");
         assert!(seen == 4 && changes.recent.len() <= 2 * MIN_RETAINED_CHANGES);
     }

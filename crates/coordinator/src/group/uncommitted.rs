@@ -37,7 +37,7 @@ pub(super) struct Uncommitted {
 
 impl Uncommitted {
     /// Adds a change that was just written.
-    pub(super) fn note(&mut self, group: &Arc<str>, change: Change) {
+    pub(super) fn record(&mut self, group: &Arc<str>, change: Change) {
         self.order.push_back((change.written.end_offset, group.clone()));
         self.changes.entry(group.clone()).or_default().push_back(change);
     }
@@ -116,9 +116,9 @@ mod tests {
             before: before.map(offset),
             written: Written { end_offset, deadline_ms: 0 },
         };
-        uncommitted.note(&group, change(None, 1));
-        uncommitted.note(&group, change(Some(5), 2));
-        uncommitted.note(&group, change(Some(6), 3));
+        uncommitted.record(&group, change(None, 1));
+        uncommitted.record(&group, change(Some(5), 2));
+        uncommitted.record(&group, change(Some(6), 3));
         let latest = GroupOffsets::from([(topic.clone(), [(0, offset(7))].into())]);
         let seen = |uncommitted: &Uncommitted| {
             let offsets = uncommitted.rolled_back("g", Some(&latest));

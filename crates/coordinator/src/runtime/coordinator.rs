@@ -1,6 +1,6 @@
 //! The shards of one coordinator: locks, timers, parked requests, and the leadership of the partitions.
 //!
-//! A request takes effect during the method call, and the returned [`Reply`] only waits for the response. The
+//! A request takes effect during the method call, and the returned [`ResponseFuture`] only waits for the response. The
 //! requests of one connection therefore take effect in order, and dropping a reply cancels nothing.
 //!
 //! Each shard has one mutex. It is held for a whole request or timer, including the append, but never across
@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::partition::partition_for;
 use super::{
-    Appended, Cx, DeletedTopics, Entry, Load, Now, Reply, Shard, ShardLog, Token, TopicLog,
+    Appended, Cx, DeletedTopics, Entry, Load, Now, ResponseFuture, Shard, ShardLog, Token, TopicLog,
     TransactionalBatch,
 };
 
@@ -215,7 +215,7 @@ impl<S: Shard> Coordinator<S> {
 
     /// Fires the timers of each shard whose alarm is due.
     async fn fire_due_timers(&self) {
-        let now = self.now().ticks_ms;
+        let now = self.now().monotonic_ms;
         loop {
             // Release the lock on the alarms before locking the shard, which comes first in the lock order.
             let partition = {
@@ -238,7 +238,7 @@ impl<S: Shard> Coordinator<S> {
                 inner.shard_deadline = None;
                 let responses = self.apply_pending(&cell, &mut inner);
                 self.release(&cell, inner, responses);
-                changes::tell();
+                changes::notify();
             }
 
             // Yield, so that the requests that just got their responses can run. Their tasks are queued on
@@ -250,7 +250,7 @@ impl<S: Shard> Coordinator<S> {
     fn now(&self) -> Now {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Now {
-            ticks_ms: i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX),
+            monotonic_ms: i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX),
             wall_ms: i64::try_from(wall.as_millis()).unwrap_or(i64::MAX),
         }
     }
@@ -305,7 +305,7 @@ impl<S: Shard> Coordinator<S> {
     }
 
     /// Whether the result of a load is still needed. This broker may have lost the leadership since the load began.
-    pub fn is_wanted(&self, load: &Load<S>) -> bool {
+    pub fn is_current(&self, load: &Load<S>) -> bool {
         let Some(cell) = self.cell(load.partition) else { return false };
 
         let is_needed = cell.inner.lock().state.is_waiting_for(load);
@@ -348,7 +348,7 @@ impl<S: Shard> Coordinator<S> {
         inner.state = CellState::Active { epoch, shard: Box::new(shard) };
         responses.append(&mut self.apply_pending(&cell, &mut inner));
         self.release(&cell, inner, responses);
-        changes::tell();
+        changes::notify();
     }
 
     /// Unloads a partition that this broker has stopped leading. Parked requests and later ones fail with
@@ -408,7 +408,7 @@ impl<S: Shard> Coordinator<S> {
 }
 
 /// The result of a call to a shard, and the later response if the request is parked.
-type MaybeParked<T, R> = (T, Option<Reply<R>>);
+type MaybeParked<T, R> = (T, Option<ResponseFuture<R>>);
 
 /// Access to the shards.
 impl<S: Shard> Coordinator<S> {
@@ -447,7 +447,7 @@ impl<S: Shard> Coordinator<S> {
     }
 
     /// Runs `call` on a shard. `call` parks the request by returning a token, and this method then also
-    /// returns a [`Reply`] for the eventual response.
+    /// returns a [`ResponseFuture`] for the eventual response.
     pub(crate) fn with_parking<T>(
         &self,
         partition: i32,
@@ -474,7 +474,7 @@ impl<S: Shard> Coordinator<S> {
         let receiver = parked.map(|token| {
             let (sender, receiver) = oneshot::channel();
             inner.waiting.insert(token, sender);
-            changes::tell();
+            changes::notify();
             receiver
         });
 
@@ -488,11 +488,11 @@ impl<S: Shard> Coordinator<S> {
         &self,
         id: &str,
         call: impl FnOnce(&mut S, Token, &mut Cx<'_, S::Response>),
-    ) -> Reply<S::Response> {
+    ) -> ResponseFuture<S::Response> {
         let token = self.token();
         self.with_parking(self.partition_for(id), |shard, cx| (call(shard, token, cx), Some(token)))
             .and_then(|((), reply)| reply.ok_or(ErrorCode::NOT_COORDINATOR))
-            .unwrap_or_else(|error| Reply::ready(error.into()))
+            .unwrap_or_else(|error| ResponseFuture::ready(error.into()))
     }
 
     /// Starts some work in every shard, and waits until it is done everywhere.
@@ -553,10 +553,10 @@ impl<S: Shard> Coordinator<S> {
 
         // Drop the state of deleted topics, and retry later if that fails. Of several failures in a row, only
         // the first is logged.
-        let is_retry_due = inner.retry_drop_at.is_some_and(|at| at <= cx.now.ticks_ms);
+        let is_retry_due = inner.retry_drop_at.is_some_and(|at| at <= cx.now.monotonic_ms);
         if cell.has_deleted_topics.swap(false, Ordering::SeqCst) || is_retry_due {
             let deleted = std::mem::take(&mut *cell.deleted_topics.lock());
-            deleted.iter().for_each(|topics| shard.note_deleted(topics));
+            deleted.iter().for_each(|topics| shard.record_deleted(topics));
 
             let failed = shard.drop_deleted_topics(&mut cx).err();
             if let Some(error) = failed.filter(|_| inner.retry_drop_at.is_none()) {
@@ -569,10 +569,10 @@ impl<S: Shard> Coordinator<S> {
                     "a coordinator cannot apply topic changes to its state yet, retrying"
                 );
             }
-            inner.retry_drop_at = failed.map(|_| cx.now.ticks_ms + RETRY_BACKOFF_MS);
+            inner.retry_drop_at = failed.map(|_| cx.now.monotonic_ms + RETRY_BACKOFF_MS);
         }
 
-        shard.settle(high_watermark, &mut cx);
+        shard.advance_to(high_watermark, &mut cx);
         cell.applied_watermark.store(high_watermark, Ordering::SeqCst);
         shard.shrink();
 
@@ -621,7 +621,7 @@ impl<S: Shard> Coordinator<S> {
 
             let responses = self.apply_pending(cell, &mut inner);
             deliver(inner, responses);
-            changes::tell();
+            changes::notify();
         }
     }
 }
@@ -637,9 +637,9 @@ impl<S: Shard> Cell<S> {
             lock::late(&self.inner, may_wait)
         };
 
-        // First wait only briefly. A longer wait goes through `aside`, so that it does not hold up
+        // First wait only briefly. A longer wait goes through `run_blocking`, so that it does not hold up
         // other async tasks.
-        let inner = lock::soon(&self.inner).or_else(|| net::tasks::aside(wait));
+        let inner = lock::soon(&self.inner).or_else(|| net::tasks::run_blocking(wait));
         inner.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
@@ -687,16 +687,16 @@ fn deliver<S: Shard>(mut inner: MutexGuard<'_, Inner<S>>, responses: Vec<(Token,
     }
 }
 
-/// Turns a receiver into a [`Reply`], without allocating if the response has already arrived.
-fn receive<R: From<ErrorCode> + Send + 'static>(mut receiver: oneshot::Receiver<R>) -> Reply<R> {
+/// Turns a receiver into a [`ResponseFuture`], without allocating if the response has already arrived.
+fn receive<R: From<ErrorCode> + Send + 'static>(mut receiver: oneshot::Receiver<R>) -> ResponseFuture<R> {
     // If the sender was dropped without a response, the partition's whole cell was dropped, so respond with
     // NOT_COORDINATOR.
     let gone = || ErrorCode::NOT_COORDINATOR.into();
     match receiver.try_recv() {
-        Ok(response) => Reply::ready(response),
-        Err(oneshot::error::TryRecvError::Closed) => Reply::ready(gone()),
+        Ok(response) => ResponseFuture::ready(response),
+        Err(oneshot::error::TryRecvError::Closed) => ResponseFuture::ready(gone()),
         Err(oneshot::error::TryRecvError::Empty) => {
-            Reply::Later(Box::pin(async move { receiver.await.unwrap_or_else(|_| gone()) }))
+            ResponseFuture::Later(Box::pin(async move { receiver.await.unwrap_or_else(|_| gone()) }))
         }
     }
 }

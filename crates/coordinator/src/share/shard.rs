@@ -88,7 +88,7 @@ struct StateEntry {
 /// A response that waits until its record is committed.
 struct Waiting {
     token: Token,
-    answer: StateResponse,
+    response: StateResponse,
     deadline_ms: i64,
 }
 
@@ -156,7 +156,7 @@ impl Shard for StateShard {
         self.high_watermark = high_watermark;
     }
 
-    fn note_deleted(&mut self, topics: &DeletedTopics) {
+    fn record_deleted(&mut self, topics: &DeletedTopics) {
         if let Some(topics_to_check) = &mut self.topics_to_check {
             topics_to_check.extend(topics.ids.iter().filter(|id| self.by_topic.contains_key(id)));
         }
@@ -188,17 +188,17 @@ impl Shard for StateShard {
         self.waiting.values().next().map(|waiting| waiting.deadline_ms)
     }
 
-    fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
+    fn advance_to(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
         self.high_watermark = self.high_watermark.max(high_watermark);
         while let Some(first) = self.waiting.first_entry() {
             let is_committed = first.key().0 <= self.high_watermark;
-            if !is_committed && first.get().deadline_ms > cx.now.ticks_ms {
+            if !is_committed && first.get().deadline_ms > cx.now.monotonic_ms {
                 return;
             }
 
-            let Waiting { token, answer, .. } = first.remove();
+            let Waiting { token, response: outcome, .. } = first.remove();
             let response =
-                if is_committed { answer } else { write_error(ErrorCode::REQUEST_TIMED_OUT).into() };
+                if is_committed { outcome } else { write_error(ErrorCode::REQUEST_TIMED_OUT).into() };
             cx.responses.push((token, response));
         }
     }
@@ -206,7 +206,7 @@ impl Shard for StateShard {
 
 impl StateShard {
     /// Handles a request. The response to `token` comes through `cx`, now or later.
-    pub(super) fn answer(&mut self, key: &ShareKey, request: &StateRequest, token: Token, cx: &mut Cx<'_>) {
+    pub(super) fn response(&mut self, key: &ShareKey, request: &StateRequest, token: Token, cx: &mut Cx<'_>) {
         let result = self.execute(key, request, cx);
 
         // Hold back a successful response until the whole log is committed. This includes reads, whose result
@@ -216,10 +216,10 @@ impl StateShard {
             return cx.responses.push((token, StateResponse(result)));
         }
 
-        let deadline_ms = cx.now.ticks_ms + self.common.config.write_timeout_ms;
+        let deadline_ms = cx.now.monotonic_ms + self.common.config.write_timeout_ms;
         self.waiting.insert(
             (self.end_offset, token.0),
-            Waiting { token, answer: StateResponse(result), deadline_ms },
+            Waiting { token, response: StateResponse(result), deadline_ms },
         );
     }
 
@@ -231,7 +231,7 @@ impl StateShard {
         cx: &mut Cx<'_>,
     ) -> Result<PartitionState, ErrorCode> {
         let existing = self.entries.get(key);
-        let (record, answer) = match request {
+        let (record, response) = match request {
             StateRequest::Initialize { state_epoch, start_offset } => {
                 if existing.is_some_and(|existing| existing.state.state_epoch > *state_epoch) {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
@@ -300,7 +300,7 @@ impl StateShard {
             self.write(vec![record], cx).map_err(write_error)?;
             self.prune(cx);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// The record for a change: an update, or a snapshot once enough updates have accumulated.

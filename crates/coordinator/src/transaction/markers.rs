@@ -17,7 +17,7 @@ use protocol::messages::write_txn_markers::{
 };
 use protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
-use super::Order;
+use super::PendingMarkers;
 use super::state::{Outcome, Partitions};
 
 /// The largest number of transactions in one request.
@@ -46,7 +46,7 @@ pub struct Piece {
 
 /// A transaction that is waiting for its markers.
 struct PendingTransaction {
-    markers: Order,
+    markers: PendingMarkers,
     /// The number of partitions without a marker.
     left: usize,
 }
@@ -60,12 +60,12 @@ pub struct Markers {
     queues: BTreeMap<i32, Vec<Piece>>,
     /// The markers to retry, because their partition had no leader or their write failed.
     retries: Vec<Piece>,
-    complete: Vec<Order>,
+    complete: Vec<PendingMarkers>,
 }
 
 impl Markers {
     /// Queues the markers of a new order.
-    pub fn add(&mut self, markers: Order, route: Router<'_>) {
+    pub fn add(&mut self, markers: PendingMarkers, route: Router<'_>) {
         let transaction = self.next;
         let partitions = markers.partitions.clone();
         self.next += 1;
@@ -79,7 +79,7 @@ impl Markers {
 
     /// Looks up the leaders again for the markers that could not be written, and queues those markers. An
     /// order is dropped instead if `renew` returns false for it.
-    pub fn try_again(&mut self, route: Router<'_>, renew: impl Fn(&mut Order) -> bool) {
+    pub fn try_again(&mut self, route: Router<'_>, renew: impl Fn(&mut PendingMarkers) -> bool) {
         for piece in std::mem::take(&mut self.retries) {
             let transaction = piece.transaction;
             if self.transactions.get_mut(&transaction).is_some_and(|pending| renew(&mut pending.markers)) {
@@ -151,7 +151,7 @@ impl Markers {
     }
 
     /// Handles a broker's response. `None` means that none arrived, so all the markers are retried.
-    pub fn answered(&mut self, pieces: Vec<Piece>, response: Option<&WriteTxnMarkersResponse>) {
+    pub fn on_response(&mut self, pieces: Vec<Piece>, response: Option<&WriteTxnMarkersResponse>) {
         for mut piece in pieces {
             let Some(pending) = self.transactions.get_mut(&piece.transaction) else { continue };
 
@@ -169,7 +169,7 @@ impl Markers {
     }
 
     /// Removes and returns the orders whose markers are all written.
-    pub fn complete(&mut self) -> Vec<Order> {
+    pub fn complete(&mut self) -> Vec<PendingMarkers> {
         std::mem::take(&mut self.complete)
     }
 

@@ -4,7 +4,7 @@
 //! requests for that id get CONCURRENT_TRANSACTIONS. Nothing therefore acts on a state that could still be
 //! lost, and a transaction's markers never contradict its record.
 //!
-//! Once a commit or abort is decided, the shard issues an [`Order`] for its markers. After a load, it
+//! Once a commit or abort is decided, the shard issues an [`PendingMarkers`] for its markers. After a load, it
 //! reissues the orders of all such transactions. [`TransactionShard::finish`] completes a transaction when
 //! its markers are written.
 //!
@@ -26,32 +26,32 @@ use protocol::wire::DecodeError;
 use crate::runtime::{self, Shard, StoredRecord, Token, shrink, write_error};
 
 use super::state::{End, Init, Next, Outcome, Partitions, Producer, State, Transaction, TransactionVersion};
-use super::{Adding, Order, Transactions, records};
+use super::{Adding, PendingMarkers, Transactions, records};
 
 /// The response to a parked request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum TransactionResponse {
     /// The request succeeded. The client must use this producer id and epoch from now on.
     Done(Producer),
     /// The caller must allocate a new producer id and retry with it.
     NeedsProducerId,
     /// The request has failed.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
-impl From<ErrorCode> for Answer {
+impl From<ErrorCode> for TransactionResponse {
     fn from(error: ErrorCode) -> Self {
-        Self::Refused(error)
+        Self::Rejected(error)
     }
 }
 
-pub(super) type Cx<'a> = runtime::Cx<'a, Answer>;
+pub(super) type Cx<'a> = runtime::Cx<'a, TransactionResponse>;
 
 /// A write that the log has not committed yet.
 struct Write {
     change: Change,
     /// The request that waits for this write, and the response to send once the write is committed.
-    answer: Option<(Token, Answer)>,
+    response: Option<(Token, TransactionResponse)>,
     /// When the request times out. The write itself stays pending.
     deadline_ms: i64,
 }
@@ -85,7 +85,7 @@ pub struct TransactionShard {
     /// The ids with an ongoing transaction. Only these can time out.
     open: BTreeSet<Arc<str>>,
     /// The current order number of each transaction in PrepareCommit or PrepareAbort.
-    orders: HashMap<Arc<str>, u64>,
+    pending_markers: HashMap<Arc<str>, u64>,
     held: HashMap<Arc<str>, Vec<Held>>,
     /// The deadlines of the held requests, earliest first.
     hold_deadlines: VecDeque<(i64, Arc<str>)>,
@@ -105,7 +105,7 @@ pub struct TransactionShard {
 
 impl Shard for TransactionShard {
     type Shared = Arc<Transactions>;
-    type Response = Answer;
+    type Response = TransactionResponse;
     const BASE_SEQUENCE: i32 = NO_SEQUENCE;
 
     fn new(common: &Arc<Transactions>) -> Self {
@@ -113,7 +113,7 @@ impl Shard for TransactionShard {
             common: common.clone(),
             transactions: HashMap::new(),
             open: BTreeSet::new(),
-            orders: HashMap::new(),
+            pending_markers: HashMap::new(),
             held: HashMap::new(),
             hold_deadlines: VecDeque::new(),
             writes: BTreeMap::new(),
@@ -151,8 +151,8 @@ impl Shard for TransactionShard {
         shrink(&mut self.transactions);
     }
 
-    fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, Answer)>) {
-        let waiting = self.writes.into_values().filter_map(|write| write.answer);
+    fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, TransactionResponse)>) {
+        let waiting = self.writes.into_values().filter_map(|write| write.response);
         let held = self.held.into_values().flatten().map(|held| held.token);
         responses.extend(waiting.map(|(token, _)| token).chain(held).map(|token| (token, error.into())));
     }
@@ -164,7 +164,7 @@ impl Shard for TransactionShard {
         [write_deadline, hold_deadline, self.next_abort_ms, self.next_expiry_ms].into_iter().flatten().min()
     }
 
-    fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
+    fn advance_to(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
         self.high_watermark = self.high_watermark.max(high_watermark);
 
         // Act on the loaded state only once it is committed.
@@ -179,11 +179,11 @@ impl Shard for TransactionShard {
             }
         }
 
-        if self.next_abort_ms.is_some_and(|at| at <= cx.now.ticks_ms) {
+        if self.next_abort_ms.is_some_and(|at| at <= cx.now.monotonic_ms) {
             self.next_abort_ms = None;
             self.abort_timed_out(cx);
         }
-        if self.next_expiry_ms.is_some_and(|at| at <= cx.now.ticks_ms) {
+        if self.next_expiry_ms.is_some_and(|at| at <= cx.now.monotonic_ms) {
             self.next_expiry_ms = None;
             self.delete_expired(cx);
         }
@@ -197,7 +197,7 @@ impl Shard for TransactionShard {
         }
 
         self.time_out_writes(cx);
-        while let Some((_, id)) = self.hold_deadlines.pop_front_if(|(at, _)| *at <= cx.now.ticks_ms) {
+        while let Some((_, id)) = self.hold_deadlines.pop_front_if(|(at, _)| *at <= cx.now.monotonic_ms) {
             self.retry_held(&id, cx);
         }
     }
@@ -217,22 +217,22 @@ impl TransactionShard {
         let new = match (self.transactions.get(id), request.fresh_id) {
             (Some(_), _) => None,
             (None, Some(fresh_id)) => Some(Transaction::new(fresh_id)),
-            (None, None) => return cx.responses.push((token, Answer::NeedsProducerId)),
+            (None, None) => return cx.responses.push((token, TransactionResponse::NeedsProducerId)),
         };
         let Some(current) = self.transactions.get(id).or(new.as_ref()) else { return };
 
         let next = current.init(request, self.common.version(), cx.now.wall_ms);
         let Some(next) = state_to_write(next, token, cx) else { return };
-        let answer = match next.state {
+        let response = match next.state {
             // The previous producer's open transaction must be aborted first, so tell the client to retry.
             State::PrepareAbort => ErrorCode::CONCURRENT_TRANSACTIONS.into(),
-            _ => Answer::Done(next.producer),
+            _ => TransactionResponse::Done(next.producer),
         };
 
         if let Some(new) = new {
             self.transactions.insert(id.into(), new);
         }
-        self.write(id, next, Some((token, answer)), cx);
+        self.write(id, next, Some((token, response)), cx);
     }
 
     /// AddPartitionsToTxn and AddOffsetsToTxn.
@@ -244,7 +244,7 @@ impl TransactionShard {
         token: Token,
         cx: &mut Cx<'_>,
     ) {
-        let deadline_ms = cx.now.ticks_ms + if may_wait { MAX_REQUEST_HOLD_MS } else { 0 };
+        let deadline_ms = cx.now.monotonic_ms + if may_wait { MAX_REQUEST_HOLD_MS } else { 0 };
         let request = Held { token, producer, version, partitions: partitions.clone(), deadline_ms };
         if let Some(id) = self.add_or_hold(id, request, cx) {
             self.hold_deadlines.push_back((deadline_ms, id));
@@ -262,7 +262,7 @@ impl TransactionShard {
         let next = known.and_then(|current| current.add(producer, partitions, version, cx.now.wall_ms));
 
         if next == Err(ErrorCode::CONCURRENT_TRANSACTIONS)
-            && deadline_ms > cx.now.ticks_ms
+            && deadline_ms > cx.now.monotonic_ms
             && let Some((id, _)) = self.transactions.get_key_value(id)
         {
             self.held.entry(id.clone()).or_default().push(request);
@@ -299,8 +299,8 @@ impl TransactionShard {
     /// Completes a transaction whose markers have all been written.
     ///
     /// An error means that the record cannot be written now. If the order is outdated, nothing happens.
-    pub(super) fn finish(&mut self, markers: &Order, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
-        let Some(current) = self.transactions.get(&markers.id).filter(|_| self.is_wanted(markers)) else {
+    pub(super) fn finish(&mut self, markers: &PendingMarkers, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+        let Some(current) = self.transactions.get(&markers.id).filter(|_| self.is_current(markers)) else {
             return Ok(());
         };
         let next = current.complete(cx.now.wall_ms);
@@ -308,8 +308,8 @@ impl TransactionShard {
     }
 
     /// Whether the markers of an order are still missing.
-    pub(super) fn is_wanted(&self, markers: &Order) -> bool {
-        let is_newest = self.orders.get(&markers.id) == Some(&markers.number);
+    pub(super) fn is_current(&self, markers: &PendingMarkers) -> bool {
+        let is_newest = self.pending_markers.get(&markers.id) == Some(&markers.number);
         is_newest && self.transactions.get(&markers.id).is_some_and(|current| !current.is_changing)
     }
 
@@ -328,44 +328,50 @@ impl TransactionShard {
         cx: &mut Cx<'_>,
     ) {
         if next == Ok(Next::Done) {
-            return cx.responses.push((token, Answer::Done(current)));
+            return cx.responses.push((token, TransactionResponse::Done(current)));
         }
 
         let Some(next) = state_to_write(next, token, cx) else { return };
-        let answer = Answer::Done(next.next_producer());
-        self.write(id, next, Some((token, answer)), cx);
+        let response = TransactionResponse::Done(next.next_producer());
+        self.write(id, next, Some((token, response)), cx);
     }
 }
 
 /// Returns the next state if there is one to write. Otherwise responds to the request at once.
 fn state_to_write(next: Result<Next, ErrorCode>, token: Token, cx: &mut Cx<'_>) -> Option<Box<Transaction>> {
-    let answer = match next {
+    let response = match next {
         Ok(Next::Write(next)) => return Some(next),
-        Ok(Next::NeedsProducerId) => Answer::NeedsProducerId,
+        Ok(Next::NeedsProducerId) => TransactionResponse::NeedsProducerId,
         // This cannot happen. Only `add` and `end` produce `Next::Done`, and `write_or_respond` handles it
         // before calling this function.
         Ok(Next::Done) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(error) => error.into(),
     };
-    cx.responses.push((token, answer));
+    cx.responses.push((token, response));
     None
 }
 
 /// Writing state changes, and applying them once they are committed.
 impl TransactionShard {
     /// Like `append`, but if the write fails, the error is sent as the response to the waiting request.
-    fn write(&mut self, id: &str, next: Box<Transaction>, answer: Option<(Token, Answer)>, cx: &mut Cx<'_>) {
+    fn write(
+        &mut self,
+        id: &str,
+        next: Box<Transaction>,
+        response: Option<(Token, TransactionResponse)>,
+        cx: &mut Cx<'_>,
+    ) {
         let id: Arc<str> = match self.transactions.get_key_value(id) {
             Some((id, _)) => id.clone(),
             None => return,
         };
 
-        if let Err(error) = self.append(&id, next, answer, cx) {
+        if let Err(error) = self.append(&id, next, response, cx) {
             // Forget a new id whose first write has failed.
             if self.transactions.get(&id).is_some_and(|current| current.producer.epoch < 0) {
                 self.transactions.remove(&id);
             }
-            cx.responses.extend(answer.map(|(token, _)| (token, write_error(error).into())));
+            cx.responses.extend(response.map(|(token, _)| (token, write_error(error).into())));
         }
     }
 
@@ -375,7 +381,7 @@ impl TransactionShard {
         &mut self,
         id: &Arc<str>,
         next: Box<Transaction>,
-        answer: Option<(Token, Answer)>,
+        response: Option<(Token, TransactionResponse)>,
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
         let appended = cx.append(&[records::entry(id, &next, self.common.version())?])?;
@@ -387,7 +393,7 @@ impl TransactionShard {
             current.is_changing = true;
         }
 
-        self.await_commit(appended, Change::To(id.clone(), next), answer, cx);
+        self.await_commit(appended, Change::To(id.clone(), next), response, cx);
         Ok(())
     }
 
@@ -395,12 +401,12 @@ impl TransactionShard {
         &mut self,
         appended: runtime::Appended,
         change: Change,
-        answer: Option<(Token, Answer)>,
+        response: Option<(Token, TransactionResponse)>,
         cx: &Cx<'_>,
     ) {
         self.high_watermark = self.high_watermark.max(appended.high_watermark);
-        let deadline_ms = cx.now.ticks_ms + self.common.config.write_timeout_ms;
-        self.writes.insert(appended.end_offset, Write { change, answer, deadline_ms });
+        let deadline_ms = cx.now.monotonic_ms + self.common.config.write_timeout_ms;
+        self.writes.insert(appended.end_offset, Write { change, response, deadline_ms });
     }
 
     /// Applies a committed write, and responds to its request.
@@ -430,7 +436,7 @@ impl TransactionShard {
             }
         }
 
-        cx.responses.extend(write.answer);
+        cx.responses.extend(write.response);
     }
 
     /// Tries the held requests of an id again.
@@ -443,12 +449,12 @@ impl TransactionShard {
     /// Fails the requests whose writes have timed out. The writes stay pending, since they may still commit.
     fn time_out_writes(&mut self, cx: &mut Cx<'_>) {
         for (offset, write) in self.writes.range_mut(self.timed_out_up_to + 1..) {
-            if write.deadline_ms > cx.now.ticks_ms {
+            if write.deadline_ms > cx.now.monotonic_ms {
                 return;
             }
 
             self.timed_out_up_to = *offset;
-            let late = write.answer.take();
+            let late = write.response.take();
             cx.responses
                 .extend(late.map(|(token, _)| (token, write_error(ErrorCode::REQUEST_TIMED_OUT).into())));
         }
@@ -465,14 +471,14 @@ impl TransactionShard {
 
     /// Issues the order to write a transaction's markers, if it is in PrepareCommit or PrepareAbort.
     fn request_markers(&mut self, id: &Arc<str>, cx: &Cx<'_>) {
-        self.orders.remove(id);
+        self.pending_markers.remove(id);
         let Some(current) = self.transactions.get(id).filter(|current| current.state.is_ending()) else {
             return;
         };
 
-        let number = self.common.order_number();
-        self.orders.insert(id.clone(), number);
-        self.common.order(Order {
+        let number = self.common.next_markers_number();
+        self.pending_markers.insert(id.clone(), number);
+        self.common.queue_markers(PendingMarkers {
             id: id.clone(),
             producer: current.producer,
             outcome: if current.state == State::PrepareCommit { Outcome::Commit } else { Outcome::Abort },
@@ -487,12 +493,12 @@ impl TransactionShard {
     fn arm_timers(&mut self, id: &Arc<str>, state: State, cx: &Cx<'_>) {
         let config = &self.common.config;
         if state == State::Ongoing {
-            self.next_abort_ms.get_or_insert(cx.now.ticks_ms + config.abort_interval_ms);
+            self.next_abort_ms.get_or_insert(cx.now.monotonic_ms + config.abort_interval_ms);
             self.open.insert(id.clone());
         } else {
             self.open.remove(id);
         }
-        self.next_expiry_ms.get_or_insert(cx.now.ticks_ms + config.expiry_interval_ms);
+        self.next_expiry_ms.get_or_insert(cx.now.monotonic_ms + config.expiry_interval_ms);
     }
 
     /// Aborts the transactions that have exceeded their timeout, and returns their ids.
@@ -530,7 +536,7 @@ impl TransactionShard {
         }
 
         if !self.open.is_empty() {
-            self.next_abort_ms = Some(cx.now.ticks_ms + self.common.config.abort_interval_ms);
+            self.next_abort_ms = Some(cx.now.monotonic_ms + self.common.config.abort_interval_ms);
         }
         aborted
     }
@@ -563,7 +569,7 @@ impl TransactionShard {
                     );
 
                     for id in ids {
-                        self.note_expired(id, now_ms);
+                        self.record_expired(id, now_ms);
                         if let Some(current) = self.transactions.get_mut(id) {
                             current.is_changing = true;
                         }
@@ -581,7 +587,7 @@ impl TransactionShard {
         }
 
         if !self.transactions.is_empty() {
-            self.next_expiry_ms = Some(cx.now.ticks_ms + self.common.config.expiry_interval_ms);
+            self.next_expiry_ms = Some(cx.now.monotonic_ms + self.common.config.expiry_interval_ms);
         }
         unused[..unused.len() - left.len()].to_vec()
     }

@@ -14,9 +14,9 @@ use std::sync::atomic::{AtomicI16, AtomicU64};
 use protocol::ErrorCode;
 use tokio::sync::mpsc;
 
-use super::shard::{Answer, Cx, TransactionShard};
+use super::shard::{Cx, TransactionResponse, TransactionShard};
 use super::state::{End, Init, Outcome, Partitions, Producer, State, TransactionVersion};
-use super::{Adding, Order, TransactionConfig, Transactions};
+use super::{Adding, PendingMarkers, TransactionConfig, Transactions};
 use crate::runtime::{Appended, Entry, Now, Shard, ShardLog, StoredRecord, Token};
 
 const CONFIG: TransactionConfig = TransactionConfig {
@@ -67,31 +67,31 @@ struct World {
     common: Arc<Transactions>,
     shard: TransactionShard,
     log: FakeLog,
-    orders: mpsc::UnboundedReceiver<Order>,
+    pending_markers: mpsc::UnboundedReceiver<PendingMarkers>,
     leader_epoch: i32,
     now_ms: i64,
-    responses: HashMap<Token, Answer>,
+    responses: HashMap<Token, TransactionResponse>,
     tokens: u64,
     next_producer_id: i64,
 }
 
 impl World {
     fn new(version: i16) -> Self {
-        let (orders, receiver) = mpsc::unbounded_channel();
+        let (pending_markers, receiver) = mpsc::unbounded_channel();
         let common = Arc::new(Transactions {
             dev_clock: std::sync::OnceLock::new(),
             survivors: std::sync::OnceLock::new(),
             on_loaded_id: std::sync::OnceLock::new(),
             config: CONFIG,
             version: AtomicI16::new(version),
-            next_order: AtomicU64::new(0),
-            orders,
+            markers_counter: AtomicU64::new(0),
+            pending_markers,
         });
         let mut world = Self {
             shard: TransactionShard::new(&common),
             common,
             log: FakeLog::default(),
-            orders: receiver,
+            pending_markers: receiver,
             leader_epoch: 0,
             now_ms: 1_000,
             responses: HashMap::new(),
@@ -124,11 +124,11 @@ impl World {
     }
 
     fn run<R>(&mut self, call: impl FnOnce(&mut TransactionShard, &mut Cx<'_>) -> R) -> R {
-        let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
+        let now = Now { monotonic_ms: self.now_ms, wall_ms: self.now_ms };
         let mut responses = Vec::new();
         let mut cx = Cx { now, leader_epoch: self.leader_epoch, log: &self.log, responses: &mut responses };
         let result = call(&mut self.shard, &mut cx);
-        self.shard.settle(self.log.high_watermark(), &mut cx);
+        self.shard.advance_to(self.log.high_watermark(), &mut cx);
         self.responses.extend(responses);
         result
     }
@@ -156,7 +156,7 @@ impl World {
             self.tokens += 1;
             let token = Token(self.tokens);
             self.run(|shard, cx| request(shard, fresh_id, token, cx));
-            if self.responses.get(&token) != Some(&Answer::NeedsProducerId) {
+            if self.responses.get(&token) != Some(&TransactionResponse::NeedsProducerId) {
                 return token;
             }
             fresh_id = Some(self.fresh_id());
@@ -186,9 +186,9 @@ impl World {
 
     fn answer(&self, token: Token) -> Result<Producer, ErrorCode> {
         match self.responses[&token] {
-            Answer::Done(producer) => Ok(producer),
-            Answer::Refused(error) => Err(error),
-            Answer::NeedsProducerId => panic!("it was asked again"),
+            TransactionResponse::Done(producer) => Ok(producer),
+            TransactionResponse::Rejected(error) => Err(error),
+            TransactionResponse::NeedsProducerId => panic!("it was asked again"),
         }
     }
 
@@ -223,9 +223,9 @@ impl World {
     }
 
     /// Completes the transactions whose orders have been given.
-    fn write_markers(&mut self) -> Vec<Order> {
+    fn write_markers(&mut self) -> Vec<PendingMarkers> {
         let mut written = Vec::new();
-        while let Ok(markers) = self.orders.try_recv() {
+        while let Ok(markers) = self.pending_markers.try_recv() {
             self.run(|shard, cx| shard.finish(&markers, cx)).unwrap();
             written.push(markers);
         }

@@ -14,7 +14,7 @@ pub enum Checked<R> {
     /// call the completion to add the authorization errors to the response.
     Partly(Completion<R>),
     /// The whole request is denied with this response.
-    Refused(R),
+    Rejected(R),
 }
 
 impl<R> Checked<R> {
@@ -26,10 +26,10 @@ impl<R> Checked<R> {
 
 impl<R> Checked<R> {
     /// Runs a synchronous handler unless the request is denied, and returns the complete response.
-    pub fn answer_with(self, handler: impl FnOnce() -> R) -> R {
+    pub fn respond_with(self, handler: impl FnOnce() -> R) -> R {
         match self {
             Self::Allowed => handler(),
-            Self::Refused(response) => response,
+            Self::Rejected(response) => response,
             Self::Partly(complete) => {
                 let mut response = handler();
                 complete(&mut response);

@@ -51,7 +51,7 @@ pub fn topic(overrides: &dyn Overrides, layers: &Layers<'_>, only: Option<&[&str
     let mut entries = Vec::new();
     let is_shown = |key: &&ConfigDef| !key.internal || overrides.get(key.name).is_some();
     let keys = layers.fixed.topic_keys().iter().copied();
-    for key in keys.filter(|key| wanted(key.name, only)).filter(is_shown) {
+    for key in keys.filter(|key| is_requested(key.name, only)).filter(is_shown) {
         let value = layers.resource_value(overrides, key).map(|value| value.to_string());
         let mut synonyms = key.fallbacks.first().map_or_else(Vec::new, |first| layers.synonyms(first.name));
         if overrides.get(key.name).is_some() {
@@ -73,7 +73,7 @@ pub fn broker(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
     let mut entries: Vec<ConfigEntry> = layers
         .fixed
         .keys()
-        .filter(|key| is_listed(key) && wanted(key.name, only))
+        .filter(|key| is_listed(key) && is_requested(key.name, only))
         .map(|key| {
             let value = layers.value(key.name).map(|value| value.to_string());
             broker_entry(key.name, value, layers, layers.synonyms(key.name))
@@ -87,7 +87,7 @@ pub fn broker(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
         let listed = layers.fixed.key(name).is_some_and(is_listed);
         if !listed
             && may_be_shown(name, value)
-            && wanted(name, only)
+            && is_requested(name, only)
             && !others.iter().any(|(other, _)| other == name)
         {
             others.push((name.to_owned(), value.to_owned()));
@@ -110,7 +110,7 @@ pub fn broker(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
 pub fn cluster_default(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
     let mut entries = Vec::new();
     layers.cluster.each(&mut |name, value| {
-        if may_be_shown(name, value) && wanted(name, only) {
+        if may_be_shown(name, value) && is_requested(name, only) {
             let mut synonyms = layers.synonyms(name);
             synonyms.retain(|synonym| synonym.source == ConfigSource::DynamicDefault);
             entries.push(broker_entry(name, Some(value.to_owned()), layers, synonyms));
@@ -154,7 +154,7 @@ fn resource_entries(
     synonyms: impl Fn(&ConfigDef, Option<String>) -> Vec<ConfigSynonym>,
 ) -> Vec<ConfigEntry> {
     let is_shown = |key: &ConfigDef| !key.internal || overrides.get(key.name).is_some();
-    keys.filter(|key| wanted(key.name, only) && is_shown(key))
+    keys.filter(|key| is_requested(key.name, only) && is_shown(key))
         .map(|key| {
             let value = layers.resource_value(overrides, key).as_ref().map(Value::to_string);
             ConfigEntry::new(key.name, Some(key), value.clone(), synonyms(key, value))
@@ -189,7 +189,7 @@ fn append_unknown(
     known: impl Fn(&str) -> bool,
 ) {
     overrides.each(&mut |name, _| {
-        if !known(name) && wanted(name, only) {
+        if !known(name) && is_requested(name, only) {
             let synonym =
                 ConfigSynonym { name: name.to_owned(), value: None, source: ConfigSource::DynamicTopic };
             entries.push(ConfigEntry::new(name, None, None, vec![synonym]));
@@ -209,6 +209,6 @@ pub fn may_be_shown(name: &str, value: &str) -> bool {
     (name.contains('.') && !name.contains('"')) || (is_word && !matches!(value.trim(), "" | "="))
 }
 
-pub(super) fn wanted(name: &str, only: Option<&[&str]>) -> bool {
+pub(super) fn is_requested(name: &str, only: Option<&[&str]>) -> bool {
     only.is_none_or(|names| names.is_empty() || names.contains(&name))
 }

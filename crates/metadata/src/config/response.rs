@@ -20,7 +20,7 @@ use crate::image::{ConfigResource, MetadataImage};
 
 /// Builds the DescribeConfigs response of node `node_id`. `fixed` is the node's static configuration, and
 /// `image` is the current metadata. `levels` returns the name and level of each logger.
-pub fn answer(
+pub fn build(
     image: &MetadataImage,
     node_id: i32,
     fixed: &StaticConfig,
@@ -120,7 +120,7 @@ fn loggers(levels: Vec<(String, String)>, only: Option<&[&str]>) -> Vec<ConfigEn
         synonyms: Vec::new(),
         documentation: None,
     };
-    levels.into_iter().filter(|(name, _)| describe::wanted(name, only)).map(entry).collect()
+    levels.into_iter().filter(|(name, _)| describe::is_requested(name, only)).map(entry).collect()
 }
 
 fn to_wire(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {
@@ -158,8 +158,8 @@ mod tests {
         };
         let request = DescribeConfigsRequest::default().with_resources(vec![resource(16), resource(32)]);
         for (fixed, code) in [(StaticConfig::default(), 0), (zookeeper, 42)] {
-            let answer = answer(&MetadataImage::default(), 1, &fixed, Vec::new, &request);
-            assert!(answer.results.iter().all(|result| result.error_code == code), "{answer:?}");
+            let response = build(&MetadataImage::default(), 1, &fixed, Vec::new, &request);
+            assert!(response.results.iter().all(|result| result.error_code == code), "{response:?}");
         }
     }
 
@@ -178,18 +178,18 @@ mod tests {
             resource(8, "1"),
             resource(3, "x"),
         ]);
-        let answer = answer(&MetadataImage::default(), 1, &StaticConfig::default(), Vec::new, &request);
-        let codes: Vec<i16> = answer.results.iter().map(|result| result.error_code).collect();
+        let response = build(&MetadataImage::default(), 1, &StaticConfig::default(), Vec::new, &request);
+        let codes: Vec<i16> = response.results.iter().map(|result| result.error_code).collect();
         assert_eq!(codes, [3, 17, 42, 0, 0, 0, 42]);
-        let message = answer.results[2].error_message.as_ref().unwrap();
+        let message = response.results[2].error_message.as_ref().unwrap();
         assert_eq!(message.as_str(), "Unexpected broker id, expected 1 or empty string, but received 2");
-        let [entry] = answer.results[4].configs.as_slice() else { panic!("one key was asked for") };
+        let [entry] = response.results[4].configs.as_slice() else { panic!("one key was asked for") };
         assert_eq!((entry.value.as_deref(), entry.config_source, entry.config_type), (Some("1"), 5, 3));
         assert!(entry.read_only && entry.synonyms.is_empty() && entry.documentation.is_none());
         let with_docs = request.with_include_documentation(true);
-        let answer =
-            super::answer(&MetadataImage::default(), 1, &StaticConfig::default(), Vec::new, &with_docs);
-        let documentation = answer.results[4].configs[0].documentation.as_ref().unwrap();
+        let response =
+            super::build(&MetadataImage::default(), 1, &StaticConfig::default(), Vec::new, &with_docs);
+        let documentation = response.results[4].configs[0].documentation.as_ref().unwrap();
         assert_eq!(documentation.as_str(), "Default number of partitions for new topics.");
     }
 }

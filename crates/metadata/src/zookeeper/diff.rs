@@ -124,16 +124,16 @@ pub fn data(
     Ok(records.into())
 }
 
-/// Compares `names`, the children of the znode at `folder`, with the image.
+/// Compares `names`, the children of the znode at `parent`, with the image.
 ///
 /// The caller is asked to reread every broker registration, because a broker that has restarted has the same
 /// znode name but a new epoch.
-pub fn children(image: &MetadataImage, folder: &str, names: &[&str]) -> Difference {
+pub fn children(image: &MetadataImage, parent: &str, names: &[&str]) -> Difference {
     let known: BTreeSet<&str> = names.iter().copied().collect();
     let mut difference = Difference::default();
     let mut read: Vec<&str> = known.iter().copied().collect();
 
-    match folder {
+    match parent {
         "/brokers/ids" => {
             let gone =
                 image.cluster.brokers.values().filter(|broker| !known.contains(&*broker.id.to_string()));
@@ -148,7 +148,7 @@ pub fn children(image: &MetadataImage, folder: &str, names: &[&str]) -> Differen
         _ => {}
     }
 
-    difference.read.extend(read.into_iter().map(|name| format!("{folder}/{name}")));
+    difference.read.extend(read.into_iter().map(|name| format!("{parent}/{name}")));
     difference
 }
 

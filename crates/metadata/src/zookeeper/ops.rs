@@ -74,7 +74,7 @@ pub fn ops(delta: &MetadataDelta, writer: &Writer<'_>) -> Vec<Vec<Op>> {
     for deleted in delta.changes.topics_deleted.values() {
         match writer.deletion {
             Deletion::Complete => topics::delete(&deleted.0, &mut ops),
-            Deletion::Begin => ops.create_folder(format!("/admin/delete_topics/{}", deleted.0.name)),
+            Deletion::Begin => ops.create_parent(format!("/admin/delete_topics/{}", deleted.0.name)),
         }
     }
 
@@ -145,7 +145,7 @@ impl Ops<'_> {
         self.list.push(Op::Create { path, data });
     }
 
-    fn create_folder(&mut self, path: impl Into<String>) {
+    fn create_parent(&mut self, path: impl Into<String>) {
         self.create(path.into(), Bytes::new());
     }
 

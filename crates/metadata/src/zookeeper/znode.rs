@@ -49,7 +49,7 @@ use crate::replay::ReplayError;
 ///
 /// Apache Kafka also creates `/latest_producer_id_block`, with null data. A ZooKeeper client that cannot
 /// write null must not create this znode until the first block is allocated: see [`ProducerIdBlockZnode`].
-pub const FOLDERS: [&str; 16] = [
+pub const PARENT_PATHS: [&str; 16] = [
     "/admin",
     "/admin/delete_topics",
     "/brokers",

@@ -18,7 +18,7 @@ const LOGS: [&str; 4] = [
     "3.9.2-kraft-static-metadata-node1",
 ];
 
-fn folder(name: &str) -> PathBuf {
+fn dir(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name)
 }
 
@@ -39,10 +39,10 @@ fn read(file: &Path) -> Vec<(i64, i32, Option<Record>)> {
     found
 }
 
-/// The image from the log in `folder`, with the records below the offset `end`.
-fn image_of_log(folder: &Path, end: i64) -> MetadataImage {
+/// The image from the log in `dir`, with the records below the offset `end`.
+fn image_of_log(dir: &Path, end: i64) -> MetadataImage {
     let mut loader = Loader::new(MetadataImage::empty());
-    for (offset, epoch, record) in read(&folder.join("00000000000000000000.log")) {
+    for (offset, epoch, record) in read(&dir.join("00000000000000000000.log")) {
         if offset >= end {
             break;
         }
@@ -66,8 +66,8 @@ fn image_of_snapshot(file: &Path) -> MetadataImage {
 fn kafkas_snapshots_and_logs_load_to_the_same_image() {
     let mut compared = 0;
     for name in LOGS {
-        let folder = folder(name);
-        for entry in fs::read_dir(&folder).unwrap() {
+        let dir = dir(name);
+        for entry in fs::read_dir(&dir).unwrap() {
             let path = entry.unwrap().path();
             let file = path.file_name().unwrap().to_str().unwrap().to_owned();
             let Some((end, _)) = file.strip_suffix(".checkpoint").and_then(|id| id.split_once('-')) else {
@@ -77,7 +77,7 @@ fn kafkas_snapshots_and_logs_load_to_the_same_image() {
             if end == 0 {
                 continue;
             }
-            let (log, snapshot) = (image_of_log(&folder, end), image_of_snapshot(&path));
+            let (log, snapshot) = (image_of_log(&dir, end), image_of_snapshot(&path));
             assert_eq!(log.features, snapshot.features, "{name} {file}");
             assert_eq!(log.cluster, snapshot.cluster, "{name} {file}");
             assert_eq!(log.topics, snapshot.topics, "{name} {file}");
@@ -92,7 +92,7 @@ fn kafkas_snapshots_and_logs_load_to_the_same_image() {
 #[test]
 fn images_of_kafkas_logs_round_trip_through_snapshot_records() {
     for name in LOGS {
-        let image = image_of_log(&folder(name), i64::MAX);
+        let image = image_of_log(&dir(name), i64::MAX);
         let mut delta = MetadataDelta::new(MetadataImage::empty());
         delta.replay_all(&snapshot::records(&image)).unwrap();
         assert!(delta.after().same_metadata(&image), "{name}");
@@ -101,7 +101,7 @@ fn images_of_kafkas_logs_round_trip_through_snapshot_records() {
 
 #[test]
 fn metadata_log_of_a_cleanly_stopped_kafka_node_loads_with_the_expected_contents() {
-    let image = image_of_log(&folder("4.1.2-kraft-clean"), i64::MAX);
+    let image = image_of_log(&dir("4.1.2-kraft-clean"), i64::MAX);
     assert_eq!(image.features.metadata_version().0, 27);
     let names: Vec<&str> = image.topics.iter().map(|topic| topic.name.as_str()).collect();
     for name in ["plain", "codecs", "bytes", "times", "compacted", "deleted", "txn", "appendtime", "empty"] {

@@ -49,7 +49,7 @@ fn base_tree() -> Tree {
         "/kafka-acl-extended-changes",
     ];
     let create = |path: &str| Op::Create { path: path.to_owned(), data: Bytes::new() };
-    tree.apply(&FOLDERS.into_iter().chain(others).map(create).collect::<Vec<_>>()).unwrap();
+    tree.apply(&PARENT_PATHS.into_iter().chain(others).map(create).collect::<Vec<_>>()).unwrap();
     tree
 }
 
@@ -72,8 +72,8 @@ fn multis(tree: &Tree, before: &MetadataImage, after: &MetadataImage) -> Vec<Vec
 /// Does what the controller's store does: it corrects a multi until ZooKeeper takes it.
 fn send(tree: &mut Tree, mut multi: Vec<Op>) {
     while let Err((at, error)) = tree.apply(&multi) {
-        let refused = multi[at].clone();
-        assert!(op::correct(&mut multi, at, error), "{error}: {refused:?}");
+        let rejection = multi[at].clone();
+        assert!(op::correct(&mut multi, at, error), "{error}: {rejection:?}");
     }
 }
 

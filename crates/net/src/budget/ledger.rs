@@ -113,7 +113,7 @@ impl Ledger {
     }
 
     /// Reserves memory for a request in `holding`. Returns false if the request was queued instead.
-    pub(super) fn ask(&mut self, holding: &mut Holding, size: usize, waker: &Waker) -> bool {
+    pub(super) fn reserve(&mut self, holding: &mut Holding, size: usize, waker: &Waker) -> bool {
         let Holding { connection, client, .. } = *holding;
         let more = size.saturating_sub(holding.bytes);
         let waiter = Waiter { connection, client, size, more, waker: waker.clone() };

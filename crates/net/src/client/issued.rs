@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use security::jaas::JaasEntry;
-use security::sasl::client::{ClientLogin, parse_token_answer, token_end_ms};
+use security::sasl::client::{ClientLogin, parse_token_response, token_end_ms};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -291,9 +291,9 @@ impl TokenCache {
 
         let begun = Instant::now();
         let mut backoff = backoff.clone();
-        let answer = loop {
+        let response = loop {
             match endpoint.post(authorization, &form).await {
-                Ok(answer) => break answer,
+                Ok(response) => break response,
                 Err(error) => {
                     let pause = backoff.pause_without_jitter();
                     if !error.is_retriable || begun.elapsed() + pause >= backoff.max() {
@@ -304,7 +304,7 @@ impl TokenCache {
             }
         };
 
-        parse_token_answer(&answer)
+        parse_token_response(&response)
             .ok_or_else(|| format!("the response from {endpoint:?} has no access_token or id_token"))
     }
 }
@@ -412,8 +412,8 @@ mod tests {
         let (mut socket, _) = server.accept().await.unwrap();
         assert!(socket.read(&mut [0; 4096]).await.unwrap() > 0);
         let body = r#"{"access_token": "late", "expires_in": 3600}"#;
-        let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        socket.write_all(answer.as_bytes()).await.unwrap();
+        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        socket.write_all(response.as_bytes()).await.unwrap();
         assert_eq!(issuer.login().await.unwrap().begin("", 0).1, b"n,,\x01auth=Bearer late\x01\x01");
     }
 }

@@ -229,10 +229,10 @@ impl Caller for Transport {
     async fn call(&mut self, request: Outgoing) -> Result<Bytes, ClientError> {
         let (key, version) = (request.key, request.version);
         let frame = request.finish().ok_or(ClientError::Disconnected)?;
-        let answer = round_trip(self, frame).await.map_err(|error| lost(&error))?;
-        let header = parse_response_header(key, version, &answer);
+        let response = round_trip(self, frame).await.map_err(|error| lost(&error))?;
+        let header = parse_response_header(key, version, &response);
         let (_, start) = header.map_err(|error| ClientError::Malformed { key, reason: error.to_string() })?;
-        Ok(answer.slice(start..))
+        Ok(response.slice(start..))
     }
 }
 
@@ -244,21 +244,21 @@ async fn round_trip(transport: &mut Transport, frame: Frame) -> io::Result<Bytes
     expect_no_tls(&size.to_be_bytes())?;
     let size = usize::try_from(size).ok().filter(|size| *size <= MAX_RESPONSE_BYTES);
     let size = size.ok_or_else(|| io::Error::other("invalid answer"))?;
-    let mut answer = Vec::new();
-    transport.take(size as u64).read_to_end(&mut answer).await?;
-    if answer.len() < size { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(answer.into()) }
+    let mut response = Vec::new();
+    transport.take(size as u64).read_to_end(&mut response).await?;
+    if response.len() < size { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(response.into()) }
 }
 
 /// Re-authentication on a connection in use. The responses to earlier requests arrive first.
 impl<W: AsyncWrite + Unpin + Send> Caller for RequestWriter<'_, W> {
     async fn call(&mut self, request: Outgoing) -> Result<Bytes, ClientError> {
         let (key, version) = (request.key, request.version);
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let frame = request.finish().ok_or(ClientError::Disconnected)?;
         let queued =
-            Queued { frame, awaited: Awaited::Answer(Waiting { key, version, deadline: None, reply }) };
+            Queued { frame, awaited: Awaited::Response(Waiting { key, version, deadline: None, reply }) };
         self.send(queued).await.map_err(|_| ClientError::Disconnected)?;
-        answer.await.unwrap_or(Err(ClientError::Disconnected))
+        response.await.unwrap_or(Err(ClientError::Disconnected))
     }
 }
 
@@ -284,13 +284,13 @@ async fn log_in(
     let mechanism = login.mechanism();
     let handshake =
         SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(mechanism.name()));
-    let answer = within(timeout, request(caller, client_id, HANDSHAKE_VERSION, &handshake)).await?;
-    if answer.error_code == ErrorCode::ILLEGAL_SASL_STATE.code() {
+    let response = within(timeout, request(caller, client_id, HANDSHAKE_VERSION, &handshake)).await?;
+    if response.error_code == ErrorCode::ILLEGAL_SASL_STATE.code() {
         let reason = "the listener has no SASL. Set security.protocol=PLAINTEXT or SSL";
         return Err(ClientError::Authentication(reason.to_owned()));
     }
-    if answer.error_code != 0 {
-        let there: Vec<&str> = answer.mechanisms.iter().map(|name| &**name).collect();
+    if response.error_code != 0 {
+        let there: Vec<&str> = response.mechanisms.iter().map(|name| &**name).collect();
         let reason = format!(
             "the server does not enable the SASL mechanism {mechanism}. Enabled mechanisms: {}",
             there.join(", ")
@@ -305,13 +305,14 @@ async fn log_in(
     let mut lifetime_ms = 0;
     while let Some(bytes) = message {
         let authenticate = SaslAuthenticateRequest::default().with_auth_bytes(bytes.into());
-        let answer = within(timeout, request(caller, client_id, AUTHENTICATE_VERSION, &authenticate)).await?;
-        if answer.error_code != 0 {
-            let reason = answer.error_message.as_deref().unwrap_or(ErrorCode(answer.error_code).name());
+        let response =
+            within(timeout, request(caller, client_id, AUTHENTICATE_VERSION, &authenticate)).await?;
+        if response.error_code != 0 {
+            let reason = response.error_message.as_deref().unwrap_or(ErrorCode(response.error_code).name());
             return Err(ClientError::Authentication(reason.to_owned()));
         }
-        lifetime_ms = answer.session_lifetime_ms;
-        message = exchange.answer(&answer.auth_bytes).map_err(ClientError::Authentication)?;
+        lifetime_ms = response.session_lifetime_ms;
+        message = exchange.respond(&response.auth_bytes).map_err(ClientError::Authentication)?;
     }
     Ok(SessionEnd::after(lifetime_ms))
 }
@@ -325,8 +326,8 @@ async fn request<Q: Request + Encodable>(
     let malformed = |reason: String| ClientError::Malformed { key: Q::KEY, reason };
     let mut outgoing = Outgoing::new(Q::KEY, version, client_id);
     request.encode(outgoing.out(), version).map_err(|error| malformed(error.to_string()))?;
-    let answer = caller.call(outgoing).await?;
-    guard::decode_response::<Q>(version, answer).map_err(|error| malformed(error.to_string()))
+    let response = caller.call(outgoing).await?;
+    guard::decode_response::<Q>(version, response).map_err(|error| malformed(error.to_string()))
 }
 
 /// Re-authenticates an open connection.

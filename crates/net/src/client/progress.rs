@@ -38,7 +38,7 @@ impl Progress {
     }
 
     /// Records that bytes have arrived.
-    pub(super) fn note(&self) {
+    pub(super) fn record(&self) {
         if let Some(received_at) = &self.received_at {
             received_at.send_replace(Instant::now());
         }
@@ -99,7 +99,7 @@ mod tests {
         let response = async {
             for _ in 0..3 {
                 tokio::time::sleep(Duration::from_secs(8)).await;
-                progress.note();
+                progress.record();
             }
             std::future::pending::<()>().await;
         };

@@ -82,7 +82,7 @@ impl Connection {
         let (stream, session) = login::secure(stream, host, limits).await?;
 
         let mut connection = Self::on(stream, link, session, limits.clone());
-        connection.versions = Arc::new(within(limits.connect_timeout, connection.ask_versions()).await?);
+        connection.versions = Arc::new(within(limits.connect_timeout, connection.request_versions()).await?);
         Ok(connection)
     }
 }

@@ -47,7 +47,7 @@ impl<S: Service> Connection<S> {
         tokio::select! {
             biased;
             passed = gate.pass(self.stream.socket()) => Ok(passed?),
-            () = cancelled => Err(End::Refused("the node is stopping".to_owned())),
+            () = cancelled => Err(End::Rejected("the node is stopping".to_owned())),
         }
     }
 }

@@ -32,7 +32,7 @@ impl<S: Service> Connection<S> {
 
         // Discard the pauses that `hold` has queued, and complete the parked requests.
         self.parked.truncate(self.parked.len() - self.holds);
-        self.pending().filter_map(|resources| resources.wait.as_ref()).for_each(|wait| wait.answer_now());
+        self.pending().filter_map(|resources| resources.wait.as_ref()).for_each(|wait| wait.respond_now());
         // No cancellation is needed, because the recall has its own timeout.
         let mut never = Cancellation::of(CancellationToken::new());
         while !self.parked.is_empty() {

@@ -73,7 +73,7 @@ impl<S: Service> Connection<S> {
             }
         } else {
             if self.granted < frame {
-                if !self.frames.ask(frame, cx.waker()) {
+                if !self.frames.reserve(frame, cx.waker()) {
                     return Ok(false);
                 }
                 self.granted = frame;

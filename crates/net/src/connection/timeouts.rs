@@ -83,7 +83,7 @@ impl Timeouts {
 
     /// Restarts the timeout for parked requests and unsent responses, after a parked request has completed or
     /// all responses have been sent.
-    pub(super) fn answered(&mut self) {
+    pub(super) fn responded(&mut self) {
         self.retained_since = None;
     }
 
@@ -108,7 +108,7 @@ impl Timeouts {
     }
 
     /// Returns the reason to end the connection, if its parked requests or responses have taken too long.
-    pub(super) fn check_kept(&mut self, now: Instant, held: Option<Held>) -> Result<(), &'static str> {
+    pub(super) fn check_retained(&mut self, now: Instant, held: Option<Held>) -> Result<(), &'static str> {
         keep_to_schedule(&mut self.retained_since, self.limit, now, held)
     }
 }

@@ -75,11 +75,11 @@ fn beside(path: &str, mut relative: &str) -> String {
     fn parent(path: &str) -> &str {
         path.rsplit_once('/').map_or("", |(parent, _)| parent)
     }
-    let mut folder = parent(path);
+    let mut dir = parent(path);
     while let Some((step @ ("." | ".."), rest)) = relative.split_once('/') {
-        (folder, relative) = (if step == ".." { parent(folder) } else { folder }, rest);
+        (dir, relative) = (if step == ".." { parent(dir) } else { dir }, rest);
     }
-    format!("{folder}/{relative}")
+    format!("{dir}/{relative}")
 }
 
 #[cfg(test)]

@@ -14,31 +14,31 @@ use tokio::net::TcpStream;
 use crate::transport::Transport;
 
 /// Serves the HTTP clients that connect to a Kafka listener.
-pub trait Site: Send + Sync {
+pub trait HttpHandler: Send + Sync {
     /// Takes over a connection, which then no longer counts toward the listener's connection quotas.
-    fn welcome(&self, visit: Visit);
+    fn serve(&self, connection: HttpConnection);
 }
 
 /// A connection whose client speaks HTTP.
-pub struct Visit {
+pub struct HttpConnection {
     transport: Transport,
     /// The bytes read before HTTP was detected. They are replayed to the reader, which has consumed `taken`
     /// of them.
     received: Vec<u8>,
     taken: usize,
-    visitor: Visitor,
+    peer: HttpPeer,
 }
 
-/// The peer and local addresses of a [`Visit`].
+/// The peer and local addresses of a [`HttpConnection`].
 #[derive(Clone, Copy, Debug)]
-pub struct Visitor {
+pub struct HttpPeer {
     /// The address of the client.
     pub peer: SocketAddr,
     /// The local address that the client connected to.
     pub local: SocketAddr,
 }
 
-impl Visitor {
+impl HttpPeer {
     /// Returns whether the client has one of this machine's own addresses.
     pub fn is_local(&self) -> bool {
         let ip = self.peer.ip().to_canonical();
@@ -61,7 +61,7 @@ impl Visitor {
     }
 }
 
-impl Visit {
+impl HttpConnection {
     /// Wraps a socket from which nothing has been read yet.
     pub fn new(socket: TcpStream) -> io::Result<Self> {
         socket.set_nodelay(true)?;
@@ -70,13 +70,13 @@ impl Visit {
 
     pub(crate) fn after(received: Vec<u8>, transport: Transport) -> io::Result<Self> {
         let visitor =
-            Visitor { peer: transport.socket().peer_addr()?, local: transport.socket().local_addr()? };
-        Ok(Self { transport, received, taken: 0, visitor })
+            HttpPeer { peer: transport.socket().peer_addr()?, local: transport.socket().local_addr()? };
+        Ok(Self { transport, received, taken: 0, peer: visitor })
     }
 
     /// Returns the peer and local addresses.
-    pub fn visitor(&self) -> Visitor {
-        self.visitor
+    pub fn peer(&self) -> HttpPeer {
+        self.peer
     }
 
     /// Returns whether the client has closed the connection, or at least its sending side.
@@ -100,7 +100,7 @@ pub fn is_http(first: [u8; 4]) -> bool {
     [b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI", b"PATC", b"TRAC", b"QUER"].contains(&&first)
 }
 
-impl AsyncRead for Visit {
+impl AsyncRead for HttpConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -117,7 +117,7 @@ impl AsyncRead for Visit {
     }
 }
 
-impl AsyncWrite for Visit {
+impl AsyncWrite for HttpConnection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.transport).poll_write(cx, bytes)
     }

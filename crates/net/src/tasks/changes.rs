@@ -13,7 +13,7 @@ static NEWS: Notify = Notify::const_new();
 
 /// Wakes the waiters. Call this after the change, or while holding the lock on the changed state.
 #[inline]
-pub fn tell() {
+pub fn notify() {
     if READERS.load(Ordering::SeqCst) > 0 {
         NEWS.notify_waiters();
     }

@@ -52,11 +52,11 @@ mod tests {
     #[test]
     fn only_small_regular_files_are_read() {
         let dir = tempfile::tempdir().unwrap();
-        let (folder, path) = (dir.path().to_str().unwrap(), format!("{}/store", dir.path().display()));
+        let (directory, path) = (dir.path().to_str().unwrap(), format!("{}/store", dir.path().display()));
         fs::write(&path, "key").unwrap();
         assert_eq!(read_small_file(&path).unwrap(), b"key");
         File::create(&path).unwrap().set_len(MAX_FILE_BYTES + 1).unwrap();
         assert_eq!(read_small_file(&path).unwrap_err().to_string(), "it is larger than 8 MiB");
-        assert_eq!(read_small_file(folder).unwrap_err().to_string(), "it is not a regular file");
+        assert_eq!(read_small_file(directory).unwrap_err().to_string(), "it is not a regular file");
     }
 }

@@ -103,7 +103,7 @@ mod tests {
 
     #[tokio::test]
     async fn silent_address_does_not_hide_the_next_one() {
-        let (silent, _kept) = silent_address().await;
+        let (silent, _retained) = silent_address().await;
         let listener = Listener::bind("127.0.0.1", 0).await.unwrap();
 
         let (stream, _) = connect_to_any(vec![silent, listener.address()], pending).await.unwrap();
@@ -113,7 +113,7 @@ mod tests {
 
     #[tokio::test]
     async fn name_is_resolved_again_while_its_address_is_silent() {
-        let (silent, _kept) = silent_address().await;
+        let (silent, _retained) = silent_address().await;
         let listener = Listener::bind("127.0.0.1", 0).await.unwrap();
 
         let (stream, _) = connect_to_any(vec![silent], || ready(Ok(vec![listener.address()]))).await.unwrap();

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use minikafka_net::tasks::Tasks;
 use minikafka_net::{
-    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, EarlyResponse, Kept, Listener, ListenerQuota,
-    MemoryBudget, Outbox, ProcessMemory, QuotaSettings, Reception, RequestOutcome, Service,
+    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, ConnectionSetup, EarlyResponse, Listener,
+    ListenerQuota, MemoryBudget, Outbox, ProcessMemory, QuotaSettings, RequestOutcome, RetainedMemory,
+    Service,
 };
 use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
@@ -40,7 +41,7 @@ struct Fetch {
 }
 
 impl EarlyResponse for Fetch {
-    fn answer_now(&self) {
+    fn respond_now(&self) {
         self.ended.cancel();
     }
 
@@ -54,12 +55,12 @@ impl EarlyResponse for Fetch {
     }
 }
 
-impl Reception for Echo {
-    fn open(&self, _info: &ConnectionInfo) -> Kept {
-        Kept::default()
+impl ConnectionSetup for Echo {
+    fn open(&self, _info: &ConnectionInfo) -> RetainedMemory {
+        RetainedMemory::default()
     }
 
-    fn logged_in(&self, _kept: &mut Kept, _principal: &Arc<Principal>) {}
+    fn logged_in(&self, _retained: &mut RetainedMemory, _principal: &Arc<Principal>) {}
 
     fn credentials(&self) -> &dyn Credentials {
         self
@@ -75,16 +76,16 @@ impl Credentials for Echo {
 
 impl Service for Echo {
     /// The memory that the last request keeps.
-    type ConnectionState = Kept;
+    type ConnectionState = RetainedMemory;
 
-    fn call(&self, kept: &mut Kept, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
-        *kept = Kept { bytes: frame.len(), wait: None, has_records: frame.starts_with(b"wr") };
+    fn call(&self, retained: &mut RetainedMemory, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
+        *retained = RetainedMemory { bytes: frame.len(), wait: None, has_records: frame.starts_with(b"wr") };
         if frame.starts_with(b"w") {
             return RequestOutcome::Pending(Box::pin(std::future::pending()));
         }
         if frame.starts_with(b"f") {
             let fetch = Arc::new(Fetch::default());
-            kept.wait = Some(fetch.clone());
+            retained.wait = Some(fetch.clone());
             return RequestOutcome::Exclusive(Box::pin(async move {
                 fetch.ended.cancelled().await;
                 let mut out = Outbox::new();
@@ -102,15 +103,15 @@ impl Service for Echo {
             _ => out.buffer().extend_from_slice(frame),
         }
         out.end_frame(mark);
-        RequestOutcome::Answered
+        RequestOutcome::Responded
     }
 
     fn may_overtake(&self, frame: &[u8]) -> bool {
         frame.starts_with(b"w")
     }
 
-    fn kept(&self, kept: &mut Kept) -> Kept {
-        std::mem::take(kept)
+    fn retained(&self, retained: &mut RetainedMemory) -> RetainedMemory {
+        std::mem::take(retained)
     }
 }
 
@@ -160,9 +161,9 @@ impl Server {
     async fn echoes(&self, bytes: usize) -> bool {
         let (mut stream, request) = (self.connect(0).await, frame(&vec![b'y'; bytes]));
         let (mut from, mut to) = stream.split();
-        let mut answer = vec![0; request.len()];
-        let both = async { tokio::join!(to.write_all(&request), from.read_exact(&mut answer)) };
-        matches!(timeout(SOON, both).await, Ok((Ok(()), Ok(_)))) && answer == request
+        let mut response = vec![0; request.len()];
+        let both = async { tokio::join!(to.write_all(&request), from.read_exact(&mut response)) };
+        matches!(timeout(SOON, both).await, Ok((Ok(()), Ok(_)))) && response == request
     }
 
     async fn wait_for_connections(&self, count: usize) {
@@ -181,8 +182,8 @@ fn frame(bytes: &[u8]) -> Vec<u8> {
 
 async fn is_served(stream: &mut TcpStream) -> bool {
     let _ = stream.write_all(&frame(b"e")).await;
-    let mut answer = [0; 5];
-    timeout(SOON, stream.read_exact(&mut answer)).await.unwrap().is_ok()
+    let mut response = [0; 5];
+    timeout(SOON, stream.read_exact(&mut response)).await.unwrap().is_ok()
 }
 
 async fn is_closed(stream: &mut TcpStream) -> bool {
@@ -458,9 +459,9 @@ async fn request_does_not_time_out_while_queued_behind_a_parked_request() {
 }
 
 async fn answer_of_fetch(stream: &mut TcpStream) -> Vec<u8> {
-    let mut answer = vec![0; 8];
-    timeout(SOON, stream.read_exact(&mut answer)).await.unwrap().unwrap();
-    answer.split_off(4)
+    let mut response = vec![0; 8];
+    timeout(SOON, stream.read_exact(&mut response)).await.unwrap().unwrap();
+    response.split_off(4)
 }
 
 #[tokio::test]

@@ -59,9 +59,9 @@ async fn serve(mut stream: TcpStream, kind: Peer) {
         stream.read_exact(&mut frame).await.unwrap();
         let header = RequestHeader::parse(&frame).unwrap();
         let id = header.correlation_id;
-        let mut answer = BytesMut::new();
+        let mut response = BytesMut::new();
         if header.api_key == ApiKey::API_VERSIONS {
-            api_versions(&header, kind, &mut answer);
+            api_versions(&header, kind, &mut response);
         } else {
             let id = if matches!(kind, Peer::Confused) { id + 1 } else { id };
             match kind {
@@ -73,11 +73,11 @@ async fn serve(mut stream: TcpStream, kind: Peer) {
                 Peer::Ends => return,
                 _ => {}
             }
-            put_response_header(header.api_key, header.api_version, id, &mut answer);
-            answer.put_slice(&frame[header.body_start..]);
+            put_response_header(header.api_key, header.api_version, id, &mut response);
+            response.put_slice(&frame[header.body_start..]);
         }
-        stream.write_i32(answer.len() as i32).await.unwrap();
-        stream.write_all(&answer).await.unwrap();
+        stream.write_i32(response.len() as i32).await.unwrap();
+        stream.write_all(&response).await.unwrap();
     }
 }
 
@@ -214,10 +214,10 @@ async fn timed_out_request_is_not_delivered_later() {
         let size = stream.read_i32().await.unwrap();
         let mut frame = vec![0; size as usize];
         stream.read_exact(&mut frame).await.unwrap();
-        let mut answer = BytesMut::new();
-        api_versions(&RequestHeader::parse(&frame).unwrap(), Peer::Silent, &mut answer);
-        stream.write_i32(answer.len() as i32).await.unwrap();
-        stream.write_all(&answer).await.unwrap();
+        let mut response = BytesMut::new();
+        api_versions(&RequestHeader::parse(&frame).unwrap(), Peer::Silent, &mut response);
+        stream.write_i32(response.len() as i32).await.unwrap();
+        stream.write_all(&response).await.unwrap();
         stream
     });
     let limits =

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use minikafka_net::tasks::Tasks;
 use minikafka_net::{
-    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, FileRange, Listener, MemoryBudget, Outbox,
-    QuotaSettings, Reception, RequestOutcome, Service,
+    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, ConnectionSetup, FileRange, Listener,
+    MemoryBudget, Outbox, QuotaSettings, RequestOutcome, Service,
 };
 use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
@@ -32,7 +32,7 @@ struct Echo {
     file_len: usize,
 }
 
-impl Reception for Echo {
+impl ConnectionSetup for Echo {
     fn open(&self, _info: &ConnectionInfo) {}
 
     fn logged_in(&self, _session: &mut (), _principal: &Arc<Principal>) {}
@@ -62,25 +62,25 @@ impl Service for Echo {
         match frame.first() {
             Some(b'c') => {
                 put(out, &[count]);
-                RequestOutcome::Answered
+                RequestOutcome::Responded
             }
             Some(letter @ (b's' | b'X')) => {
                 let copy = frame.to_vec();
-                let answer = Box::pin(async move {
+                let response = Box::pin(async move {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                     let mut out = Outbox::new();
                     put(&mut out, &copy);
                     Some(out)
                 });
                 if *letter == b's' {
-                    RequestOutcome::Pending(answer)
+                    RequestOutcome::Pending(response)
                 } else {
-                    RequestOutcome::Exclusive(answer)
+                    RequestOutcome::Exclusive(response)
                 }
             }
             Some(b'e') => {
                 put(out, frame);
-                RequestOutcome::Answered
+                RequestOutcome::Responded
             }
             Some(b'w') => {
                 let copy = frame.to_vec();
@@ -97,7 +97,7 @@ impl Service for Echo {
                 out.push_file(FileRange { file: self.file.clone(), position: 0, len: self.file_len });
                 out.buffer().extend_from_slice(b"!");
                 out.end_frame(mark);
-                RequestOutcome::Answered
+                RequestOutcome::Responded
             }
             Some(letter @ (b'p' | b'q')) => {
                 let (copy, fails, mut go) = (frame.to_vec(), *letter == b'q', self.go.subscribe());
@@ -117,14 +117,14 @@ impl Service for Echo {
             }
             Some(b'l') => {
                 put(out, frame);
-                RequestOutcome::Answered
+                RequestOutcome::Responded
             }
             Some(b'g') => {
                 self.go.send_replace(true);
                 put(out, frame);
-                RequestOutcome::Answered
+                RequestOutcome::Responded
             }
-            Some(b'n') => RequestOutcome::Unanswered,
+            Some(b'n') => RequestOutcome::NoResponse,
             _ => RequestOutcome::Close("told to".to_owned()),
         }
     }
@@ -290,8 +290,8 @@ async fn deferred_request_blocks_later_ones_until_it_is_handled() {
     assert_eq!(read_frame(&mut stream).await.unwrap(), b"w0");
     assert_eq!(service.count.load(Ordering::Relaxed), 2, "the next one waits");
     service.go.send_replace(true);
-    for answer in [b"l1", b"e2", b"l3"] {
-        assert_eq!(read_frame(&mut stream).await.unwrap(), answer);
+    for response in [b"l1", b"e2", b"l3"] {
+        assert_eq!(read_frame(&mut stream).await.unwrap(), response);
     }
 }
 

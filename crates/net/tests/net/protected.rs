@@ -11,8 +11,8 @@ use minikafka_net::client::{ClientError, ClientLimits, ClientSecurity, Connectio
 use minikafka_net::tasks::Tasks;
 use minikafka_net::tls::{TlsListener, TlsSettings};
 use minikafka_net::{
-    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, FileRange, Listener, MemoryBudget, Outbox,
-    Protection, QuotaSettings, Reception, RequestOutcome, SaslListener, Service,
+    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, ConnectionSetup, FileRange, Listener,
+    MemoryBudget, Outbox, Protection, QuotaSettings, RequestOutcome, SaslListener, Service,
 };
 use protocol::Principal;
 use protocol::api_versions::{FeatureLevels, put_api_versions};
@@ -38,7 +38,7 @@ struct Files {
     len: usize,
 }
 
-impl Reception for Files {
+impl ConnectionSetup for Files {
     fn open(&self, info: &ConnectionInfo) -> Arc<Principal> {
         info.principal.clone()
     }
@@ -65,20 +65,20 @@ impl Service for Files {
         let header = HeaderView::parse(frame).unwrap();
         let (key, version, id) = (header.api_key, header.api_version, header.correlation_id);
         let mark = out.begin_frame();
-        let mut answer = BytesMut::new();
+        let mut response = BytesMut::new();
         if key == ApiKey::API_VERSIONS {
             let broker = protocol::versions::Listener::Broker;
-            put_api_versions(broker, version, id, |_| true, &FeatureLevels::default(), &mut answer);
-            out.buffer().extend_from_slice(&answer);
+            put_api_versions(broker, version, id, |_| true, &FeatureLevels::default(), &mut response);
+            out.buffer().extend_from_slice(&response);
         } else {
-            put_response_header(key, version, id, &mut answer);
-            out.buffer().extend_from_slice(&answer);
+            put_response_header(key, version, id, &mut response);
+            out.buffer().extend_from_slice(&response);
             out.buffer().extend_from_slice(format!("{who} ").as_bytes());
             out.push_file(FileRange { file: self.file.clone(), position: 0, len: self.len });
             out.buffer().extend_from_slice(b" end");
         }
         out.end_frame(mark);
-        RequestOutcome::Answered
+        RequestOutcome::Responded
     }
 }
 
@@ -125,7 +125,7 @@ fn sasl(max_session_ms: Option<i64>) -> SaslListener {
     let entry = parse_entry(&format!("{PLAIN} required user_ann=\"pw\";")).unwrap();
     let way = ServerMechanism::Plain(PlainUsers::of(&[entry]));
     SaslListener {
-        rules: Arc::new(SaslRules { offers: vec![Offer { way, max_session_ms }] }),
+        rules: Arc::new(SaslRules { offers: vec![Offer { mechanism: way, max_session_ms }] }),
         failure_delay: Duration::from_millis(20),
         max_message_bytes: 1 << 20,
     }
@@ -152,8 +152,8 @@ async fn open(port: u16, keys: &[(&str, &str)]) -> Result<Connection, ClientErro
 
 /// Asks for the file, and returns the name by which the server knows this client.
 async fn ask(connection: &Connection, server: &Server) -> String {
-    let answer = connection.call(ApiKey::METADATA, 1, &[0; 4]).await.unwrap();
-    let (name, rest) = answer.split_at(answer.len() - server.content.len() - " end".len());
+    let response = connection.call(ApiKey::METADATA, 1, &[0; 4]).await.unwrap();
+    let (name, rest) = response.split_at(response.len() - server.content.len() - " end".len());
     assert!(rest.starts_with(&server.content) && rest.ends_with(b" end"), "the file came as it is");
     String::from_utf8_lossy(name).trim().to_owned()
 }
@@ -253,9 +253,9 @@ fn ask_with_new_keys(server: &Server, suite: SupportedCipherSuite) {
             stream.flush().unwrap();
         }
         for _ in 0..requests {
-            let mut answer = vec![0; expected.len()];
-            stream.read_exact(&mut answer).unwrap();
-            assert!(answer == expected, "{suite:?}");
+            let mut response = vec![0; expected.len()];
+            stream.read_exact(&mut response).unwrap();
+            assert!(response == expected, "{suite:?}");
         }
     }
 }

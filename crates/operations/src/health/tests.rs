@@ -7,7 +7,7 @@ use crate::snapshot::{Quorum, THROTTLED_REPLICAS};
 
 fn checked(snapshot: &Snapshot) -> (Option<bool>, Vec<Kind>) {
     let findings = check(snapshot, &BTreeSet::new());
-    (verdict(&findings), findings.iter().map(|finding| finding.kind).collect())
+    (overall_health(&findings), findings.iter().map(|finding| finding.kind).collect())
 }
 
 fn cluster() -> Snapshot {
@@ -66,7 +66,7 @@ fn hidden_topics_make_the_verdict_unknown_unless_there_is_a_problem() {
 }
 
 fn may_stop(snapshot: &Snapshot, id: i32) -> Option<bool> {
-    verdict(&check(snapshot, &[id].into()))
+    overall_health(&check(snapshot, &[id].into()))
 }
 
 #[test]

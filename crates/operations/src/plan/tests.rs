@@ -187,30 +187,30 @@ fn unsafe_or_impossible_goals_are_refused() {
         change(&mut snapshot);
         plan(&snapshot, &goal).unwrap_err()
     };
-    assert!(matches!(rejection(draining(&[1, 4]), |_| {}), Refusal::TooFewBrokers { .. }));
-    assert!(matches!(rejection(draining(&[2]), |_| {}), Refusal::RackLoss(_)));
+    assert!(matches!(rejection(draining(&[1, 4]), |_| {}), Rejection::TooFewBrokers { .. }));
+    assert!(matches!(rejection(draining(&[2]), |_| {}), Rejection::RackLoss(_)));
     assert!(matches!(
         rejection(Goal { replicas: Some(1), ..Goal::default() }, |_| {}),
-        Refusal::BelowMinIsr { .. }
+        Rejection::BelowMinIsr { .. }
     ));
     assert!(matches!(
         rejection(draining(&[1]), |s| s.partition_mut("t", 0).leader = None),
-        Refusal::Offline(_)
+        Rejection::Offline(_)
     ));
-    assert!(matches!(rejection(draining(&[1]), |s| _ = s.add_dir(4, 50)), Refusal::NoSpace(_)));
+    assert!(matches!(rejection(draining(&[1]), |s| _ = s.add_dir(4, 50)), Rejection::NoSpace(_)));
     assert_eq!(
         rejection(draining(&[1]), |s| s.broker_mut(2).state = BrokerState::Absent),
-        Refusal::BrokerDown(2)
+        Rejection::BrokerDown(2)
     );
-    assert_eq!(rejection(Goal::default(), |s| s.broker_mut(2).is_cordoned = true), Refusal::Cordoned(2));
-    assert_eq!(rejection(Goal::default(), |s| s.broker_mut(4).rack = None), Refusal::MissingRack(4));
+    assert_eq!(rejection(Goal::default(), |s| s.broker_mut(2).is_cordoned = true), Rejection::Cordoned(2));
+    assert_eq!(rejection(Goal::default(), |s| s.broker_mut(4).rack = None), Rejection::MissingRack(4));
 }
 
 #[test]
 fn copy_that_would_block_writes_is_refused() {
     let mut snapshot = Snapshot::with_racks("--").with_topic("t", &[[1]]);
     snapshot.partition_mut("t", 0).bytes = 1;
-    assert!(matches!(plan(&snapshot, &draining(&[1])), Err(Refusal::BlockedWhileCopied { factor: 1, .. })));
+    assert!(matches!(plan(&snapshot, &draining(&[1])), Err(Rejection::BlockedWhileCopied { factor: 1, .. })));
 }
 
 #[test]

@@ -290,10 +290,10 @@ impl Contact {
     }
 
     async fn log_dirs(&self, request: DescribeLogDirsRequest) -> Result<DescribeLogDirsResponse> {
-        let answer = self.admin.client().call_as(Target::Any, |_| request.clone()).await?;
-        match ErrorCode(answer.body.error_code) {
-            ErrorCode::NONE | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Ok(answer.body),
-            code => Err(Error::Refused { api: "DescribeLogDirs", node: answer.node, code, message: None }),
+        let response = self.admin.client().call_as(Target::Any, |_| request.clone()).await?;
+        match ErrorCode(response.body.error_code) {
+            ErrorCode::NONE | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Ok(response.body),
+            code => Err(Error::Refused { api: "DescribeLogDirs", node: response.node, code, message: None }),
         }
     }
 }

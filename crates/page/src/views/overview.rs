@@ -47,7 +47,7 @@ pub(crate) fn view(snapshot: &Snapshot) -> Value {
 
     let findings = health::check(snapshot, &BTreeSet::new());
     json!({
-        "ok": health::verdict(&findings),
+        "ok": health::overall_health(&findings),
         "findings": Value::from_iter(findings.iter().map(|one| json!({"severity": one.severity, "message": one.message}))),
         "brokers": Value::from_iter(brokers),
         "quorum": snapshot.quorum,

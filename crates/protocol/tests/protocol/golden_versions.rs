@@ -56,20 +56,20 @@ fn answer(listener: Listener, request: &Bytes, theirs: &Bytes) -> BytesMut {
 
 /// Writes the old versions of Kafka 3.9 into an answer of Kafka 4.4.
 fn with_old(listener: Listener, version: i16, theirs: &Bytes) -> BytesMut {
-    let mut answer = guard::decode_response::<ApiVersionsRequest>(version, theirs.slice(4..)).unwrap();
-    let encoded = |answer: &ApiVersionsResponse| {
+    let mut response = guard::decode_response::<ApiVersionsRequest>(version, theirs.slice(4..)).unwrap();
+    let encoded = |response: &ApiVersionsResponse| {
         let mut out = BytesMut::from(&theirs[..4]);
-        minikafka_protocol::Encodable::encode(answer, &mut out, version).unwrap();
+        minikafka_protocol::Encodable::encode(response, &mut out, version).unwrap();
         out
     };
-    assert_eq!(encoded(&answer), theirs, "the encoder changes nothing else");
-    for api in &mut answer.api_keys {
+    assert_eq!(encoded(&response), theirs, "the encoder changes nothing else");
+    for api in &mut response.api_keys {
         let is_of_quorum = listener == Listener::Controller && api.api_key == ApiKey::FETCH;
         if api.api_key < ApiKey::SHARE_GROUP_HEARTBEAT && !is_of_quorum {
             api.min_version = 0;
         }
     }
-    encoded(&answer)
+    encoded(&response)
 }
 
 #[test]
@@ -116,8 +116,8 @@ fn only_served_apis_are_advertised() {
         &FeatureLevels::default(),
         &mut out,
     );
-    let answer = ApiVersionsResponse::decode(&mut out.freeze().slice(4..), 0).unwrap();
-    assert_eq!(answer.api_keys.iter().map(|api| api.api_key).collect::<Vec<_>>(), [3, 18]);
+    let response = ApiVersionsResponse::decode(&mut out.freeze().slice(4..), 0).unwrap();
+    assert_eq!(response.api_keys.iter().map(|api| api.api_key).collect::<Vec<_>>(), [3, 18]);
     assert!(
         !is_taken(Listener::Broker, ApiKey::PRODUCE, 2) && is_taken(Listener::Broker, ApiKey::PRODUCE, 3)
     );

@@ -38,7 +38,7 @@ pub(super) struct Committed {
 impl Committed {
     /// Updates the inferred committed offset from the next batch of the log, whose control records are in
     /// `control`. `is_static` is true if the voters cannot change within an epoch.
-    pub(super) fn note(&mut self, batch: &Batch<'_>, control: &[(i64, ControlRecord)], is_static: bool) {
+    pub(super) fn record(&mut self, batch: &Batch<'_>, control: &[(i64, ControlRecord)], is_static: bool) {
         let end = OffsetAndEpoch { offset: batch.next_offset(), epoch: batch.epoch() };
         if let Some((_, ControlRecord::LeaderChange(change))) = control.first() {
             let is_alone = matches!(&change.voters[..], [only] if only.voter_id == change.leader_id);

@@ -84,7 +84,7 @@ impl<L: Log> Node<L> {
             for (offset, record) in &records {
                 self.apply_control_record(*offset, record);
             }
-            self.committed.note(&batch, &records, self.history.kraft_version() == 0);
+            self.committed.record(&batch, &records, self.history.kraft_version() == 0);
         }
         Ok(next)
     }

@@ -90,7 +90,7 @@ impl<L: Log> Node<L> {
 
     pub(super) fn handle_add_voter(&mut self, id: u64, request: AddVoterRequest) -> Result<(), Fault> {
         if let Err(rejection) = self.validate_addition(&request) {
-            self.reply_change(id, Change::Addition, rejection);
+            self.respond_to_change(id, Change::Addition, rejection);
             return Ok(());
         }
 
@@ -230,7 +230,7 @@ impl<L: Log> Node<L> {
             None
         };
         if let Some(rejection) = rejection {
-            self.reply_change(request_id, Change::Addition, rejection);
+            self.respond_to_change(request_id, Change::Addition, rejection);
             return Ok(true);
         }
 
@@ -240,7 +240,7 @@ impl<L: Log> Node<L> {
         let waits = request.ack_when_committed;
         self.append_voters(voters, waits.then_some((request_id, Change::Addition, deadline)))?;
         if !waits {
-            self.reply_change(request_id, Change::Addition, ErrorCode::NONE.into());
+            self.respond_to_change(request_id, Change::Addition, ErrorCode::NONE.into());
         }
         Ok(true)
     }
@@ -251,7 +251,7 @@ impl<L: Log> Node<L> {
                 self.append_voters(voters, Some((id, Change::Removal, self.now_ms + REMOVE_TIMEOUT_MS)))
             }
             Err(rejection) => {
-                self.reply_change(id, Change::Removal, rejection);
+                self.respond_to_change(id, Change::Removal, rejection);
                 Ok(())
             }
         }
@@ -313,7 +313,7 @@ impl<L: Log> Node<L> {
             |change| matches!(change.stage, Stage::Committing { offset } if offset < high_watermark),
         );
         if let Some(change) = done {
-            self.reply_change(change.request_id, change.change, ErrorCode::NONE.into());
+            self.respond_to_change(change.request_id, change.change, ErrorCode::NONE.into());
         }
 
         // A leader that removes itself keeps leading until the removal is committed.
@@ -338,10 +338,10 @@ impl<L: Log> Node<L> {
     }
 
     pub(super) fn fail_change(&mut self, change: PendingChange, rejection: VoterChangeResponse) {
-        self.reply_change(change.request_id, change.change, rejection);
+        self.respond_to_change(change.request_id, change.change, rejection);
     }
 
-    fn reply_change(&mut self, id: u64, change: Change, response: VoterChangeResponse) {
+    fn respond_to_change(&mut self, id: u64, change: Change, response: VoterChangeResponse) {
         let response = match change {
             Change::Addition => Response::AddVoter(response),
             Change::Removal => Response::RemoveVoter(response),

@@ -58,14 +58,14 @@ async fn delayed_write_of_a_dead_instance_cannot_replace_an_acknowledged_one() {
 
 /// Everything that a new instance serves about the subject `s`, without the timestamps.
 async fn everything(log: &Log) -> String {
-    let (registry, mut answers) = (log.registry(), Vec::new());
+    let (registry, mut responses) = (log.registry(), Vec::new());
     for path in ["config/s", "mode/s", "subjects/s/versions", "subjects/s/versions?deleted=true"] {
-        answers.push(call(&registry, &format!("GET /{path}")).await);
+        responses.push(call(&registry, &format!("GET /{path}")).await);
     }
     for id in 1..=3 {
-        answers.push(call(&registry, &format!("GET /schemas/ids/{id}/schema")).await);
+        responses.push(call(&registry, &format!("GET /schemas/ids/{id}/schema")).await);
     }
-    format!("{answers:?}")
+    format!("{responses:?}")
 }
 
 #[tokio::test(start_paused = true)]

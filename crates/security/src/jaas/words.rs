@@ -28,7 +28,7 @@ impl Token {
     }
 }
 
-pub(super) struct Words<'a> {
+pub(super) struct Tokenizer<'a> {
     rest: Peekable<Chars<'a>>,
     line: usize,
 }
@@ -42,7 +42,7 @@ fn begins_word(c: char) -> bool {
     c.is_ascii_alphabetic() || c == '_' || c == '$' || c >= '\u{a0}'
 }
 
-impl<'a> Words<'a> {
+impl<'a> Tokenizer<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         Self { rest: text.chars().peekable(), line: 1 }
     }

@@ -81,7 +81,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::sasl::client::parse_token_answer;
+    use crate::sasl::client::parse_token_response;
 
     #[test]
     fn assertion_layers_its_claims_and_has_a_valid_signature() {
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn id_token_is_used_only_without_an_access_token() {
-        assert_eq!(parse_token_answer(br#"{"id_token": "i"}"#).unwrap().0, "i");
-        assert_eq!(parse_token_answer(br#"{"id_token": "i", "access_token": "a"}"#).unwrap().0, "a");
+        assert_eq!(parse_token_response(br#"{"id_token": "i"}"#).unwrap().0, "i");
+        assert_eq!(parse_token_response(br#"{"id_token": "i", "access_token": "a"}"#).unwrap().0, "a");
     }
 }

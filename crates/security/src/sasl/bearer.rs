@@ -13,7 +13,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 
 pub use self::signed::{KeySet, KeySetError, KeySource, SignedTokens};
-use super::{Proof, Refusal, Reply};
+use super::{AuthFailure, Proof, Reply};
 use crate::jaas::{JaasEntry, JaasError};
 
 /// A listener's requirements for tokens.
@@ -70,8 +70,9 @@ pub(super) fn check(
     rules: &BearerRules,
     message: &[u8],
     now_ms: i64,
-) -> Result<Result<Reply, BadToken>, Refusal> {
-    let (authorization_id, token) = parse(message).ok_or(Refusal::Hidden("invalid OAUTHBEARER message"))?;
+) -> Result<Result<Reply, BadToken>, AuthFailure> {
+    let (authorization_id, token) =
+        parse(message).ok_or(AuthFailure::LogOnly("invalid OAUTHBEARER message"))?;
 
     // RFC 7628 reports an invalid token or scope to the client as a JSON status. The details are only logged.
     let (user, scope, expires_ms) = match read(rules, token, now_ms) {
@@ -237,8 +238,9 @@ mod tests {
             };
             let read = read(&rules, case["token"].as_str().unwrap(), 1_800_000_000_000);
             let read = read.ok().map(|(user, _, ends)| json!([user, ends]));
-            let answer = &case["answer"];
-            let expected = (!answer.is_null()).then(|| json!([answer["principal"], answer["lifetime_ms"]]));
+            let response = &case["answer"];
+            let expected =
+                (!response.is_null()).then(|| json!([response["principal"], response["lifetime_ms"]]));
             assert_eq!(read, expected, "{}", case["case"]);
         }
     }

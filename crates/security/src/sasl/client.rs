@@ -164,7 +164,7 @@ pub fn token_end_ms(token: &str) -> Option<i64> {
 }
 
 /// Parses the response of a token endpoint. Returns the token, and its lifetime in milliseconds if the response specifies one.
-pub fn parse_token_answer(response: &[u8]) -> Option<(String, Option<i64>)> {
+pub fn parse_token_response(response: &[u8]) -> Option<(String, Option<i64>)> {
     let response: serde_json::Value = serde_json::from_slice(response).ok()?;
     let field = |name: &str| response[name].as_str().map(str::trim).filter(|token| !token.is_empty());
     let token = field("access_token").or_else(|| field("id_token"))?;
@@ -189,9 +189,9 @@ impl ClientExchange<'_> {
     /// # Errors
     ///
     /// The server's message is invalid.
-    pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    pub fn respond(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match &mut self.0 {
-            Progress::Scram(exchange, password) => exchange.answer(password, message),
+            Progress::Scram(exchange, password) => exchange.respond(password, message),
             Progress::Sent if message.is_empty() => Ok(None),
             // The server has rejected the token, and the message is the reason. Acknowledge it with one byte. The server then repeats the reason as an error.
             Progress::Sent => Ok(Some(vec![1])),
@@ -219,9 +219,9 @@ mod tests {
         assert!(login("OAUTHBEARER", "").is_err());
         let of_node = "unsecuredLoginStringClaim_sub=a unsecuredValidatorRequiredScope=b";
         assert!(login("OAUTHBEARER", of_node).is_ok());
-        let answer = br#"{"access_token": "a.b.c", "expires_in": 60}"#;
-        assert_eq!(parse_token_answer(answer), Some(("a.b.c".to_owned(), Some(60_000))));
-        assert_eq!(parse_token_answer(br#"{"access_token": "a\u0001b"}"#), None);
+        let response = br#"{"access_token": "a.b.c", "expires_in": 60}"#;
+        assert_eq!(parse_token_response(response), Some(("a.b.c".to_owned(), Some(60_000))));
+        assert_eq!(parse_token_response(br#"{"access_token": "a\u0001b"}"#), None);
         let foreign = parse_entry("a.B required username=\"a\" password=\"b\";").unwrap();
         assert!(ClientLogin::of(Mechanism::Plain, &foreign).unwrap_err().0.contains("PlainLoginModule"));
     }

@@ -6,7 +6,7 @@ use std::fmt;
 use subtle::ConstantTimeEq;
 use text::latin1;
 
-use super::{Proof, Refusal, Reply, other_authorization_id};
+use super::{AuthFailure, Proof, Reply, other_authorization_id};
 use crate::jaas::JaasEntry;
 
 /// The users of a listener, with their passwords. `Debug` shows only the number of users.
@@ -29,8 +29,8 @@ impl PlainUsers {
 }
 
 /// Authenticates a client from its only message.
-pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, Refusal> {
-    let reject = |reason: &str| Err(Refusal::Told(reason.to_owned()));
+pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, AuthFailure> {
+    let reject = |reason: &str| Err(AuthFailure::Public(reason.to_owned()));
 
     let text = String::from_utf8_lossy(message);
     let parts: Vec<&str> = text.split('\0').collect();

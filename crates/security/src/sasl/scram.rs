@@ -12,7 +12,7 @@ use protocol::records::UserScramCredentialRecord;
 use protocol::scram::{ITERATIONS, ScramMechanism};
 use subtle::ConstantTimeEq;
 
-use super::{Proof, Refusal, Reply, other_authorization_id};
+use super::{AuthFailure, Proof, Reply, other_authorization_id};
 
 /// The highest iteration count that the client accepts from a server. Higher counts are never needed, and would occupy this process for seconds.
 const MAX_ITERATIONS: i32 = 1_000_000;
@@ -107,19 +107,19 @@ impl ServerExchange {
         message: &[u8],
         server_nonce: &str,
         find: impl FnOnce(&str, bool) -> Option<(C, Proof)>,
-    ) -> Result<(Self, Vec<u8>), Refusal> {
+    ) -> Result<(Self, Vec<u8>), AuthFailure> {
         let text = str::from_utf8(message).ok().filter(|text| text.len() <= MAX_CLIENT_FIRST_BYTES);
-        let first = text.and_then(ClientFirst::parse).ok_or(Refusal::Hidden("invalid first message"))?;
+        let first = text.and_then(ClientFirst::parse).ok_or(AuthFailure::LogOnly("invalid first message"))?;
 
         // An unknown user gets the same generic error message as a wrong password.
         let found = find(&first.user, first.is_token);
-        let (credential, proof) = found.ok_or(Refusal::Hidden("unknown user"))?;
+        let (credential, proof) = found.ok_or(AuthFailure::LogOnly("unknown user"))?;
         let credential = credential.as_ref();
         if !first.authorization_id.is_empty() && first.authorization_id != first.user {
             return Err(other_authorization_id());
         }
         if credential.iterations < ITERATIONS.0 {
-            return Err(Refusal::Hidden("the stored credential has too few iterations"));
+            return Err(AuthFailure::LogOnly("the stored credential has too few iterations"));
         }
 
         // Send the salt and the iteration count, which the client needs to derive its keys. Keep the state for `finish`.
@@ -139,17 +139,17 @@ impl ServerExchange {
     }
 
     /// Verifies the proof in the client's final message.
-    pub(super) fn finish(&self, message: &[u8]) -> Result<Reply, Refusal> {
+    pub(super) fn finish(&self, message: &[u8]) -> Result<Reply, AuthFailure> {
         let parsed = || {
             let (unsigned, proof) = str::from_utf8(message).ok()?.rsplit_once(",p=")?;
             let nonce = unsigned.strip_prefix("c=")?.split(',').nth(1)?.strip_prefix("r=")?;
             Some((unsigned, nonce, STANDARD.decode(proof).ok()?))
         };
-        let (unsigned, nonce, proof) = parsed().ok_or(Refusal::Hidden("invalid final message"))?;
+        let (unsigned, nonce, proof) = parsed().ok_or(AuthFailure::LogOnly("invalid final message"))?;
 
         // The nonce ties this message to this exchange. The second form is that of old librdkafka versions.
         if nonce != self.nonce && nonce.strip_prefix(&self.client_nonce) != Some(&self.nonce) {
-            return Err(Refusal::Hidden("wrong nonce"));
+            return Err(AuthFailure::LogOnly("wrong nonce"));
         }
 
         // The proof is the client key XOR the client's signature. Recover the client key, whose hash must be the stored key.
@@ -157,7 +157,7 @@ impl ServerExchange {
         let signature = self.mechanism.hmac(&self.stored_key, signed.as_bytes());
         let client_key = xor(&proof, &signature);
         if !bool::from(self.mechanism.hash(&client_key).ct_eq(&self.stored_key)) {
-            return Err(Refusal::Hidden("wrong password"));
+            return Err(AuthFailure::LogOnly("wrong password"));
         }
 
         // Respond with the server's signature, which proves to the client that the server has its credential.
@@ -195,7 +195,7 @@ impl ClientExchange {
     }
 
     /// Returns the response to a message from the server, or `None` if the exchange is complete.
-    pub(super) fn answer(&mut self, password: &str, message: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    pub(super) fn respond(&mut self, password: &str, message: &[u8]) -> Result<Option<Vec<u8>>, String> {
         let text = str::from_utf8(message)
             .map_err(|_| "the server's SCRAM message is not valid UTF-8".to_owned())?;
 
@@ -265,11 +265,11 @@ mod tests {
         assert_eq!(first, b"n,,n=a=3Db,r=nonce");
         let (_, with_token) = ClientExchange::begin(mechanism, ("id", true), "nonce");
         assert_eq!(with_token, b"n,,n=id,r=nonce,tokenauth=true");
-        assert!(client.answer("secret", b"r=other,s=AAAA,i=4096").is_err());
-        assert!(client.answer("secret", b"r=nonce1,s=AAAA,i=4095").is_err());
-        assert!(client.answer("secret", b"r=nonce1,s=AAAA,i=2000000000").is_err());
-        assert!(client.answer("secret", b"r=nonce1,s=AAAA,i=4096").unwrap().is_some());
-        assert!(client.answer("secret", b"v=AAAA").is_err());
+        assert!(client.respond("secret", b"r=other,s=AAAA,i=4096").is_err());
+        assert!(client.respond("secret", b"r=nonce1,s=AAAA,i=4095").is_err());
+        assert!(client.respond("secret", b"r=nonce1,s=AAAA,i=2000000000").is_err());
+        assert!(client.respond("secret", b"r=nonce1,s=AAAA,i=4096").unwrap().is_some());
+        assert!(client.respond("secret", b"v=AAAA").is_err());
     }
 
     #[test]

@@ -28,7 +28,7 @@ use protocol::versions::ApiKey;
 use protocol::{Encodable, ErrorCode, Principal, StrBytes, guard};
 
 use super::bearer::{self, BadToken};
-use super::{BearerRules, Mechanism, PlainUsers, Proof, Refusal, Reply, plain, scram};
+use super::{AuthFailure, BearerRules, Mechanism, PlainUsers, Proof, Reply, plain, scram};
 
 /// The minimum time between the starts of two re-authentications on one connection.
 const MIN_REAUTHENTICATION_INTERVAL_MS: i64 = 1_000;
@@ -44,7 +44,7 @@ pub struct SaslRules {
 #[derive(Clone, Debug)]
 pub struct Offer {
     /// The mechanism and its configuration.
-    pub way: ServerMechanism,
+    pub mechanism: ServerMechanism,
     /// `connections.max.reauth.ms`: the time after which a client must re-authenticate.
     pub max_session_ms: Option<i64>,
 }
@@ -95,15 +95,15 @@ pub struct LoginContext<'a> {
 /// The action that the caller must take after a frame from the client. The responses have no size field.
 #[derive(Debug)]
 pub enum Step {
-    /// Let the service respond to this ApiVersions request, and then call [`Login::versions_answered`].
-    AskVersions,
+    /// Let the service respond to this ApiVersions request, and then call [`Login::api_versions_served`].
+    ServeApiVersions,
     /// Send this response.
-    Answer(Bytes),
+    Respond(Bytes),
     /// Send this response. The client is now authenticated.
     LoggedIn(Bytes, Session),
     /// Wait for `connection.failed.authentication.delay.ms`, send the response if there is one, and close the connection.
     /// The string is the reason for the log.
-    Refused(Option<Bytes>, String),
+    Rejected(Option<Bytes>, String),
     /// Close the connection at once. The string is the reason for the log.
     Closed(String),
 }
@@ -182,7 +182,7 @@ impl Login {
     }
 
     /// Records the outcome of an ApiVersions request. After an error, the client may send another one.
-    pub fn versions_answered(&mut self, succeeded: bool) {
+    pub fn api_versions_served(&mut self, succeeded: bool) {
         if succeeded {
             self.state = State::Versions;
         }
@@ -194,7 +194,7 @@ impl Login {
     }
 
     /// The reason for the log, if the client's token has been rejected but the exchange has not failed yet.
-    pub fn refusal(&self) -> Option<String> {
+    pub fn rejection_reason(&self) -> Option<String> {
         match &self.state {
             State::Exchange(Exchange { progress: Progress::BadToken(token), .. }) => {
                 Some(format!("The token is refused: {}", token.reason))
@@ -216,7 +216,7 @@ impl Login {
 
         // Before the handshake, any other request suggests a client that is not configured for SASL, so the connection is closed. After the handshake, it counts as a failed authentication.
         match (&self.state, header.api_key) {
-            (State::First, ApiKey::API_VERSIONS) if self.before.is_none() => Step::AskVersions,
+            (State::First, ApiKey::API_VERSIONS) if self.before.is_none() => Step::ServeApiVersions,
             (State::First | State::Versions, ApiKey::SASL_HANDSHAKE) => self.handshake(&header, body),
             (State::First | State::Versions, key) => Step::Closed(format!(
                 "Unexpected Kafka request with API key {key} during SASL handshake. The client sent an \
@@ -225,10 +225,10 @@ impl Login {
             (State::Exchange(_), ApiKey::SASL_AUTHENTICATE) => self.authenticate(&header, body, context),
             (State::Exchange(_), key) => {
                 let reason = format!("unexpected request during authentication: API key {key}");
-                Step::Refused(out_of_place(&header), reason)
+                Step::Rejected(illegal_state(&header), reason)
             }
             (State::OtherMechanism, _) => {
-                Step::Refused(None, "the SASL mechanism changed during re-authentication".to_owned())
+                Step::Rejected(None, "the SASL mechanism changed during re-authentication".to_owned())
             }
         }
     }
@@ -242,7 +242,7 @@ impl Login {
 
         // The response lists the enabled mechanisms even after an error, so that the client can report them.
         let requested = &*request.mechanism;
-        let names = self.rules.offers.iter().map(|offer| offer.way.mechanism().name());
+        let names = self.rules.offers.iter().map(|offer| offer.mechanism.mechanism().name());
         let found = names.clone().position(|name| name == requested);
         let code = if found.is_some() { ErrorCode::NONE } else { ErrorCode::UNSUPPORTED_SASL_MECHANISM };
         let response = SaslHandshakeResponse::default()
@@ -251,7 +251,7 @@ impl Login {
         let response = encoded(header, &response);
         let Some(offer) = found else {
             // Truncate the name for the log, because it comes from an unauthenticated client. Valid names have at most 20 characters (RFC 4422).
-            return Step::Refused(response, format!("Unsupported SASL mechanism {requested:.20}"));
+            return Step::Rejected(response, format!("Unsupported SASL mechanism {requested:.20}"));
         };
 
         // A re-authentication must keep the mechanism. If it does not, the handshake succeeds and the next request fails.
@@ -263,7 +263,7 @@ impl Login {
                 State::Exchange(Exchange { offer, is_bare, progress: Progress::Begun })
             }
         };
-        response.map_or_else(close_unencodable, Step::Answer)
+        response.map_or_else(close_unencodable, Step::Respond)
     }
 
     /// Handles a SaslAuthenticate, which wraps one message of the exchange.
@@ -276,7 +276,7 @@ impl Login {
         let response = SaslAuthenticateResponse::default().with_error_message(Some(StrBytes::default()));
         match self.message(&request.auth_bytes, context) {
             Ok(Outcome::More(bytes)) => encoded(header, &response.with_auth_bytes(bytes.into()))
-                .map_or_else(close_unencodable, Step::Answer),
+                .map_or_else(close_unencodable, Step::Respond),
             Ok(Outcome::LoggedIn(bytes, session)) => {
                 // From version 1, the response says when to re-authenticate. A lifetime of 0 means that the session never expires.
                 let lifetime = session.ends_ms.map_or(0, |ends| (ends - context.now_ms).max(0));
@@ -293,7 +293,7 @@ impl Login {
                 let response = SaslAuthenticateResponse::default()
                     .with_error_code(ErrorCode::SASL_AUTHENTICATION_FAILED.code())
                     .with_error_message(Some(client_message));
-                Step::Refused(encoded(header, &response), rejection.log_message)
+                Step::Rejected(encoded(header, &response), rejection.log_message)
             }
         }
     }
@@ -301,9 +301,9 @@ impl Login {
     /// Handles a SASL message without a Kafka header. This format cannot carry an error, so a rejected client gets no response.
     fn bare_token(&mut self, token: &[u8], context: &LoginContext<'_>) -> Step {
         match self.message(token, context) {
-            Ok(Outcome::More(bytes)) => Step::Answer(bytes.into()),
+            Ok(Outcome::More(bytes)) => Step::Respond(bytes.into()),
             Ok(Outcome::LoggedIn(bytes, session)) => Step::LoggedIn(bytes.into(), session),
-            Err(rejection) => Step::Refused(None, rejection.log_message),
+            Err(rejection) => Step::Rejected(None, rejection.log_message),
         }
     }
 
@@ -311,22 +311,22 @@ impl Login {
     fn message(&mut self, message: &[u8], context: &LoginContext<'_>) -> Result<Outcome, Rejection> {
         let State::Exchange(exchange) = &mut self.state else { return Err(Rejection::same("no exchange")) };
         let offer = &self.rules.offers[exchange.offer];
-        let mechanism = offer.way.mechanism();
+        let mechanism = offer.mechanism.mechanism();
 
-        match exchange.message(&offer.way, message, context) {
+        match exchange.message(&offer.mechanism, message, context) {
             Ok(Reply::More(bytes)) => Ok(Outcome::More(bytes)),
             Ok(Reply::Proven(bytes, proof)) => {
                 let session = self.session(mechanism, offer.max_session_ms, proof, context.now_ms)?;
                 Ok(Outcome::LoggedIn(bytes, session))
             }
-            Err(Refusal::Told(client_message)) => {
+            Err(AuthFailure::Public(client_message)) => {
                 // For a rejected token, the log gets the detailed reason instead of the status that the client sees.
                 Err(Rejection {
-                    log_message: self.refusal().unwrap_or_else(|| client_message.clone()),
+                    log_message: self.rejection_reason().unwrap_or_else(|| client_message.clone()),
                     client_message,
                 })
             }
-            Err(Refusal::Hidden(reason)) => {
+            Err(AuthFailure::LogOnly(reason)) => {
                 // Send a generic message, which does not reveal whether the user name or the password was wrong.
                 let when = if self.before.is_some() { "re-authentication" } else { "authentication" };
                 let client_message = format!(
@@ -390,11 +390,11 @@ impl Exchange {
         server_mechanism: &ServerMechanism,
         message: &[u8],
         context: &LoginContext<'_>,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, AuthFailure> {
         match (server_mechanism, &self.progress) {
             // The client's second message ends the exchange.
             (_, Progress::Scram(exchange)) => exchange.finish(message),
-            (_, Progress::BadToken(token)) => Err(Refusal::Told(token.status.clone())),
+            (_, Progress::BadToken(token)) => Err(AuthFailure::Public(token.status.clone())),
 
             // Otherwise this is the client's first message.
             (ServerMechanism::Plain(users), _) => plain::check(users, message),
@@ -430,7 +430,7 @@ impl Exchange {
 
 /// Builds the ILLEGAL_SASL_STATE response to a request that is invalid in the current state. Only the requests that
 /// clients are known to send in this situation get a response.
-fn out_of_place(header: &HeaderView) -> Option<Bytes> {
+fn illegal_state(header: &HeaderView) -> Option<Bytes> {
     let error = ErrorCode::ILLEGAL_SASL_STATE;
     match header.api_key {
         ApiKey::API_VERSIONS if (0..=4).contains(&header.api_version) => {
@@ -449,9 +449,9 @@ fn out_of_place(header: &HeaderView) -> Option<Bytes> {
 
 /// Builds the ILLEGAL_SASL_STATE response to an unexpected SaslHandshake or SaslAuthenticate on a connection that is already
 /// in use. `None` if the response cannot be encoded.
-pub fn answer_out_of_place(header: &HeaderView) -> Option<Bytes> {
+pub fn illegal_state_response(header: &HeaderView) -> Option<Bytes> {
     if header.api_key != ApiKey::SASL_AUTHENTICATE {
-        return out_of_place(header);
+        return illegal_state(header);
     }
     let reason = "SaslAuthenticate request received after successful authentication";
     let response = SaslAuthenticateResponse::default()

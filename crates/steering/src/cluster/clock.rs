@@ -207,7 +207,7 @@ impl Cluster {
 
             // Hold the cluster's lock, so that no node restarts while the step records the ages of its replicas.
             let (clock, limit) = (clock.clone(), deadline.max(Instant::now() + CATCH_UP_TIMEOUT));
-            let _nodes = timeout_at(limit, self.turn.lock()).await.map_err(|_| {
+            let _nodes = timeout_at(limit, self.lifecycle_lock.lock()).await.map_err(|_| {
                 Problem::conflict(format!(
                     "the clock was advanced by only {passed_ms}ms: another call is still in progress"
                 ))
@@ -330,8 +330,8 @@ mod tests {
 
     #[tokio::test]
     async fn clock_advances_are_saved_restored_and_reset() {
-        let (visits, _) = tokio::sync::mpsc::channel(1);
-        let cluster = Cluster::new(Setup::default(), tokio::runtime::Handle::current(), visits);
+        let (connections, _) = tokio::sync::mpsc::channel(1);
+        let cluster = Cluster::new(Setup::default(), tokio::runtime::Handle::current(), connections);
         let first = cluster.saved_clock();
         let log = format!(r#""{}":{{"0":{{"noted_at":{{"1":5}},"ends":[[[0,9],0]]}}}}"#, u128::MAX);
         let saved = format!(r#"{{"advances":[[100,5]],"logs":{{{log}}},"expired_ids":{{}},"tokens":{{}}}}"#);

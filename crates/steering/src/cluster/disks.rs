@@ -73,7 +73,7 @@ impl Cluster {
             faults.latency = change.latency.map_or(before.latency, |latency| latency.0);
             if !faults.is_healthy() {
                 // The lock is still held, so the fault is recorded before any write can encounter it.
-                self.links.network.note_fault();
+                self.links.network.record_fault();
                 // If this node is the only controller, keep it alive when its log directories fail. Otherwise the other nodes could not fail over as they do for any other disk.
                 faults.spares_node = self.is_only_controller_of_others(node);
             }
@@ -87,8 +87,8 @@ impl Cluster {
             return Ok(disk);
         }
 
-        // A failed log directory recovers only after a restart. The broker can also give up on a disk that is too slow, which `has_struck` does not show because no error was injected.
-        let is_damaged = before.has_struck
+        // A failed log directory recovers only after a restart. The broker can also give up on a disk that is too slow, which `has_injected_error` does not show because no error was injected.
+        let is_damaged = before.has_injected_error
             || match slot.running() {
                 Some(running) => running.broker.has_offline_dir(),
                 None => !before.latency.is_zero(),

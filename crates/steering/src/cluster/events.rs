@@ -115,7 +115,7 @@ struct Observer {
 
 impl GroupObserver for Observer {
     fn changed(&self, group: &str, changes: &[GroupChange<'_>], cause: ChangeCause<'_>, topics: Vec<String>) {
-        self.subscriptions.lock().note(group, changes, topics);
+        self.subscriptions.lock().record(group, changes, topics);
         for (kind, text) in membership::describe(group, changes, cause) {
             self.newest.lock().push(&text, Some(group), Some(kind));
         }
@@ -140,7 +140,7 @@ impl Cluster {
         self.changed.notify_waiters();
     }
 
-    pub(super) fn note_group_event(&self, group: &str, kind: &'static str, text: &str) {
+    pub(super) fn record_group_event(&self, group: &str, kind: &'static str, text: &str) {
         self.events.newest.lock().push(text, Some(group), Some(kind));
         self.changed.notify_waiters();
     }
@@ -192,8 +192,8 @@ impl Cluster {
         }
         let step = last.map(|(_, image)| MetadataDelta::between(image, delta.after().clone()));
         let step = step.as_ref().unwrap_or(delta);
-        self.page.note(net::wall_ms(), step);
-        page::told(step).into_iter().for_each(|(_, text)| self.note_event(text));
+        self.page.record(net::wall_ms(), step);
+        page::events_of(step).into_iter().for_each(|(_, text)| self.note_event(text));
     }
 
     /// Returns whether the metadata changes of `node` are the ones to report in ZooKeeper mode, where the offsets of different nodes cannot be compared.

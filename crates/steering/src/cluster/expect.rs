@@ -204,7 +204,7 @@ impl Cluster {
     }
 
     async fn inspect_topic(&self, name: &str, expectation: &Expectation) -> Result<Found, Problem> {
-        self.note_check(name);
+        self.record_check(name);
         let topic = topic_in(&*self.newest_metadata()?, name)?;
         expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
 

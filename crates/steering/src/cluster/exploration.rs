@@ -302,7 +302,7 @@ impl Cluster {
     }
 
     /// Logs that a rule has fired, if it is the planned rule and this is its first hit.
-    pub(super) fn note_hit(&self, rule: &str, client: &str) {
+    pub(super) fn record_hit(&self, rule: &str, client: &str) {
         if let Some(exploration) = self.exploration.get()
             && let Some(test) = &mut *exploration.test.lock()
             && test.rule.as_deref() == Some(rule)
@@ -314,7 +314,7 @@ impl Cluster {
     }
 
     /// Logs a call of the control API, if it injects a fault.
-    pub(crate) fn note_call(&self, route: &Route) {
+    pub(crate) fn record_call(&self, route: &Route) {
         if let Some(exploration) = self.exploration.get()
             && matches!(route.method, Method::PUT | Method::POST)
             && FAULT_ROUTES.contains(&route.path)
@@ -325,7 +325,7 @@ impl Cluster {
     }
 
     /// Logs that the test has inspected a topic through the control API after the planned fault fired. This counts only if the fault's rule selects that topic, or has no topic, as for a whole transaction.
-    pub(super) fn note_check(&self, topic: &str) {
+    pub(super) fn record_check(&self, topic: &str) {
         if let Some(exploration) = self.exploration.get()
             && let Some(test) = &mut *exploration.test.lock()
             && test.fired.is_some()

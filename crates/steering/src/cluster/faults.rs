@@ -30,7 +30,7 @@ pub(super) struct DiskFaults {
     pub(super) is_failing: bool,
     pub(super) latency: Duration,
     /// Whether an error was injected into the node's latest run. If so, its log directory has failed or is about to.
-    pub(super) has_struck: bool,
+    pub(super) has_injected_error: bool,
     /// See [`broker::Faults::spares_node`].
     pub(super) spares_node: bool,
 }
@@ -62,7 +62,7 @@ impl NodeFaults {
 
     /// Returns the faults for the node that is starting on this thread. `stop` is its signal for a graceful shutdown.
     pub(super) fn of_run(self: &Arc<Self>, stop: CancellationToken) -> Arc<dyn broker::Faults> {
-        self.disk.lock().has_struck = false;
+        self.disk.lock().has_injected_error = false;
         Arc::new(Run { faults: self.clone(), process: Process::current(), stop })
     }
 }
@@ -83,7 +83,7 @@ impl Run {
         if !(disk.is_failing || writes && disk.is_full) {
             return Ok(());
         }
-        disk.has_struck = true;
+        disk.has_injected_error = true;
         Err(io::Error::from_raw_os_error(if disk.is_failing { EIO } else { ENOSPC }))
     }
 }

@@ -43,7 +43,7 @@ pub(super) struct FirstCoordinators {
 
 impl FirstCoordinators {
     /// Starts delaying requests if this change creates an internal topic. A node calls it before clients can see the change.
-    pub(super) fn note(&self, delta: &MetadataDelta) {
+    pub(super) fn record(&self, delta: &MetadataDelta) {
         let mut state = self.state.lock();
         for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC] {
             if delta.after().topics.by_name(topic).is_some() && state.topics.insert(topic) {
@@ -76,7 +76,7 @@ impl Cluster {
 
     fn are_coordinators_up(&self) -> bool {
         let first = &self.first_coordinators;
-        // Release this lock before querying the brokers. They call `note` while holding their own locks, so keeping it could deadlock.
+        // Release this lock before querying the brokers. They call `record` while holding their own locks, so keeping it could deadlock.
         let (topics, since) = {
             let state = first.state.lock();
             (state.topics.clone(), state.since)

@@ -106,7 +106,7 @@ pub(super) fn routes() -> Vec<Route> {
             "Delete an empty group and its offsets",
             |cluster, path: GroupInPath| async move { cluster.delete_group(&path.group).await },
         )
-        .refusing(Narrowing::by_fields(
+        .rejecting(Narrowing::by_fields(
             &["topic", "partition", "offset", "member", "memberid", "client"],
             "deletes the whole group; to change some offsets, use PUT /v1/groups/{group}/offsets",
         )),
@@ -191,7 +191,7 @@ impl Cluster {
             return Err(Problem::conflict(NO_MEMBERS));
         }
         let group = id.to_owned();
-        let pending = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
+        let pending = self.run_on_node(coordinator, WRITE_TIMEOUT, |broker| async move {
             broker.rebalance_group(&group).await
         });
         pending.await?.or_else(|error| check_code(error.code(), None))?;
@@ -209,7 +209,7 @@ impl Cluster {
         for result in self.request_at(group.coordinator, 2, request).await?.results {
             check_code(result.error_code, None)?;
         }
-        self.note_group_event(id, "deleted", &format!("Group {id} was deleted"));
+        self.record_group_event(id, "deleted", &format!("Group {id} was deleted"));
         Ok(group)
     }
 
@@ -233,7 +233,7 @@ impl Cluster {
 
         // Notify waiters before returning any error, because some members may have been removed.
         let (group, ids) = (group.to_owned(), expired.clone());
-        let pending = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
+        let pending = self.run_on_node(coordinator, WRITE_TIMEOUT, |broker| async move {
             broker.expire_members(&group, &ids).await
         });
         let done = pending.await;
@@ -269,15 +269,16 @@ impl Cluster {
     }
 
     pub(super) async fn group_ids(&self) -> BTreeSet<String> {
-        let pending = (self.slots.iter())
-            .map(|slot| self.ask_node(slot.id(), QUERY_TIMEOUT, |broker| async move { broker.group_ids() }));
+        let pending = (self.slots.iter()).map(|slot| {
+            self.run_on_node(slot.id(), QUERY_TIMEOUT, |broker| async move { broker.group_ids() })
+        });
         join_all(pending).await.into_iter().flatten().flatten().collect()
     }
 
     /// Returns the node id of a group's coordinator, and the group's state there.
     async fn seen_group(&self, id: &str) -> Result<(i32, SeenGroup), Problem> {
-        let seen =
-            self.ask_coordinator(GROUPS_TOPIC, id, |broker, id| async move { broker.seen_group(&id).await });
+        let seen = self
+            .query_coordinator(GROUPS_TOPIC, id, |broker, id| async move { broker.seen_group(&id).await });
         match seen.await? {
             Some(seen) => Ok(seen),
             None => {
@@ -292,12 +293,9 @@ impl Cluster {
         field: &str,
         id: &str,
     ) -> Result<(i32, SeenTransaction), Problem> {
-        let seen =
-            self.ask_coordinator(
-                TRANSACTIONS_TOPIC,
-                id,
-                |broker, id| async move { broker.seen_transaction(&id) },
-            );
+        let seen = self.query_coordinator(TRANSACTIONS_TOPIC, id, |broker, id| async move {
+            broker.seen_transaction(&id)
+        });
         let missing = || unknown(id, "not a transactional id that a producer has initialized", [""; 0]);
         // An id has no timeout until its first InitProducerId is committed. Treat it as unknown until then.
         let begun = seen.await?.filter(|(_, seen)| seen.timeout_ms > 0);
@@ -305,7 +303,7 @@ impl Cluster {
     }
 
     /// Runs `query` on the coordinator of `id`: the leader of the partition of `topic` that `id` maps to. Returns `None` if the topic does not exist, or the coordinator does not know the id.
-    async fn ask_coordinator<T, F>(
+    async fn query_coordinator<T, F>(
         &self,
         topic: &str,
         id: &str,
@@ -329,7 +327,7 @@ impl Cluster {
             let node = node.ok_or_else(|| missing("start a node that is in the ISR"))?;
 
             // The coordinator may still be loading or may have moved, so look it up again after an error code.
-            let seen = self.ask_node(node, QUERY_TIMEOUT, |broker| query(broker, id.to_owned())).await;
+            let seen = self.run_on_node(node, QUERY_TIMEOUT, |broker| query(broker, id.to_owned())).await;
             match seen.map_err(|problem| missing(&problem.detail))? {
                 Ok(seen) => return Ok(seen.map(|seen| (node, seen))),
                 Err(_) if changes.next().await => {}
@@ -348,7 +346,7 @@ impl Cluster {
         let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: id.to_owned(), topics: None }];
         let request = DescribeShareGroupOffsetsRequest { groups };
         let pending =
-            self.ask_node(node, LOAD_TIMEOUT, |broker| async move { broker.request(1, request).await });
+            self.run_on_node(node, LOAD_TIMEOUT, |broker| async move { broker.request(1, request).await });
         let group = pending.await.ok()?.ok()?.groups.pop().filter(|group| group.error_code == 0)?;
         let mut lags = BTreeMap::new();
         for topic in group.topics {

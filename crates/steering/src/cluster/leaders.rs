@@ -35,9 +35,9 @@ type Key = (Uuid, i32);
 
 /// A lock for each partition, which serializes the changes to it. Otherwise one call could keep out the replicas that another call is waiting for.
 #[derive(Default)]
-pub(super) struct Turns(Mutex<HashMap<Key, Weak<tokio::sync::Mutex<()>>>>);
+pub(super) struct PartitionLocks(Mutex<HashMap<Key, Weak<tokio::sync::Mutex<()>>>>);
 
-impl Turns {
+impl PartitionLocks {
     fn take(&self, key: Key) -> impl Future<Output = OwnedMutexGuard<()>> + use<> {
         let mut locks = self.0.lock();
         locks.retain(|_, lock| lock.strong_count() > 0);
@@ -206,7 +206,7 @@ impl Cluster {
     ) -> Result<PartitionRoles, Problem> {
         // Read the state again under the lock, because an earlier call may have changed it.
         let (key, _) = self.find_partition(topic, partition).await?;
-        let _partition_guard = self.partition_turns.take(key).await;
+        let _partition_guard = self.partition_locks.take(key).await;
         let (key, state) = self.find_partition(topic, partition).await?;
         self.validate_change(key, &state, &change)?;
 
@@ -319,14 +319,13 @@ impl Cluster {
         self.controllers_image().await?;
 
         // Find the group's partition of `__consumer_offsets`. If the topic is missing, the first attempt starts creating it.
-        let found =
-            self.retry(|| {
-                let group = group.to_owned();
-                let found = self.ask_node(node, MOVE_TIMEOUT, |broker| async move {
-                    broker.partition_of_group(&group).await
-                });
-                async { found.await.ok()? }
+        let found = self.retry(|| {
+            let group = group.to_owned();
+            let found = self.run_on_node(node, MOVE_TIMEOUT, |broker| async move {
+                broker.partition_of_group(&group).await
             });
+            async { found.await.ok()? }
+        });
         let (topic, partition) = found.await.ok_or_else(|| {
             timed_out(
                 "__consumer_offsets has not been created",
@@ -340,8 +339,9 @@ impl Cluster {
 
         let loaded = self.retry(|| {
             let group = group.to_owned();
-            let other_groups =
-                self.ask_node(node, MOVE_TIMEOUT, |broker| async move { broker.groups_beside(&group) });
+            let other_groups = self.run_on_node(node, MOVE_TIMEOUT, |broker| async move {
+                broker.groups_in_same_partition(&group)
+            });
             async { other_groups.await.ok()? }
         });
         let other_groups = loaded.await.ok_or_else(|| {
@@ -495,7 +495,7 @@ impl Cluster {
             for &node in &missing {
                 // A replica joins the ISR by fetching, and its next fetch may be a second away, so trigger one now.
                 let follow = async move |broker: Arc<BrokerService>| broker.follow_at_once(key.0, key.1);
-                let _ = self.ask_node(node, MOVE_TIMEOUT, follow).await;
+                let _ = self.run_on_node(node, MOVE_TIMEOUT, follow).await;
             }
             missing.is_empty().then_some(())
         });
@@ -549,7 +549,7 @@ impl Cluster {
             }
             let check = async move |broker: Arc<BrokerService>| broker.is_taking_over(key.0, key.1);
             // Use no timeout here, so that an error always means that the leader is not running. `retry` limits the wait.
-            (self.ask_node(expected.leader, Duration::MAX, check).await != Ok(true)).then_some(())
+            (self.run_on_node(expected.leader, Duration::MAX, check).await != Ok(true)).then_some(())
         });
         shown.await.ok_or_else(|| {
             let node = behind().unwrap_or(expected.leader);

@@ -129,7 +129,7 @@ impl Cluster {
         }
         let link = link.clone();
         if link != LinkView::default() {
-            self.links.network.note_fault();
+            self.links.network.record_fault();
         }
 
         // A link between two nodes depends on the states of both, so recompute the cuts of the whole network.

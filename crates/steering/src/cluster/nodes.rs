@@ -142,7 +142,7 @@ impl Cluster {
 
     /// Starts all nodes, and waits until they are ready. An error describes why a node has failed.
     pub async fn start(self: &Arc<Self>, launcher: Arc<Launcher>) -> Result<(), String> {
-        let _guard = self.turn.lock().await;
+        let _guard = self.lifecycle_lock.lock().await;
         self.launcher.get_or_init(|| launcher);
         self.slots.iter().try_for_each(|slot| self.launch(slot))?;
         let ready = async {
@@ -169,8 +169,8 @@ impl Cluster {
     pub async fn end(&self, state: NodeState) {
         self.observe_test().await;
 
-        // Do not take the `turn` lock: the call that holds it may be waiting for a node that cannot start.
-        self.is_ended.store(true, Ordering::SeqCst);
+        // Do not take the `lifecycle_lock` lock: the call that holds it may be waiting for a node that cannot start.
+        self.is_shut_down.store(true, Ordering::SeqCst);
         for slot in &self.slots {
             match state {
                 NodeState::Killed => signal_kill(slot),
@@ -192,7 +192,7 @@ impl Cluster {
     /// Kills, freezes, stops or starts a node. If a controller is running, this also waits until the new leaders accept writes. It does not wait for the failover from a frozen node, which happens only when the node's session expires.
     pub async fn set_state(self: &Arc<Self>, node: i32, state: NodeState) -> Result<NodeView, Problem> {
         let slot = self.slot(node)?;
-        let guard = self.turn.lock().await;
+        let guard = self.lifecycle_lock.lock().await;
         match (slot.state(), state) {
             (_, NodeState::Starting | NodeState::Failed) => {
                 return Err(Problem::invalid("state", "state must be running, frozen, killed or stopped"));
@@ -202,7 +202,7 @@ impl Cluster {
             | (NodeState::Stopped, NodeState::Killed | NodeState::Stopped) => {}
             (now, requested) if now == requested => return Ok(view(slot)),
             (NodeState::Running, NodeState::Frozen) => {
-                self.links.network.note_fault();
+                self.links.network.record_fault();
                 slot.enter(NodeState::Frozen);
                 if let Some(process) = process_of(slot) {
                     let _ = spawn_blocking(move || process.freeze()).await;
@@ -221,7 +221,7 @@ impl Cluster {
                 return Err(Problem::conflict("cannot stop a killed or failed node; start it first"));
             }
             (_, NodeState::Killed | NodeState::Stopped) => {
-                self.links.network.note_fault();
+                self.links.network.record_fault();
                 self.end_node(slot, state).await?;
                 if state == NodeState::Killed {
                     // A node that stayed `failed` would restart when its disk fault is cleared.
@@ -271,11 +271,11 @@ impl Cluster {
 
         // Check for a shutdown under the slot's lock, so that `end` either prevents this start or sees the new process.
         let mut life = slot.life.lock();
-        if self.is_ended.load(Ordering::SeqCst) {
+        if self.is_shut_down.load(Ordering::SeqCst) {
             return Err("the cluster has shut down".to_owned());
         }
         (life.process, life.stop) = (Some(process.clone()), CancellationToken::new());
-        (life.heeds_stop, life.failure) = (false, None);
+        (life.watches_stop, life.failure) = (false, None);
 
         let (cluster, slot, own) = (self.clone(), slot.clone(), process.clone());
         let run = move || {
@@ -303,7 +303,7 @@ impl Cluster {
             tracing::error!("Node {} has failed: {why}", slot.id());
             let (cluster, slot) = (self.clone(), slot.clone());
             self.runtime.spawn(async move {
-                let _guard = cluster.turn.lock().await;
+                let _guard = cluster.lifecycle_lock.lock().await;
                 cluster.arrange_ports(&slot).await
             });
         } else {
@@ -313,8 +313,8 @@ impl Cluster {
 
     /// Stops or kills a node, depending on `state`. Its ports stay open.
     pub(super) async fn end_node(&self, slot: &Arc<Slot>, state: NodeState) -> Result<(), Problem> {
-        let heeds_stop = slot.life.lock().heeds_stop;
-        if state == NodeState::Killed || !heeds_stop {
+        let watches_stop = slot.life.lock().watches_stop;
+        if state == NodeState::Killed || !watches_stop {
             kill_as(slot, state);
         } else {
             thaw(slot);
@@ -322,7 +322,7 @@ impl Cluster {
             slot.faults.wake_writers();
             let _ = slot.state.subscribe().wait_for(|state| state.is_down()).await;
         }
-        if heeds_stop { wait_for_threads(slot).await } else { Ok(()) }
+        if watches_stop { wait_for_threads(slot).await } else { Ok(()) }
     }
 
     /// Opens the ports of nodes that are up, and closes the others. If all nodes are down, the client ports of `last` stay open, so that the control API remains reachable.
@@ -451,7 +451,7 @@ fn process_of(slot: &Slot) -> Option<Arc<Process>> {
 /// Whether the node has lost a log directory, although its disk is now neither full nor failing.
 fn needs_restart_for_disk(slot: &Slot) -> bool {
     let disk = *slot.faults.disk.lock();
-    !disk.is_full && !disk.is_failing && (disk.has_struck || has_offline_dir(slot))
+    !disk.is_full && !disk.is_failing && (disk.has_injected_error || has_offline_dir(slot))
 }
 
 fn has_offline_dir(slot: &Slot) -> bool {

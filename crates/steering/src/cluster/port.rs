@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use net::links::{self, Node};
-use net::{Backlog, Listener, Site, Visit};
+use net::{Backlog, HttpConnection, HttpHandler, Listener};
 use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -45,39 +45,39 @@ impl Setup {
 }
 
 /// Passes connections that speak HTTP to the HTTP server.
-pub(super) struct Visits {
-    sender: mpsc::Sender<Visit>,
+pub(super) struct HttpQueue {
+    sender: mpsc::Sender<HttpConnection>,
     /// Whether any HTTP connection has arrived.
-    pub(super) is_visited: Arc<AtomicBool>,
+    pub(super) has_http_clients: Arc<AtomicBool>,
     /// One port's share of each stage.
     per_port: usize,
 }
 
-impl Visits {
-    pub(super) fn new(sender: mpsc::Sender<Visit>, setup: &Setup) -> Arc<Self> {
+impl HttpQueue {
+    pub(super) fn new(sender: mpsc::Sender<HttpConnection>, setup: &Setup) -> Arc<Self> {
         let per_port = (setup.connections_per_stage() / setup.nodes.len().max(1)).max(16);
-        Arc::new(Self { sender, is_visited: Arc::default(), per_port })
+        Arc::new(Self { sender, has_http_clients: Arc::default(), per_port })
     }
 }
 
-impl Site for Visits {
-    fn welcome(&self, visit: Visit) {
-        self.is_visited.store(true, Ordering::Relaxed);
+impl HttpHandler for HttpQueue {
+    fn serve(&self, connection: HttpConnection) {
+        self.has_http_clients.store(true, Ordering::Relaxed);
         // If the queue is full, the connection is dropped, which closes it.
-        let _ = self.sender.try_send(visit);
+        let _ = self.sender.try_send(connection);
     }
 }
 
 /// Passes the HTTP connections of a port to the control API. The other fields decide when the port must peek at a connection's first bytes itself, instead of leaving that to the node.
 #[derive(Clone)]
 pub(super) struct HttpHandoff {
-    pub(super) site: Arc<Visits>,
+    pub(super) http_handler: Arc<HttpQueue>,
     /// Always peek if the node uses TLS or SASL, because it would treat HTTP as a failed login.
     pub(super) peeks_first: bool,
     /// Peek while the node has a disk fault, because it may exit at any moment and would close the connection.
     pub(super) faults: Arc<NodeFaults>,
     /// Peek once the control API is in use. One call may then kill or freeze any node, which must not affect the connection of another call.
-    pub(super) is_visited: Arc<AtomicBool>,
+    pub(super) has_http_clients: Arc<AtomicBool>,
 }
 
 /// A bound port.
@@ -140,8 +140,8 @@ impl Port {
 
     /// Returns the listener for one run of the node.
     pub(super) fn listener(&self) -> Listener {
-        let site = self.http().map(|http| http.site.clone() as Arc<dyn Site>);
-        Listener::of_backlog(self.address, self.dispatcher.backlog.clone()).with_site(site)
+        let http_handler = self.http().map(|http| http.http_handler.clone() as Arc<dyn HttpHandler>);
+        Listener::of_backlog(self.address, self.dispatcher.backlog.clone()).with_http_handler(http_handler)
     }
 
     pub(super) async fn set_open(&self, is_open: bool) -> io::Result<()> {
@@ -173,14 +173,16 @@ impl Dispatcher {
     }
 
     async fn accept(mut self, socket: TcpListener) {
-        let limit = self.http.as_ref().map_or(INTERNAL_STAGE_MAX, |http| http.site.per_port);
+        let limit = self.http.as_ref().map_or(INTERNAL_STAGE_MAX, |http| http.http_handler.per_port);
         let (mut tasks, unclassified) = (JoinSet::new(), Arc::new(Semaphore::new(limit)));
         let held =
             Arc::new(Held { hurry: Notify::new(), waiting: Semaphore::new(limit), silent: Mutex::default() });
         loop {
             let (stream, peer) = net::accept(&socket, &self.name).await;
             let peeks_first = self.http.as_ref().is_some_and(|http| {
-                http.peeks_first || http.faults.may_end_node() || http.is_visited.load(Ordering::Relaxed)
+                http.peeks_first
+                    || http.faults.may_end_node()
+                    || http.has_http_clients.load(Ordering::Relaxed)
             });
             while tasks.try_join_next().is_some() {}
 
@@ -227,7 +229,7 @@ impl Dispatcher {
         let is_http = matches!(peeked, Ok(4)) && net::is_http(first);
         let stream = TcpStream::from_std(stream)?;
         if let Some(http) = self.http.as_ref().filter(|_| is_http) {
-            return Visit::new(stream).map(|visit| http.site.welcome(visit));
+            return HttpConnection::new(stream).map(|connection| http.http_handler.serve(connection));
         }
 
         let is_client = Node::behind(&stream).is_none();

@@ -57,7 +57,7 @@ pub(super) fn routes() -> Vec<Route> {
             (Method::GET, "/v1/topics/{topic}/records"),
             "Read or search a topic's records",
             |cluster, query: RecordQuery| async move {
-                cluster.note_check(&query.topic);
+                cluster.record_check(&query.topic);
                 cluster.records(query).await
             },
         ),
@@ -66,7 +66,7 @@ pub(super) fn routes() -> Vec<Route> {
             "Read or search a topic's records, decoded with their schemas",
             |cluster, query: DecodedQuery| async move {
                 let (query, style) = query.parse()?;
-                cluster.note_check(&query.topic);
+                cluster.record_check(&query.topic);
                 read(&*cluster, query, ReadOptions { style: Some(style), field: None }).await
             },
         ),

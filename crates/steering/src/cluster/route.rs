@@ -45,7 +45,7 @@ pub(crate) struct Route {
     /// For a destructive route without a body: the bodies to reject instead of ignoring them.
     pub(crate) narrowing: Option<Narrowing>,
     /// The content type and the schema of the response. Only JSON has a schema.
-    pub(crate) answer: (&'static str, Option<Describe>),
+    pub(crate) response: (&'static str, Option<Describe>),
     pub(crate) call: Call,
 }
 
@@ -76,8 +76,17 @@ impl Route {
             ignore_body(path, body);
             Ok(respond(Box::pin(handle(cluster, parse_query(query)?))))
         });
-        let answer = (JSON, Some(describe::<A> as Describe));
-        Self { method, path, summary, parameters: parameters::<P>, body: None, narrowing: None, answer, call }
+        let response = (JSON, Some(describe::<A> as Describe));
+        Self {
+            method,
+            path,
+            summary,
+            parameters: parameters::<P>,
+            body: None,
+            narrowing: None,
+            response,
+            call,
+        }
     }
 
     /// Creates a route with a JSON body.
@@ -95,7 +104,7 @@ impl Route {
         let call: Call = Box::new(move |cluster, query, body| {
             Ok(respond(Box::pin(handle(cluster, parse_query(query)?, parse_body(body)?))))
         });
-        let answer = (JSON, Some(describe::<A> as Describe));
+        let response = (JSON, Some(describe::<A> as Describe));
         Self {
             method,
             path,
@@ -103,13 +112,13 @@ impl Route {
             parameters: parameters::<P>,
             body: Some(describe::<B>),
             narrowing: None,
-            answer,
+            response,
             call,
         }
     }
 
     /// Marks a route without a body as destructive, so that it rejects a body that selects only part of its target.
-    pub(crate) fn refusing(self, narrowing: Narrowing) -> Self {
+    pub(crate) fn rejecting(self, narrowing: Narrowing) -> Self {
         Self { narrowing: Some(narrowing), ..self }
     }
 

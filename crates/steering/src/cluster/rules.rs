@@ -97,7 +97,7 @@ pub(super) fn routes() -> Vec<Route> {
             "Delete all rules",
             |cluster, _: NoParameters| async move { Ok(cluster.delete_rules()) },
         )
-        .refusing(Narrowing {
+        .rejecting(Narrowing {
             fields: &RULE_FIELDS,
             names: |cluster| cluster.rules().rules.into_iter().map(|rule| rule.id).collect(),
             remedy: "deletes all rules; to delete one, use DELETE /v1/rules/{rule}",
@@ -110,7 +110,7 @@ pub(super) fn routes() -> Vec<Route> {
             "Delete a rule, and release the requests that it holds",
             |cluster, path: RulePath| async move { cluster.delete_rule(&path.rule) },
         )
-        .refusing(Narrowing::by_fields(&[], "deletes the whole rule")),
+        .rejecting(Narrowing::by_fields(&[], "deletes the whole rule")),
     ]
 }
 
@@ -248,7 +248,7 @@ impl Cluster {
         // A rule between brokers counts as a fault that can lead to a failover. A rule for clients must not be bypassed by fetches that are already parked.
         let view = added.view();
         if added.rule.between {
-            self.links.network.note_fault();
+            self.links.network.record_fault();
         } else {
             self.hurry_fetches(&added.selector).await;
         }
@@ -293,11 +293,11 @@ impl Cluster {
         // Leave a fetch parked if an earlier rule at `answer` has reserved it, because that rule takes precedence.
         let rules = self.rules.all();
         let spared: Vec<u64> =
-            rules.iter().filter(|rule| rule.is_at_answer()).map(|rule| rule.number).collect();
+            rules.iter().filter(|rule| rule.is_at_response()).map(|rule| rule.number).collect();
         let completed = async {
             // A fetch that was matched just before the rule was added may not be parked yet, so wait for that first.
             self.wait_until(HURRY_TIMEOUT, || self.rules.arriving_fetches.try_write().is_some()).await;
-            let hurried = self.journal.hurry(selector, &running, &spared);
+            let hurried = self.journal.complete_parked_fetches(selector, &running, &spared);
             self.wait_until(HURRY_TIMEOUT, || !self.journal.has_waiting(&hurried)).await;
         };
         let _ = tokio::time::timeout(HURRY_TIMEOUT, completed).await;

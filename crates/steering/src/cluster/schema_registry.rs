@@ -46,7 +46,7 @@ impl Cluster {
     }
 
     /// Handles a request, and applies the rules to it. `None` means that its connection must be closed.
-    pub(crate) async fn ask_registry(&self, request: Request) -> Option<Response> {
+    pub(crate) async fn handle_registry_request(&self, request: Request) -> Option<Response> {
         let api = RegistryApi::of(&request);
         self.schemas.reads.fetch_add((api == RegistryApi::GetSchema).into(), Ordering::Relaxed);
         self.with_registry_rules(api, Box::pin(self.schemas.registry.respond(request))).await

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker::{BrokerService, ConnectionState};
-use net::{ConnectionInfo, Credentials, Kept, Outbox, Reception, RequestOutcome, Service};
+use net::{ConnectionInfo, ConnectionSetup, Credentials, Outbox, RequestOutcome, RetainedMemory, Service};
 use protocol::records::UserScramCredentialRecord;
 use protocol::scram::{ScramMechanism, TokenLogin};
 use protocol::{ErrorCode, Principal};
@@ -16,14 +16,14 @@ use super::Cluster;
 use super::rules::Requester;
 
 /// The service of one listener, for one run of its node.
-pub(super) struct SteeredService {
+pub(super) struct FaultInjectingService {
     pub(super) cluster: Arc<Cluster>,
     pub(super) node: i32,
     pub(super) broker: Arc<BrokerService>,
 }
 
 /// The state of one connection.
-pub(super) struct SteeredConnection {
+pub(super) struct FaultInjectingConnection {
     broker: ConnectionState,
     /// The addresses of the peer and of the listener.
     ends: (SocketAddr, SocketAddr),
@@ -35,13 +35,13 @@ pub(super) struct SteeredConnection {
     last_deletion: Option<i32>,
 }
 
-impl SteeredConnection {
+impl FaultInjectingConnection {
     fn from(&mut self) -> Option<i32> {
         *self.from.get_or_insert_with(|| net::links::node_at(self.ends.0, self.ends.1))
     }
 }
 
-impl SteeredService {
+impl FaultInjectingService {
     /// Warns once if a remote client is told to connect to `localhost`. The client itself sees only a refused connection.
     fn explain_localhost(&self, info: &ConnectionInfo) {
         let peer = info.peer.ip().to_canonical();
@@ -64,14 +64,14 @@ fn is_unreachable(host: &str, peer: IpAddr, local: IpAddr) -> bool {
     is_loopback && !peer.is_loopback() && peer != local
 }
 
-impl Reception for SteeredService {
-    fn open(&self, info: &ConnectionInfo) -> SteeredConnection {
+impl ConnectionSetup for FaultInjectingService {
+    fn open(&self, info: &ConnectionInfo) -> FaultInjectingConnection {
         self.explain_localhost(info);
         let (broker, ends) = (self.broker.open(info), (info.peer, info.local));
-        SteeredConnection { broker, ends, from: None, requester: None, last_deletion: None }
+        FaultInjectingConnection { broker, ends, from: None, requester: None, last_deletion: None }
     }
 
-    fn logged_in(&self, connection: &mut SteeredConnection, principal: &Arc<Principal>) {
+    fn logged_in(&self, connection: &mut FaultInjectingConnection, principal: &Arc<Principal>) {
         self.broker.logged_in(&mut connection.broker, principal);
     }
 
@@ -80,7 +80,7 @@ impl Reception for SteeredService {
     }
 }
 
-impl Credentials for SteeredService {
+impl Credentials for FaultInjectingService {
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<Arc<UserScramCredentialRecord>> {
         let generated = || self.cluster.scram.find(&self.cluster.setup.access, mechanism, user);
         self.broker.scram(mechanism, user).or_else(generated)
@@ -91,10 +91,15 @@ impl Credentials for SteeredService {
     }
 }
 
-impl Service for SteeredService {
-    type ConnectionState = SteeredConnection;
+impl Service for FaultInjectingService {
+    type ConnectionState = FaultInjectingConnection;
 
-    fn call(&self, connection: &mut SteeredConnection, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
+    fn call(
+        &self,
+        connection: &mut FaultInjectingConnection,
+        frame: &mut [u8],
+        out: &mut Outbox,
+    ) -> RequestOutcome {
         // Only clients are limited to the API versions of an older release.
         let release = self.cluster.setup.apis.filter(|_| connection.from().is_none());
         connection.broker.offer_apis_of(release);
@@ -113,7 +118,7 @@ impl Service for SteeredService {
             // After a reset, consumers must not commit their old positions or continue as members.
             snapshots.positions.truncate(connection.ends.0, frame, &self.cluster.journal);
             if snapshots.is_from_former_member(connection.ends.0, frame) {
-                return self.broker.refuse(
+                return self.broker.inject_error(
                     &mut connection.broker,
                     frame,
                     out,
@@ -131,27 +136,27 @@ impl Service for SteeredService {
         self.broker.may_overtake(frame)
     }
 
-    fn kept(&self, connection: &mut SteeredConnection) -> Kept {
-        let kept = self.broker.kept(&mut connection.broker);
+    fn retained(&self, connection: &mut FaultInjectingConnection) -> RetainedMemory {
+        let retained = self.broker.retained(&mut connection.broker);
         match &connection.requester {
-            Some(requester) => requester.kept(kept),
-            None => kept,
+            Some(requester) => requester.retained(retained),
+            None => retained,
         }
     }
 
-    fn closes_with_reset(&self, connection: &SteeredConnection) -> bool {
+    fn closes_with_reset(&self, connection: &FaultInjectingConnection) -> bool {
         connection.requester.as_ref().is_some_and(Requester::closes_with_reset)
     }
 
-    fn is_turn_over(&self, connection: &SteeredConnection) -> bool {
+    fn is_turn_over(&self, connection: &FaultInjectingConnection) -> bool {
         self.broker.is_turn_over(&connection.broker)
     }
 
-    fn muted_until(&self, connection: &SteeredConnection) -> Option<Instant> {
+    fn muted_until(&self, connection: &FaultInjectingConnection) -> Option<Instant> {
         self.broker.muted_until(&connection.broker)
     }
 
-    fn turn_ended(&self, connection: &mut SteeredConnection) {
+    fn turn_ended(&self, connection: &mut FaultInjectingConnection) {
         if let Some(requester) = &mut connection.requester {
             requester.turn_ended();
         }

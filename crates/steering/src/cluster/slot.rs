@@ -18,7 +18,7 @@ use super::Cluster;
 use super::faults::NodeFaults;
 use super::node_state::NodeState;
 use super::port::{HttpHandoff, Port};
-use super::service::SteeredService;
+use super::service::FaultInjectingService;
 
 /// A node that is ready for clients.
 #[derive(Clone)]
@@ -41,7 +41,7 @@ pub(super) struct RunState {
     pub(super) process: Option<Arc<Process>>,
     pub(super) stop: CancellationToken,
     /// Whether the node watches `stop`. It does not while it waits for ZooKeeper, so only a kill ends that wait.
-    pub(super) heeds_stop: bool,
+    pub(super) watches_stop: bool,
     pub(super) running: Option<Running>,
     /// Why the node has failed.
     pub(super) failure: Option<String>,
@@ -96,7 +96,7 @@ impl Slot {
     /// Returns the token that is cancelled to request a graceful shutdown. By calling this, the node promises to watch it.
     pub fn stop_signal(&self) -> CancellationToken {
         let mut life = self.life.lock();
-        life.heeds_stop = true;
+        life.watches_stop = true;
         life.stop.clone()
     }
 
@@ -129,9 +129,14 @@ impl Slot {
         let setup = &cluster.setup;
         let peeks_first = setup.is_protected;
         let faults = self.faults.clone();
-        let is_visited = if setup.is_protected { Arc::default() } else { cluster.site.is_visited.clone() };
-        let http =
-            for_clients.then(|| HttpHandoff { site: cluster.site.clone(), peeks_first, faults, is_visited });
+        let has_http_clients =
+            if setup.is_protected { Arc::default() } else { cluster.http_handler.has_http_clients.clone() };
+        let http = for_clients.then(|| HttpHandoff {
+            http_handler: cluster.http_handler.clone(),
+            peeks_first,
+            faults,
+            has_http_clients,
+        });
 
         let socket = net::bind(host, port).await?;
         let node = (cluster.links.node(self.id), self.state.subscribe());
@@ -143,8 +148,8 @@ impl Slot {
     /// Reports a metadata change. The node calls this before it applies the change.
     pub fn hear(&self, delta: &MetadataDelta) {
         if let Some(cluster) = self.cluster.upgrade() {
-            cluster.snapshots.heard.note(delta);
-            cluster.first_coordinators.note(delta);
+            cluster.snapshots.heard.record(delta);
+            cluster.first_coordinators.record(delta);
             cluster.hear(self.id, delta);
         }
     }
@@ -192,7 +197,7 @@ impl Front for Slot {
     ) {
         let Some(cluster) = self.cluster.upgrade() else { return };
         cluster.observe_groups(&broker);
-        let service = Arc::new(SteeredService { cluster, node: self.id, broker });
+        let service = Arc::new(FaultInjectingService { cluster, node: self.id, broker });
         tasks.spawn(listener.serve(name, service, bounds, tasks.clone()));
     }
 

@@ -102,7 +102,7 @@ pub(super) struct Snapshots {
     /// The cluster's state when it became ready. It is set only if the cluster can be reset.
     first: OnceLock<Arc<Snapshot>>,
     pause: pause::Pause,
-    pub(super) heard: heard::Heard,
+    pub(super) heard: heard::SeenEpochs,
     members: members::Members,
     pub(super) positions: positions::Positions,
 }
@@ -114,7 +114,7 @@ pub(super) fn routes() -> Vec<Route> {
         "Download a snapshot as a tar file for `dev --from`",
         |cluster, path: SnapshotPath| async move { cluster.snapshot(&path.name) },
     );
-    tar.answer = ("application/x-tar", None);
+    tar.response = ("application/x-tar", None);
     tar.call = Box::new(|cluster, query, _| {
         let SnapshotPath { name } = parse_query(query)?;
         Ok(async move { cluster.snapshot_tar(&name).await }.boxed())
@@ -133,7 +133,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::new((Method::DELETE, all), "Delete all snapshots", |cluster, _: NoParameters| async move {
             Ok(cluster.delete_snapshots())
         })
-        .refusing(Narrowing {
+        .rejecting(Narrowing {
             fields: &["name", "id", "snapshot"],
             names: |cluster| cluster.snapshots().snapshots.into_iter().map(|view| view.name).collect(),
             remedy: "deletes all snapshots; to delete one, use DELETE /v1/snapshots/{name}",
@@ -145,7 +145,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::new((Method::DELETE, one), "Delete a snapshot", |cluster, path: SnapshotPath| async move {
             cluster.delete_snapshot(&path.name)
         })
-        .refusing(Narrowing::by_fields(&["topic", "group"], "deletes the whole snapshot")),
+        .rejecting(Narrowing::by_fields(&["topic", "group"], "deletes the whole snapshot")),
         Route::with_body(
             (Method::POST, "/v1/reset"),
             "Reset the cluster to a snapshot or its initial state while clients keep running",
@@ -216,7 +216,7 @@ impl Cluster {
         }
 
         // The limits on number and size apply to all snapshots together, except the one that is being replaced.
-        let _guard = self.turn.lock().await;
+        let _guard = self.lifecycle_lock.lock().await;
         let others: Vec<u64> = self
             .snapshots()
             .snapshots

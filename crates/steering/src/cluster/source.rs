@@ -10,7 +10,7 @@ use client::{
 };
 use futures_util::future::BoxFuture;
 use metadata::image::TopicImage;
-use page::source::{Change, Decode, GroupState, Logs, Reply, Source};
+use page::source::{Change, Decode, GroupState, Logs, Source, SourceFuture};
 use protocol::ErrorCode;
 use protocol::messages::DescribeAclsRequest;
 use protocol::messages::describe_acls_response::DescribeAclsResource;
@@ -31,7 +31,7 @@ impl Transport for Cluster {
 }
 
 impl Source for Cluster {
-    fn list_topics(&self, names: Option<BTreeSet<String>>) -> Reply<'_, Vec<Topic>> {
+    fn list_topics(&self, names: Option<BTreeSet<String>>) -> SourceFuture<'_, Vec<Topic>> {
         Box::pin(async {
             let topics = &self.newest_metadata()?.topics;
             Ok(match names {
@@ -41,7 +41,7 @@ impl Source for Cluster {
         })
     }
 
-    fn find_topic<'a>(&'a self, name: &'a str) -> Reply<'a, Topic> {
+    fn find_topic<'a>(&'a self, name: &'a str) -> SourceFuture<'a, Topic> {
         Box::pin(async { Ok(topic(&*topic_in(&*self.newest_metadata()?, name)?)) })
     }
 
@@ -56,7 +56,7 @@ impl Source for Cluster {
         })
     }
 
-    fn configs<'a>(&'a self, topic: &'a str) -> Reply<'a, Vec<ConfigEntry>> {
+    fn configs<'a>(&'a self, topic: &'a str) -> SourceFuture<'a, Vec<ConfigEntry>> {
         Box::pin(async {
             let entries = self.newest_broker()?.topic_configs(topic).into_iter().map(|config| ConfigEntry {
                 name: config.name.to_string(),
@@ -70,7 +70,7 @@ impl Source for Cluster {
         })
     }
 
-    fn group_states(&self) -> Reply<'_, Vec<GroupState>> {
+    fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>> {
         Box::pin(async {
             let mut groups = Vec::new();
             for id in self.group_ids().await {
@@ -80,11 +80,11 @@ impl Source for Cluster {
         })
     }
 
-    fn survey(&self) -> Reply<'_, operations::Snapshot> {
+    fn survey(&self) -> SourceFuture<'_, operations::Snapshot> {
         Box::pin(survey::read(self))
     }
 
-    fn acls(&self) -> Reply<'_, Option<Vec<Acl>>> {
+    fn acls(&self) -> SourceFuture<'_, Option<Vec<Acl>>> {
         let request = DescribeAclsRequest::default()
             .with_resource_type_filter(ANY)
             .with_resource_name_filter(None)
@@ -114,7 +114,7 @@ impl Source for Cluster {
         })
     }
 
-    fn apply(&self, change: Change) -> Reply<'_, ()> {
+    fn apply(&self, change: Change) -> SourceFuture<'_, ()> {
         Box::pin(changes::apply(self, change))
     }
 }

@@ -54,7 +54,7 @@ pub(super) fn routes() -> Vec<Route> {
             "Delete a topic",
             |cluster, path: TopicInPath| async move { cluster.delete_topic(&path.topic).await },
         )
-        .refusing(Narrowing::by_fields(
+        .rejecting(Narrowing::by_fields(
             &["partition", "offset", "record", "key", "beforeoffset", "timestamp", "config"],
             "deletes the whole topic; to delete some records, use kafka-delete-records",
         )),
@@ -86,7 +86,7 @@ impl Cluster {
 
     /// Creates a topic, or updates an existing one to match `spec`.
     pub async fn set_topic(&self, name: &str, spec: &TopicWish) -> Result<TopicView, Problem> {
-        self.shape_topic(name, spec).await?;
+        self.create_or_update_topic(name, spec).await?;
         self.topic(name).await
     }
 

@@ -113,7 +113,7 @@ impl Cluster {
 
     /// Takes the built-in server down, or brings it up. The nodes reconnect on their own.
     pub async fn set_zookeeper(&self, state: ZooKeeperState) -> Result<ZooKeeperView, Problem> {
-        let _guard = self.turn.lock().await;
+        let _guard = self.lifecycle_lock.lock().await;
         self.switch_zookeeper(state).await?;
         self.note_event(if state == ZooKeeperState::Down { "ZooKeeper is down" } else { "ZooKeeper is up" });
         self.zookeeper()
@@ -124,7 +124,7 @@ impl Cluster {
         let switched = self.zookeeper.get()?.0.set_up(!is_down).await;
         switched.map_err(|error| Problem::conflict(format!("cannot start or stop ZooKeeper: {error}")))?;
         if is_down {
-            self.links.network.note_fault();
+            self.links.network.record_fault();
         }
         self.zookeeper.is_down.store(is_down, Ordering::Relaxed);
         self.changed.notify_waiters();
@@ -136,7 +136,7 @@ impl Cluster {
         self.zookeeper.get()?;
         self.slot(node)?;
         let before = self.known_to_controller().filter(|(_, image)| epoch_of(image, node).is_some());
-        self.links.network.note_fault();
+        self.links.network.record_fault();
         self.end_zookeeper_sessions(node).await;
         if let Some((controller, before)) = before.filter(|_| !self.zookeeper.is_down()) {
             // A disconnected controller never notices, so a timeout is not an error.

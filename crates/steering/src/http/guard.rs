@@ -21,7 +21,7 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
 }
 
 /// Validates the Host header, and replaces it if the request target has its own host (RFC 9112, section 3.2).
-pub(super) fn settle_host(head: &mut Parts) -> Result<(), Problem> {
+pub(super) fn normalize_host(head: &mut Parts) -> Result<(), Problem> {
     // Some clients omit the brackets of an IPv6 address.
     let is_host = |host: &[u8]| host.iter().all(|byte| byte.is_ascii_graphic() && !b"@/".contains(byte));
     let target = head.uri.authority().map(Authority::as_str);
@@ -114,9 +114,9 @@ mod tests {
             (Some(Steer::All), true, [true; 4]),
         ] {
             let setup = Setup { steer, is_protected, ..Setup::default() };
-            let asked = [(true, false), (true, true), (false, false), (false, true)];
+            let request = [(true, false), (true, true), (false, false), (false, true)];
             assert_eq!(
-                asked.map(|(near, order)| check_access(&setup, near, order).is_ok()),
+                request.map(|(near, order)| check_access(&setup, near, order).is_ok()),
                 allowed,
                 "{steer:?}"
             );

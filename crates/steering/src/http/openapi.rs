@@ -62,7 +62,7 @@ fn operation(route: &Route, components: &mut Components) -> Operation {
         RequestBodyBuilder::new().content(JSON, Content::new(Some(schema))).required(Some(required)).build()
     });
 
-    let (content_type, describe_response) = route.answer;
+    let (content_type, describe_response) = route.response;
     let content = Content::new(describe_response.map(|describe| describe(components)));
     let problem_content = Content::new(Some(Ref::from_schema_name("Problem")));
     OperationBuilder::new()

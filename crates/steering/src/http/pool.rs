@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
-use net::Visit;
+use net::HttpConnection;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -31,7 +31,7 @@ pub(super) struct Pool {
 /// One connection in a pool.
 pub(super) struct PoolEntry {
     pool: Arc<Pool>,
-    pub(super) visit: Mutex<Visit>,
+    pub(super) connection: Mutex<HttpConnection>,
     /// Whether the last read emptied the socket.
     pub(super) is_drained: AtomicBool,
     /// When the connection was opened or last got a response, and the route of the request in progress, if any.
@@ -49,7 +49,7 @@ impl Pool {
     }
 
     /// Adds a connection. If the pool is full, evicts the connection that has been idle for longest, or returns `None` if all are busy.
-    pub(super) fn take(self: &Arc<Self>, visit: Visit) -> Option<Arc<PoolEntry>> {
+    pub(super) fn take(self: &Arc<Self>, connection: HttpConnection) -> Option<Arc<PoolEntry>> {
         let mut taken = self.taken.lock();
         taken.retain(|entry| entry.strong_count() > 0);
         if taken.len() >= self.most {
@@ -59,7 +59,7 @@ impl Pool {
         }
         let entry = Arc::new(PoolEntry {
             pool: self.clone(),
-            visit: Mutex::new(visit),
+            connection: Mutex::new(connection),
             is_drained: AtomicBool::new(false),
             activity: Mutex::new((Instant::now(), None)),
             lost: CancellationToken::new(),
@@ -71,7 +71,7 @@ impl Pool {
     /// Closes the half-closed connections that have a request in progress on this route. Their clients may be gone.
     fn evict_half_closed(&self, route: RouteName) {
         for entry in self.taken.lock().iter().filter_map(Weak::upgrade) {
-            if entry.activity.lock().1 == Some(route) && entry.visit.lock().has_peer_closed() {
+            if entry.activity.lock().1 == Some(route) && entry.connection.lock().has_peer_closed() {
                 entry.lost.cancel();
             }
         }
@@ -86,7 +86,7 @@ impl PoolEntry {
     /// Returns since when the connection has been idle. `None` if a request is in progress and its client has not closed its side.
     fn idle_since(&self) -> Option<Instant> {
         let (since, route) = *self.activity.lock();
-        (route.is_none() || self.visit.lock().has_peer_closed()).then_some(since)
+        (route.is_none() || self.connection.lock().has_peer_closed()).then_some(since)
     }
 
     /// Starts a request, or fails with 429 if its route is at the limit. The request counts toward that limit until the permit is dropped.

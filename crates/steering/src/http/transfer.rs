@@ -73,7 +73,7 @@ impl<'a> Socket<'a> {
 
 impl AsyncRead for Socket<'_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut *self.entry.visit.lock()).poll_read(cx, buf);
+        let polled = Pin::new(&mut *self.entry.connection.lock()).poll_read(cx, buf);
         self.entry.is_drained.store(buf.remaining() > 0, Ordering::Relaxed);
         polled
     }
@@ -89,21 +89,21 @@ impl AsyncWrite for Socket<'_> {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut *self.entry.visit.lock()).poll_write_vectored(cx, parts);
+        let polled = Pin::new(&mut *self.entry.connection.lock()).poll_write_vectored(cx, parts);
         let written = ready!(self.or_timeout(cx, polled))?;
         self.pace.bytes += written;
         Poll::Ready(Ok(written))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut *self.entry.visit.lock()).poll_flush(cx);
+        let polled = Pin::new(&mut *self.entry.connection.lock()).poll_flush(cx);
         ready!(self.or_timeout(cx, polled))?;
         self.pace = Pace::default();
         Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut *self.entry.visit.lock()).poll_shutdown(cx);
+        let polled = Pin::new(&mut *self.entry.connection.lock()).poll_shutdown(cx);
         self.or_timeout(cx, polled)
     }
 }

@@ -19,7 +19,7 @@ use crate::log::OpenArgs;
 use crate::log::clean;
 use crate::log::rename_all;
 use crate::names::FileKind;
-use crate::{DoomedFiles, Log};
+use crate::{Log, PendingDeletion};
 
 const NOW: i64 = 1_700_000_000_000;
 
@@ -167,7 +167,7 @@ impl Bench {
             return;
         }
         let before = Seen::of(&self.log.borrow());
-        let mut pending_deletion = DoomedFiles::default();
+        let mut pending_deletion = PendingDeletion::default();
         let cleaned = clean(
             || self.log.borrow_mut(),
             &cleanable,
@@ -490,7 +490,7 @@ fn clean_again(bench: &mut Bench, replicated_offset: i64) -> Vec<i64> {
     bench.log.borrow_mut().set_clean_offset(0);
     let cleanable = bench.log.borrow_mut().cleanable(bench.now).unwrap().unwrap();
     let (args, mut pending_deletion) =
-        (CleanArgs { replicated_offset, ..args(bench.now) }, DoomedFiles::default());
+        (CleanArgs { replicated_offset, ..args(bench.now) }, PendingDeletion::default());
     clean(|| bench.log.borrow_mut(), &cleanable, args, |old| pending_deletion.paths.extend(old.paths))
         .unwrap();
     pending_deletion.remove().unwrap();
@@ -571,7 +571,7 @@ fn small_offset_map_cleans_the_log_in_several_passes() {
             break;
         }
         let args = CleanArgs { memory_bytes: 0, ..args(NOW) };
-        let mut pending_deletion = DoomedFiles::default();
+        let mut pending_deletion = PendingDeletion::default();
         ends.push(
             clean(
                 || bench.log.borrow_mut(),
@@ -608,7 +608,7 @@ fn small_offset_map_makes_progress_within_one_large_batch() {
     while end < 2 * KEYS {
         let cleanable = bench.log.borrow_mut().cleanable(NOW).unwrap().unwrap();
         let args = CleanArgs { memory_bytes: 0, ..args(NOW) };
-        let mut pending_deletion = DoomedFiles::default();
+        let mut pending_deletion = PendingDeletion::default();
         let cleaned = clean(
             || bench.log.borrow_mut(),
             &cleanable,

@@ -42,18 +42,18 @@ pub fn write_partition_metadata(dir: &Path, topic_id: Uuid) -> Result<(), DirErr
 /// Writes `partition.metadata` for many replicas. Instead of syncing each file and directory, it calls `sync_all`
 /// twice: after writing the temporary files, and after renaming them.
 pub(super) fn write_many(
-    folders: &[(PathBuf, Uuid)],
+    dirs: &[(PathBuf, Uuid)],
     sync_all: impl Fn() -> Result<(), DirError>,
 ) -> Result<(), DirError> {
     let temporary = |dir: &Path| dir.join(FILE).with_added_extension("tmp");
-    for (dir, topic_id) in folders {
+    for (dir, topic_id) in dirs {
         let path = temporary(dir);
         fs::write(&path, text(*topic_id)).map_err(StorageError::of("write", &path))?;
     }
     sync_all()?;
 
     // The contents are durable now, so the files can get their final names.
-    for (dir, _) in folders {
+    for (dir, _) in dirs {
         let path = temporary(dir);
         fs::rename(&path, dir.join(FILE)).map_err(StorageError::of("rename", &path))?;
     }

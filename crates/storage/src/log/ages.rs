@@ -9,7 +9,7 @@ use crate::advances::Advances;
 
 /// Says how much the records below `end_offset` have aged because a test has advanced the clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AgeNote {
+pub struct AgeMark {
     /// The leader epoch of the record just before `end_offset`. After a truncation, a later leader may write new
     /// records at the same offsets. The epoch keeps this note from applying to those new records.
     pub epoch: i32,
@@ -27,17 +27,17 @@ pub struct LogAges {
     pub advances: Advances,
     /// How much each range of records has aged, sorted by leader epoch and offset. Earlier records have been through
     /// more clock advances, so `older_by_ms` decreases along the list.
-    pub notes: Vec<AgeNote>,
+    pub marks: Vec<AgeMark>,
 }
 
 impl LogAges {
     /// How much the record at `offset` has aged through clock advances. `end_of` returns the end offset of a leader
     /// epoch.
     fn older_by(&self, offset: i64, end_of: impl Fn(i32) -> Option<i64>) -> i64 {
-        let is_before = |note: &AgeNote| {
-            note.end_offset <= offset || end_of(note.epoch).is_some_and(|end_offset| end_offset <= offset)
+        let is_before = |record: &AgeMark| {
+            record.end_offset <= offset || end_of(record.epoch).is_some_and(|end_offset| end_offset <= offset)
         };
-        self.notes.get(self.notes.partition_point(is_before)).map_or(0, |note| note.older_by_ms)
+        self.marks.get(self.marks.partition_point(is_before)).map_or(0, |record| record.older_by_ms)
     }
 }
 

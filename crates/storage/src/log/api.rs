@@ -203,14 +203,14 @@ pub struct TimestampOffset {
 /// Files that were renamed for deletion. The caller removes them after `file.delete.delay.ms`.
 #[derive(Debug, Default)]
 #[must_use = "the files stay on the disk until `remove` is called"]
-pub struct DoomedFiles {
+pub struct PendingDeletion {
     /// The paths after the rename.
     pub paths: Vec<PathBuf>,
     /// The total size of the `.log` files in `paths`, in bytes.
     pub log_bytes: u64,
 }
 
-impl DoomedFiles {
+impl PendingDeletion {
     /// Whether there is nothing to remove.
     pub fn is_empty(&self) -> bool {
         self.paths.is_empty()

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use super::Log;
-use super::api::DoomedFiles;
+use super::api::PendingDeletion;
 use super::inventory::remove;
 use crate::compaction::swap::{self, Rename};
 use crate::compaction::{
@@ -28,7 +28,7 @@ pub fn clean<G: DerefMut<Target = Log>>(
     lock: impl Fn() -> G,
     cleanable: &Cleanable,
     args: CleanArgs<'_>,
-    mut on_replaced: impl FnMut(DoomedFiles),
+    mut on_replaced: impl FnMut(PendingDeletion),
 ) -> Result<Cleaned, CleanError> {
     let job = lock().prepare_cleaning(cleanable)?;
     let manifest = lock().manifest();
@@ -257,7 +257,7 @@ impl Log {
 
     /// Replaces the old segments with the cleaned one, and returns the old files. The caller must sync the directory
     /// before removing them.
-    pub(crate) fn complete_swap(&mut self, group: &CleanedGroup) -> Result<DoomedFiles, CleanError> {
+    pub(crate) fn complete_swap(&mut self, group: &CleanedGroup) -> Result<PendingDeletion, CleanError> {
         if self.swapping != group.base_offset() {
             return Err(CleanError::Stale);
         }
@@ -271,7 +271,7 @@ impl Log {
 
         // Swap the files on disk.
         let base_offsets: Vec<i64> = group.sources.iter().map(|source| source.base_offset).collect();
-        let mut pending_deletion = DoomedFiles { paths: Vec::new(), log_bytes: group.bytes_before() };
+        let mut pending_deletion = PendingDeletion { paths: Vec::new(), log_bytes: group.bytes_before() };
         pending_deletion.paths = rename_all(&swap::remove_old(&self.dir, &base_offsets))?;
 
         // The removals must be durable first, or a power loss could leave old segments that overlap the cleaned one.

@@ -230,13 +230,13 @@ impl Log {
 
     /// Records that `epoch` starts at `start_offset`, which is the log end offset at the time its leader was elected.
     pub fn assign_leader_epoch(&mut self, epoch: i32, start_offset: i64) -> Result<(), StorageError> {
-        self.note_leader_epoch(epoch, start_offset);
+        self.record_leader_epoch(epoch, start_offset);
         if self.epochs.is_file_behind { self.write_epochs() } else { Ok(()) }
     }
 
     /// Like [`Log::assign_leader_epoch`], but defers writing the checkpoint until the next append. This is enough for a
     /// log that is never compared with another replica.
-    pub fn note_leader_epoch(&mut self, epoch: i32, start_offset: i64) {
+    pub fn record_leader_epoch(&mut self, epoch: i32, start_offset: i64) {
         if self.latest_epoch() != Some(epoch) && self.epochs.known.assign(epoch, start_offset) {
             self.epochs.is_file_behind = true;
         }

@@ -57,7 +57,7 @@ pub(super) fn sync_files(paths: &[PathBuf]) -> Result<(), StorageError> {
 impl FlushJob {
     /// Syncs the files, then records the synced segments in the manifest.
     pub fn run(&self) -> Result<(), StorageError> {
-        if durable::is_kept(&self.dir) {
+        if durable::is_persistent(&self.dir) {
             self.sync()?;
         }
         self.listing.as_ref().map_or(Ok(()), |listing| listing.write(self.sealed_to))

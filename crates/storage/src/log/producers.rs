@@ -10,7 +10,7 @@ use std::path::Path;
 use protocol::batch::{HEADER_SIZE, RawBatch};
 
 use super::Log;
-use super::api::DoomedFiles;
+use super::api::PendingDeletion;
 use super::inventory::remove;
 use super::offset_set::OffsetSet;
 use crate::config::LogConfig;
@@ -293,7 +293,10 @@ impl Log {
     }
 
     /// Clears the producer state and deletes its snapshots, after the log was emptied.
-    pub(super) fn clear_producers(&mut self, pending_deletion: &mut DoomedFiles) -> Result<(), StorageError> {
+    pub(super) fn clear_producers(
+        &mut self,
+        pending_deletion: &mut PendingDeletion,
+    ) -> Result<(), StorageError> {
         for offset in self.producers.snapshots_from(i64::MIN) {
             pending_deletion
                 .paths
@@ -305,7 +308,10 @@ impl Log {
     }
 
     /// Deletes the snapshots below the first segment, after retention has deleted older segments.
-    pub(super) fn trim_producers(&mut self, pending_deletion: &mut DoomedFiles) -> Result<(), StorageError> {
+    pub(super) fn trim_producers(
+        &mut self,
+        pending_deletion: &mut PendingDeletion,
+    ) -> Result<(), StorageError> {
         let first = self.segments[0].base_offset();
         while let Some(&offset) = self.producers.snapshots.all().first().filter(|offset| **offset < first) {
             pending_deletion

@@ -1,7 +1,7 @@
 //! Rolls segments, and shortens the log at either end: truncation, retention and advancing the log start offset.
 
 use super::Log;
-use super::api::{DoomedFiles, Kind};
+use super::api::{Kind, PendingDeletion};
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::FileKind;
@@ -73,13 +73,13 @@ impl Log {
 
     /// Removes all records at or above `offset`, for a follower whose log has diverged from the leader's. A batch that
     /// contains `offset` is removed entirely. Returns the files of the removed segments.
-    pub fn truncate_to(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+    pub fn truncate_to(&mut self, offset: i64) -> Result<PendingDeletion, StorageError> {
         if offset >= self.log_end_offset {
             // There are no records to remove, but drop any leader epoch that starts at the log end, as Kafka's
             // `UnifiedLog.truncateTo` does. Such an epoch is left if this replica was the leader but wrote nothing, and
             // the new leader's log may not have it.
             self.truncate_epochs_from(self.log_end_offset)?;
-            return Ok(DoomedFiles::default());
+            return Ok(PendingDeletion::default());
         }
 
         if offset <= self.segments[0].base_offset() {
@@ -88,12 +88,12 @@ impl Log {
         self.truncate_suffix(offset).map_err(StorageError::lasting)
     }
 
-    fn truncate_suffix(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+    fn truncate_suffix(&mut self, offset: i64) -> Result<PendingDeletion, StorageError> {
         self.generation += 1;
         self.cancel_swap()?;
 
         // Delete the segments that lie entirely at or above the offset, newest first.
-        let mut pending_deletion = DoomedFiles::default();
+        let mut pending_deletion = PendingDeletion::default();
         while self.active().base_offset() >= offset && self.segments.len() > 1 {
             if let Some(segment) = self.segments.pop() {
                 self.delete_segment(&segment, &mut pending_deletion)?;
@@ -130,17 +130,17 @@ impl Log {
     }
 
     /// Empties the log. It then starts and ends at `offset`.
-    pub fn truncate_fully_and_start_at(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+    pub fn truncate_fully_and_start_at(&mut self, offset: i64) -> Result<PendingDeletion, StorageError> {
         self.restart_at(offset.max(0)).map_err(StorageError::lasting)
     }
 
-    fn restart_at(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+    fn restart_at(&mut self, offset: i64) -> Result<PendingDeletion, StorageError> {
         self.generation += 1;
         self.cancel_swap()?;
 
         // Delete the newest segment first, so that a crash leaves a prefix of the log. Deleting the oldest first would
         // advance the log start offset.
-        let mut pending_deletion = DoomedFiles::default();
+        let mut pending_deletion = PendingDeletion::default();
         for segment in std::mem::take(&mut self.segments).into_iter().rev() {
             self.delete_segment(&segment, &mut pending_deletion)?;
         }
@@ -186,8 +186,8 @@ impl Log {
     /// Deletes the segments below the log start offset. If `cleanup.policy` contains `delete`, also applies
     /// `retention.ms` and `retention.bytes`. Segments with records at or above the high watermark are kept. The files
     /// are only renamed, and the caller removes them after `file.delete.delay.ms`.
-    pub fn apply_retention(&mut self, now_ms: i64) -> Result<DoomedFiles, StorageError> {
-        let mut pending_deletion = DoomedFiles::default();
+    pub fn apply_retention(&mut self, now_ms: i64) -> Result<PendingDeletion, StorageError> {
+        let mut pending_deletion = PendingDeletion::default();
 
         if self.config.cleanup_delete && !self.config.is_cleanup_suspended {
             // Time-based retention. A negative limit disables it.
@@ -284,7 +284,7 @@ impl Log {
         &mut self,
         count: usize,
         now_ms: i64,
-        pending_deletion: &mut DoomedFiles,
+        pending_deletion: &mut PendingDeletion,
     ) -> Result<(), StorageError> {
         if count == 0 {
             return Ok(());
@@ -322,7 +322,7 @@ impl Log {
     fn delete_segment(
         &mut self,
         segment: &Segment,
-        pending_deletion: &mut DoomedFiles,
+        pending_deletion: &mut PendingDeletion,
     ) -> Result<(), StorageError> {
         let paths = segment.mark_deleted()?;
         tracing::info!(log = %segment.path(FileKind::Log).display(), bytes = segment.size(), "deleting a segment");

@@ -10,7 +10,7 @@ use super::FileKind;
 #[derive(Debug)]
 pub(crate) enum FilePath {
     /// A file with Kafka's usual name.
-    InFolder { dir: Arc<Path>, base_offset: i64, kind: FileKind },
+    InDir { dir: Arc<Path>, base_offset: i64, kind: FileKind },
     /// Any other file.
     Whole(Box<Path>),
 }
@@ -18,7 +18,7 @@ pub(crate) enum FilePath {
 impl FilePath {
     pub(crate) fn to_path_buf(&self) -> PathBuf {
         match self {
-            Self::InFolder { dir, base_offset, kind } => dir.join(kind.name(*base_offset)),
+            Self::InDir { dir, base_offset, kind } => dir.join(kind.name(*base_offset)),
             Self::Whole(path) => path.to_path_buf(),
         }
     }

@@ -24,7 +24,7 @@ fn args(clean_shutdown: bool) -> OpenArgs {
 }
 
 /// A folder with only a first segment.
-fn folder(bytes: &[u8]) -> tempfile::TempDir {
+fn make_dir(bytes: &[u8]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("00000000000000000000.log"), bytes).unwrap();
     dir
@@ -41,7 +41,7 @@ fn position_of(offset: i64) -> usize {
 
 #[test]
 fn old_format_messages_are_found_by_offset_and_by_timestamp() {
-    let dir = folder(OLD);
+    let dir = make_dir(OLD);
     for clean_shutdown in [false, true] {
         let (mut log, report) = Log::open(dir.path(), config(), args(clean_shutdown)).unwrap();
         assert_eq!((report.torn_bytes, report.quarantined, log.log_end_offset()), (0, Vec::new(), 46));
@@ -85,7 +85,7 @@ fn recovery_removes_only_the_damaged_old_format_message() {
     for (first, next) in [(2, 3), (4, 5), (10, 15), (23, 24), (35, 40), (40, 45)] {
         let mut bytes = OLD.to_vec();
         bytes[position_of(next) - 1] ^= 1;
-        let dir = folder(&bytes);
+        let dir = make_dir(&bytes);
         let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
         let gaps: Vec<_> = report.quarantined.iter().map(|gap| (gap.first_offset, gap.next_offset)).collect();
         assert_eq!(gaps, [(first, next)]);
@@ -96,7 +96,7 @@ fn recovery_removes_only_the_damaged_old_format_message() {
 #[test]
 fn torn_old_format_message_is_truncated() {
     for intact_bytes in 1..position_of(45) - position_of(40) {
-        let dir = folder(&OLD[..position_of(40) + intact_bytes]);
+        let dir = make_dir(&OLD[..position_of(40) + intact_bytes]);
         let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
         assert_eq!((report.torn_bytes, log.log_end_offset()), (intact_bytes as u64, 40));
     }
@@ -104,7 +104,7 @@ fn torn_old_format_message_is_truncated() {
 
 #[test]
 fn retention_uses_the_modification_time_for_a_segment_without_timestamps() {
-    let dir = folder(&OLD[..position_of(20)]);
+    let dir = make_dir(&OLD[..position_of(20)]);
     let file = fs::File::options().write(true).open(dir.path().join("00000000000000000000.log")).unwrap();
     file.set_modified(std::time::UNIX_EPOCH + std::time::Duration::from_millis(START as u64)).unwrap();
     let config = LogConfig { cleanup_delete: true, retention_ms: 1000, ..config() };
@@ -145,7 +145,7 @@ fn log_with_a_batch_of_an_unknown_format_fails_to_open_and_stays_unchanged() {
     for (unknown, name) in unknown_batches() {
         for (clean_shutdown, after) in [(false, vec![]), (false, batch(2)), (true, vec![]), (true, batch(2))]
         {
-            let dir = folder(&[batch(0), unknown.clone(), after].concat());
+            let dir = make_dir(&[batch(0), unknown.clone(), after].concat());
             fs::write(dir.path().join("00000000000000000000.index"), []).unwrap();
             let before = files(dir.path());
             let synced = OpenArgs { recovery_point: 2, ..args(clean_shutdown) };
@@ -159,11 +159,11 @@ fn log_with_a_batch_of_an_unknown_format_fails_to_open_and_stays_unchanged() {
 #[test]
 fn unsynced_batch_with_an_unknown_magic_is_truncated_as_a_torn_write() {
     let [(later, _), (packed, _), _] = unknown_batches();
-    let dir = folder(&[batch(0), later.clone()].concat());
+    let dir = make_dir(&[batch(0), later.clone()].concat());
     let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
     assert_eq!((log.log_end_offset(), report.torn_bytes), (1, later.len() as u64));
     assert!(files(dir.path()).values().any(|copy| *copy == later), "its bytes are kept");
-    let dir = folder(&[batch(0), packed].concat());
+    let dir = make_dir(&[batch(0), packed].concat());
     let error = Log::open(dir.path(), config(), args(false)).unwrap_err();
     assert!(is_unknown_format(&error), "the checksum shows that a batch with an unknown codec is whole");
 }
@@ -171,7 +171,7 @@ fn unsynced_batch_with_an_unknown_magic_is_truncated_as_a_torn_write() {
 #[test]
 fn follower_rejects_batches_of_an_unknown_format() {
     for (unknown, _) in unknown_batches() {
-        let dir = folder(&batch(0));
+        let dir = make_dir(&batch(0));
         let (mut log, _) = Log::open(dir.path(), config(), args(false)).unwrap();
         assert!(log.append_as_follower(&unknown, START).is_err());
         assert_eq!(log.log_end_offset(), 1);
@@ -182,7 +182,7 @@ fn follower_rejects_batches_of_an_unknown_format() {
 fn batch_with_an_unknown_codec_and_a_wrong_crc_is_removed_as_corrupt() {
     let mut damaged = batch(1);
     damaged[22] = 6;
-    let dir = folder(&[batch(0), damaged, batch(2)].concat());
+    let dir = make_dir(&[batch(0), damaged, batch(2)].concat());
     let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
     assert_eq!((report.quarantined.len(), log.log_end_offset()), (1, 3));
 }
@@ -196,7 +196,7 @@ fn flipped_magic_bit_is_treated_as_corruption() {
         let mut odd = batch(1);
         odd[16] = magic;
         odd[17] ^= u8::from(!has_checksum);
-        let dir = folder(&[batch(0), odd, batch(2)].concat());
+        let dir = make_dir(&[batch(0), odd, batch(2)].concat());
         let opened = Log::open(dir.path(), config(), OpenArgs { recovery_point: 3, ..args(false) });
         let found = opened.map(|(log, report)| (report.missing_from, log.log_end_offset()));
         let expected = if is_damage { Ok((Some(1), 3)) } else { Err(true) };

@@ -121,7 +121,7 @@ impl CleanedSegment {
     /// Indexes a batch that has been written.
     fn appended(&mut self, header: &BatchHeader) -> Result<(), StorageError> {
         let path = || Self::path(&self.dir, FileKind::Log, self.base_offset);
-        self.indexes.note(self.base_offset, self.interval, header, self.size, &mut self.largest);
+        self.indexes.record(self.base_offset, self.interval, header, self.size, &mut self.largest);
         self.size += header.size() as u64;
         self.next_offset = header.next_offset();
 

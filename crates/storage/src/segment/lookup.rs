@@ -38,7 +38,7 @@ impl Indexes {
     /// Indexes the next batch, which begins at `position`.
     ///
     /// An entry that cannot be written now stays in memory, and a later flush reports the error.
-    pub(super) fn note(
+    pub(super) fn record(
         &mut self,
         segment_base: i64,
         interval: u32,
@@ -328,7 +328,7 @@ impl Segment {
         let mut walk = self.walk(&file, 0, Some(self.base_offset), i64::MAX);
         let failed = || self.failed("read", FileKind::Log);
         while let Some(batch) = walk.step().map_err(failed())? {
-            indexes.note(self.base_offset, self.interval, &batch.header, batch.position, &mut largest);
+            indexes.record(self.base_offset, self.interval, &batch.header, batch.position, &mut largest);
         }
 
         indexes.complete(self.base_offset, largest)?;

@@ -78,7 +78,7 @@ fn first_append_writes_a_deferred_leader_epoch_to_the_checkpoint() {
     let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     follow(&mut log, 0);
     let file = log.dir().join(LEADER_EPOCH_FILE);
-    log.note_leader_epoch(3, 2);
+    log.record_leader_epoch(3, 2);
     log.release().unwrap();
     assert_eq!(epochs(&log), [(0, 0), (3, 2)]);
     assert_eq!(fs::read_to_string(&file).unwrap(), "0\n1\n0 0\n");

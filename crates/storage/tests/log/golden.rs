@@ -12,7 +12,7 @@ use minikafka_storage::dirs::{Checkpoint, LogDir, read_partition_metadata};
 use minikafka_storage::log::clean;
 use minikafka_storage::names::{FileKind, PartitionDir};
 use minikafka_storage::producer_state::{BatchMetadata, ProducerEntry, ProducerStates};
-use minikafka_storage::{AppendArgs, DoomedFiles, LogConfig, OpenArgs};
+use minikafka_storage::{AppendArgs, LogConfig, OpenArgs, PendingDeletion};
 
 use super::{LEADER, NOW, open, read_all};
 
@@ -80,8 +80,9 @@ fn last_batches(snapshot: &[u8]) -> Vec<(i64, [i64; 4], Option<BatchMetadata>)> 
 /// Writes Kafka's batches into a new log, one append for each, and compares every file. Our snapshots have more
 /// batches than Kafka's, so only the last ones are compared.
 fn rewrite(name: &str, topic: &str, as_leader: bool) {
-    let folder = format!("{name}/");
-    let theirs = clean_files().iter().filter_map(|(path, bytes)| Some((path.strip_prefix(&folder)?, bytes)));
+    let directory = format!("{name}/");
+    let theirs =
+        clean_files().iter().filter_map(|(path, bytes)| Some((path.strip_prefix(&directory)?, bytes)));
     let mut expected: BTreeMap<String, Vec<u8>> =
         theirs.map(|(file, bytes)| (file.into(), bytes.clone())).collect();
     expected.retain(|file, _| FileKind::parse(file).is_some() || file == "leader-epoch-checkpoint");
@@ -287,7 +288,7 @@ fn compacted_segment_matches_kafka_byte_for_byte() {
         hash_seed: RandomState::new(),
         stop: &|_| false,
     };
-    let mut doomed = DoomedFiles::default();
+    let mut doomed = PendingDeletion::default();
     let result = clean(|| log.borrow_mut(), &cleanable, args, |old| doomed.paths.extend(old.paths)).unwrap();
     assert_eq!(result.end_offset, 10);
     let ours = files(&dir);

@@ -11,7 +11,9 @@ use minikafka_storage::leader_epochs::LEADER_EPOCH_FILE;
 use minikafka_storage::log::clean;
 use minikafka_storage::names::{FileKind, MANIFEST_FILE};
 use minikafka_storage::txn_index::TXN_ENTRY_SIZE;
-use minikafka_storage::{AppendArgs, AppendOrigin, DoomedFiles, Log, LogConfig, OpenArgs, RecoveryReport};
+use minikafka_storage::{
+    AppendArgs, AppendOrigin, Log, LogConfig, OpenArgs, PendingDeletion, RecoveryReport,
+};
 use protocol::batch::{BatchBuilder, patch_base_offset, patch_leader_epoch};
 
 use super::{LEADER, NOW, batch, open, read_all, temp_dir};
@@ -255,7 +257,7 @@ fn clean_all(log: &RefCell<Log>) -> u64 {
         hash_seed: RandomState::new(),
         stop: &|_| false,
     };
-    let mut doomed = DoomedFiles::default();
+    let mut doomed = PendingDeletion::default();
     let cleaned = clean(|| log.borrow_mut(), &cleanable, args, |old| doomed.paths.extend(old.paths)).unwrap();
     doomed.remove().unwrap();
     cleaned.bytes_after

@@ -291,7 +291,7 @@ fn is_confirmed(question: &str) -> Thrown<bool> {
 /// No answer is a failure: a script that has forgotten `--force` must not believe that the rights are gone.
 fn is_yes(input: impl BufRead) -> Thrown<bool> {
     match input.lines().next() {
-        Some(Ok(answer)) => Ok(answer.trim_end().eq_ignore_ascii_case("y")),
+        Some(Ok(response)) => Ok(response.trim_end().eq_ignore_ascii_case("y")),
         _ => Err(Exception::new(
             "java.lang.NullPointerException",
             "No confirmation was received. Use --force to skip the prompt.",
@@ -382,7 +382,7 @@ mod tests {
 
     #[test]
     fn confirmation_prompt_fails_at_end_of_input() {
-        let answer = |text: &str| is_yes(text.as_bytes()).ok();
-        assert_eq!([answer("Y\n"), answer("n\n"), answer("")], [Some(true), Some(false), None]);
+        let response = |text: &str| is_yes(text.as_bytes()).ok();
+        assert_eq!([response("Y\n"), response("n\n"), response("")], [Some(true), Some(false), None]);
     }
 }

@@ -32,7 +32,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let mut properties = connect::command_config(&options)?;
     properties.insert("default.api.timeout.ms".to_owned(), RESPONSE_TIMEOUT_MS.to_owned());
     let admin = connect::with_addresses(properties, Some(servers), None)?;
-    let answers = admin.api_versions().await.map_err(|error| {
+    let responses = admin.api_versions().await.map_err(|error| {
         advice::note(format!("Cause: {error}"));
         advice::on(&error.into());
         let nodes: Vec<String> = servers
@@ -42,20 +42,20 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
         let message = format!("Request METADATA failed on brokers [{}]", nodes.join(", "));
         Exception::runtime(message)
     })?;
-    print(answers, Listener::Broker, Listing::new(options.has(JSON)));
+    print(responses, Listener::Broker, Listing::new(options.has(JSON)));
     Ok(())
 }
 
 /// Prints the answers of nodes, which were asked at this kind of listener.
 pub(crate) fn print(
-    answers: Vec<(Node, client::Result<NodeVersions>)>,
+    responses: Vec<(Node, client::Result<NodeVersions>)>,
     listener: Listener,
     mut listing: Listing,
 ) {
-    for (node, answer) in answers {
-        match answer {
-            Ok(answer) => listing.add(format!("{} -> {}", in_java(&node), table(&answer.versions, listener)), || {
-                json!({"node": node.id, "host": node.host, "port": node.port, "apis": apis(&answer.versions)})
+    for (node, response) in responses {
+        match response {
+            Ok(response) => listing.add(format!("{} -> {}", in_java(&node), table(&response.versions, listener)), || {
+                json!({"node": node.id, "host": node.host, "port": node.port, "apis": apis(&response.versions)})
             }),
             Err(error) => {
                 let message = Exception::from(error).message();
@@ -67,9 +67,9 @@ pub(crate) fn print(
 }
 
 /// The requests that a node supports, as objects.
-fn apis(answer: &ApiVersionsResponse) -> Vec<Value> {
+fn apis(response: &ApiVersionsResponse) -> Vec<Value> {
     let name = |key: i16| APIS.iter().find(|api| api.key == key).map(|api| api.name);
-    let apis = answer.api_keys.iter().map(|found| {
+    let apis = response.api_keys.iter().map(|found| {
         json!({"key": found.api_key, "name": name(found.api_key), "min": found.min_version, "max": found.max_version})
     });
     apis.collect()
@@ -82,13 +82,13 @@ fn in_java(node: &Node) -> String {
 }
 
 /// The versions of all requests, ordered by their keys. Those of brokers that the node does not have are listed too.
-fn table(answer: &ApiVersionsResponse, listener: Listener) -> String {
+fn table(response: &ApiVersionsResponse, listener: Listener) -> String {
     let latest = |key| Some(*range(listener, key).or_else(|| range(Listener::Broker, key))?.end());
     let known: Vec<(i16, &str, i16)> =
         APIS.iter().filter_map(|api| Some((api.key, api.name, latest(api.key)?))).collect();
     let name = |key: i16| known.iter().find(|(known, ..)| *known == key).copied();
     let mut lines: Vec<(i16, String)> = Vec::new();
-    for found in &answer.api_keys {
+    for found in &response.api_keys {
         let (min, max) = (found.min_version, found.max_version);
         let versions = if min == max { min.to_string() } else { format!("{min} to {max}") };
         lines.push((
@@ -101,7 +101,7 @@ fn table(answer: &ApiVersionsResponse, listener: Listener) -> String {
     }
     for (key, name, _) in &known {
         if range(Listener::Broker, *key).is_some()
-            && !answer.api_keys.iter().any(|found| found.api_key == *key)
+            && !response.api_keys.iter().any(|found| found.api_key == *key)
         {
             lines.push((*key, format!("{name}({key}): UNSUPPORTED")));
         }

@@ -6,7 +6,7 @@ use protocol::versions::Listener;
 use serde_json::json;
 
 use crate::admin::broker_api_versions;
-use crate::args::argparse::{Command, Commands, Given};
+use crate::args::argparse::{Command, Commands, ParsedArgs};
 use crate::args::jopt::Exit;
 use crate::args::option::Opt;
 use crate::connect;
@@ -103,10 +103,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
             screen::out(format!("Controller {id} is no longer registered."));
         }
         "api-versions" => {
-            let mut answers = admin.api_versions().await?;
-            answers.sort_by_key(|(node, _)| node.id);
+            let mut responses = admin.api_versions().await?;
+            responses.sort_by_key(|(node, _)| node.id);
             let listener = if controllers.is_some() { Listener::Controller } else { Listener::Broker };
-            broker_api_versions::print(answers, listener, Listing::new(parsed.has(JSON_OPTION)));
+            broker_api_versions::print(responses, listener, Listing::new(parsed.has(JSON_OPTION)));
         }
         _ => {
             if parsed.has(FENCED) && controllers.is_some() {
@@ -121,8 +121,8 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 
 async fn unregister(admin: &Admin, id: i32) -> Thrown<()> {
     let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-    let answer = admin.call(Target::Controller, &request).await?;
-    if let Err(exception) = Exception::check(answer.error_code, answer.error_message.as_deref()) {
+    let response = admin.call(Target::Controller, &request).await?;
+    if let Err(exception) = Exception::check(response.error_code, response.error_message.as_deref()) {
         let message = format!("Unregister broker request for broker ID {id} failed: {}", exception.message());
         screen::log_error(format!("[AdminClient clientId=adminclient-1] {message}"), CLIENT);
         return Err(exception);
@@ -133,15 +133,15 @@ async fn unregister(admin: &Admin, id: i32) -> Thrown<()> {
 
 /// Removes the registration of a controller.
 pub(crate) async fn unregister_controller(admin: &Admin, id: i32) -> Thrown<()> {
-    let answer = admin.call(Target::Controller, &UnregisterControllerRequest { controller_id: id }).await?;
-    Exception::check(answer.error_code, answer.error_message.as_deref()).inspect_err(|exception| {
+    let response = admin.call(Target::Controller, &UnregisterControllerRequest { controller_id: id }).await?;
+    Exception::check(response.error_code, response.error_message.as_deref()).inspect_err(|exception| {
         let message =
             format!("Unregister controller request for controller ID {id} failed: {}", exception.message());
         screen::log_error(format!("[AdminClient clientId=adminclient-1] {message}"), CLIENT);
     })
 }
 
-async fn list(admin: &Admin, parsed: &Given) -> Thrown<()> {
+async fn list(admin: &Admin, parsed: &ParsedArgs) -> Thrown<()> {
     let are_controllers = parsed.has("--bootstrap-controller");
     let cluster = admin.describe_cluster().await?;
     let fenced = if parsed.has(FENCED) { &*cluster.fenced } else { &[] };

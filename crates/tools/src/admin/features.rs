@@ -12,7 +12,7 @@ use protocol::features::{
 };
 use serde_json::json;
 
-use crate::args::argparse::{Command, Commands, Given};
+use crate::args::argparse::{Command, Commands, ParsedArgs};
 use crate::args::jopt::Exit;
 use crate::args::option::{Arity, Opt, Rewrite};
 use crate::connect;
@@ -161,7 +161,7 @@ async fn act(arguments: &[String]) -> Result<(), Exit> {
 }
 
 /// The node that `describe` asks.
-fn node(parsed: &Given) -> Result<Target<'static>, Exit> {
+fn node(parsed: &ParsedArgs) -> Result<Target<'static>, Exit> {
     match parsed.number::<i32>("--node-id")? {
         Some(id @ ..0) => Err(failed(format!("Invalid node id {id}: must be non-negative.")).into()),
         id => Ok(id.map_or(Target::Any, Target::Node)),
@@ -176,12 +176,12 @@ async fn describe(admin: &Admin, node: Target<'_>, mut listing: Listing) -> Thro
     let request = ApiVersionsRequest::default()
         .with_client_software_name(StrBytes::from_static_str("minikafka-tools"))
         .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
-    let answer = admin.call(node, &request).await?;
-    let epoch = Some(answer.finalized_features_epoch).filter(|epoch| *epoch >= 0);
-    let mut supported = answer.supported_features;
+    let response = admin.call(node, &request).await?;
+    let epoch = Some(response.finalized_features_epoch).filter(|epoch| *epoch >= 0);
+    let mut supported = response.supported_features;
     supported.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     for found in supported {
-        let finalized = answer.finalized_features.iter().find(|finalized| finalized.name == found.name);
+        let finalized = response.finalized_features.iter().find(|finalized| finalized.name == found.name);
         let level = finalized.map_or(0, |finalized| finalized.max_version_level);
         let [min, max, level] =
             [found.min_version, found.max_version, level].map(|l| level_name(&found.name, l));
@@ -232,7 +232,7 @@ fn metadata_version(name: &str) -> Thrown<MetadataVersion> {
 }
 
 /// Reads the levels that `upgrade` and `downgrade` are given.
-fn levels(parsed: &Given, change: FeatureChange) -> Thrown<Levels> {
+fn levels(parsed: &ParsedArgs, change: FeatureChange) -> Thrown<Levels> {
     let (metadata, features) = (parsed.value("--metadata"), parsed.values("--feature"));
     if let Some(release) = parsed.value("--release-version") {
         if metadata.is_some() || !features.is_empty() {
@@ -261,7 +261,7 @@ fn name_and_level(text: &str) -> Thrown<(String, i16)> {
     Ok((name.to_owned(), number))
 }
 
-async fn update(admin: &Admin, parsed: &Given, change: FeatureChange, levels: &Levels) -> Thrown<()> {
+async fn update(admin: &Admin, parsed: &ParsedArgs, change: FeatureChange, levels: &Levels) -> Thrown<()> {
     let command = parsed.command;
     if levels.is_empty() {
         return Err(failed(format!("You must specify at least one feature to {command}")));
@@ -276,11 +276,11 @@ async fn update(admin: &Admin, parsed: &Given, change: FeatureChange, levels: &L
     let request = UpdateFeaturesRequest::default()
         .with_feature_updates(updates.collect())
         .with_validate_only(is_dry_run);
-    let answer = admin.call(Target::Controller, &request).await?;
-    let whole = Exception::check(answer.error_code, answer.error_message.as_deref());
+    let response = admin.call(Target::Controller, &request).await?;
+    let whole = Exception::check(response.error_code, response.error_message.as_deref());
     let mut failures = 0;
     for (name, level) in levels {
-        let own = answer.results.iter().find(|result| *result.feature == **name);
+        let own = response.results.iter().find(|result| *result.feature == **name);
         let own = own.map_or(Ok(()), |own| Exception::check(own.error_code, own.error_message.as_deref()));
         let to_level = if command == "disable" { String::new() } else { format!(" to {level}") };
         match whole.clone().and(own) {

@@ -8,7 +8,7 @@ use protocol::{base64_id, parse_base64_id};
 use serde_json::Value;
 
 use crate::admin::cluster;
-use crate::args::argparse::{Command, Commands, Given};
+use crate::args::argparse::{Command, Commands, ParsedArgs};
 use crate::args::jopt::Exit;
 use crate::args::option::Opt;
 use crate::connect::{self, Properties};
@@ -135,7 +135,7 @@ fn max_lag(leader: &QuorumReplica, voters: &[QuorumReplica]) -> (i64, i64) {
     (leader.log_end_offset - slowest.log_end_offset, lag_ms)
 }
 
-async fn status(admin: &Admin, parsed: &Given) -> Thrown<()> {
+async fn status(admin: &Admin, parsed: &ParsedArgs) -> Thrown<()> {
     let cluster_id = admin.describe_cluster().await?.cluster_id;
     let quorum = admin.describe_quorum().await?;
     let (lag, lag_ms) = max_lag(leader(&quorum)?, &quorum.voters);
@@ -159,7 +159,7 @@ async fn status(admin: &Admin, parsed: &Given) -> Thrown<()> {
     Ok(())
 }
 
-fn replication(quorum: &Quorum, parsed: &Given) -> Thrown<()> {
+fn replication(quorum: &Quorum, parsed: &ParsedArgs) -> Thrown<()> {
     let leader = leader(quorum)?;
     let followers = quorum.voters.iter().filter(|voter| voter.id != leader.id);
     let rows = || {
@@ -188,7 +188,11 @@ fn replication(quorum: &Quorum, parsed: &Given) -> Thrown<()> {
     Ok(())
 }
 
-async fn add(parsed: &Given, config: &Properties, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
+async fn add(
+    parsed: &ParsedArgs,
+    config: &Properties,
+    admin: impl FnOnce() -> Thrown<Admin>,
+) -> Result<(), Exit> {
     if parsed.value("--command-config").is_none() {
         return terse(
             "You must supply the configuration file of the controller you are adding when using add-controller.",
@@ -199,13 +203,13 @@ async fn add(parsed: &Given, config: &Properties, admin: impl FnOnce() -> Thrown
         screen::out(format!("DRY RUN of adding {}", new_voter::describe(&request)));
         return Ok(());
     }
-    let answer = admin()?.call(Target::Controller, &request).await?;
-    Exception::check(answer.error_code, answer.error_message.as_deref())?;
+    let response = admin()?.call(Target::Controller, &request).await?;
+    Exception::check(response.error_code, response.error_message.as_deref())?;
     screen::out(format!("Added {}", new_voter::describe(&request)));
     Ok(())
 }
 
-async fn remove(parsed: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
+async fn remove(parsed: &ParsedArgs, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
     let id = parsed.required_number("--controller-id")?;
     let directory = parsed.required("--controller-directory-id")?;
     if id < 0 {

@@ -133,9 +133,9 @@ impl Verification {
         let requests = brokers.iter().map(async |(broker, from)| {
             (*broker, self.admin.read_replicas(*broker, from, self.fetch_size, self.max_wait).await)
         });
-        for (broker, answer) in join_all(requests).await {
+        for (broker, response) in join_all(requests).await {
             // While a broker is away, its replicas are not compared.
-            for (partition, records) in answer.into_iter().flatten() {
+            for (partition, records) in response.into_iter().flatten() {
                 if let Ok(records) = records {
                     read.entry(partition).or_default().push(Replica::new(broker, &records));
                 }

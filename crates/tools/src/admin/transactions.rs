@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use protocol::StrBytes;
 use serde_json::Value;
 
-use crate::args::argparse::{Command, Commands, Given};
+use crate::args::argparse::{Command, Commands, ParsedArgs};
 use crate::args::jopt::Exit;
 use crate::args::option::{Opt, Values};
 use crate::connect;
@@ -119,7 +119,7 @@ pub(crate) const COMMANDS: Commands = Commands {
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let parsed = match COMMANDS.read(arguments) {
         Err(_) if arguments.iter().any(|word| word == "-v" || word == "--version") => {
-            return Err(Exit::Answer(crate::KAFKA_VERSION.to_owned()));
+            return Err(Exit::Output(crate::KAFKA_VERSION.to_owned()));
         }
         parsed => parsed?,
     };
@@ -159,7 +159,7 @@ fn state(name: &str) -> &str {
 }
 
 /// Prints a table. Each column has a tab at its end.
-fn print(parsed: &Given, columns: Vec<(&str, Vec<Value>)>) {
+fn print(parsed: &ParsedArgs, columns: Vec<(&str, Vec<Value>)>) {
     let mut table = Table::default();
     for (name, cells) in columns {
         table.column(name, 0, cells.into_iter().map(|value| Shown(shown(&value), value)));
@@ -182,9 +182,9 @@ fn shown(value: &Value) -> String {
 async fn listed(admin: &Admin, request: &ListTransactionsRequest) -> Thrown<Vec<TransactionListing>> {
     let mut all = Vec::new();
     for node in admin.describe_cluster().await?.nodes {
-        let answer = admin.call(Target::Node(node.id), request).await?;
-        Exception::check(answer.error_code, None)?;
-        all.extend(answer.transaction_states.into_iter().map(|listed| TransactionListing {
+        let response = admin.call(Target::Node(node.id), request).await?;
+        Exception::check(response.error_code, None)?;
+        all.extend(response.transaction_states.into_iter().map(|listed| TransactionListing {
             coordinator: node.id,
             id: listed.transactional_id.to_string(),
             producer_id: listed.producer_id.0,
@@ -194,7 +194,7 @@ async fn listed(admin: &Admin, request: &ListTransactionsRequest) -> Thrown<Vec<
     Ok(all)
 }
 
-async fn list(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+async fn list(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
     let duration = parsed.number("--duration-filter")?.unwrap_or(-1);
     let request = ListTransactionsRequest::default()
         .with_duration_filter(duration)
@@ -215,16 +215,16 @@ async fn list(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
 async fn described(id: &str, admin: &Admin) -> Thrown<(i32, TransactionState)> {
     let request =
         DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
-    let answer = admin.client().call_as(Target::Transaction(id), |_| request.clone()).await?;
+    let response = admin.client().call_as(Target::Transaction(id), |_| request.clone()).await?;
     let unknown = || Exception::of_code(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND, None);
-    let found = answer.body.transaction_states.into_iter().next().ok_or_else(unknown)?;
+    let found = response.body.transaction_states.into_iter().next().ok_or_else(unknown)?;
     let message = (found.error_code == ErrorCode::TRANSACTIONAL_ID_NOT_FOUND.code()).then(|| {
         format!(
             "DescribeTransactions request for transactionalId `{id}` failed because the ID could not be found"
         )
     });
     Exception::check(found.error_code, message.as_deref())?;
-    Ok((answer.node.id, found))
+    Ok((response.node.id, found))
 }
 
 fn partitions(transaction: &TransactionState) -> impl Iterator<Item = TopicPartition> + '_ {
@@ -233,7 +233,7 @@ fn partitions(transaction: &TransactionState) -> impl Iterator<Item = TopicParti
     })
 }
 
-async fn describe(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+async fn describe(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
     let id = parsed.required("--transactional-id")?;
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
     let (coordinator, found) = described(id, admin).await.map_err(failed(what))?;
@@ -266,18 +266,18 @@ async fn producers(
         .with_partition_indexes(vec![partition.partition]);
     let request = DescribeProducersRequest::default().with_topics(vec![topic]);
     let target = broker.map_or(Target::Leader(&partition.topic, partition.partition), Target::Node);
-    let answer = admin.call(target, &request).await?;
-    let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    let response = admin.call(target, &request).await?;
+    let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
     let found = found.ok_or_else(|| Exception::of_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None))?;
     Exception::check(found.error_code, found.error_message.as_deref())?;
     Ok(found.active_producers)
 }
 
-fn partition(parsed: &Given) -> Result<TopicPartition, Exit> {
+fn partition(parsed: &ParsedArgs) -> Result<TopicPartition, Exit> {
     Ok(TopicPartition::new(parsed.required("--topic")?, parsed.required_number("--partition")?))
 }
 
-async fn describe_producers(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+async fn describe_producers(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
     let (broker, partition) = (parsed.number("--broker-id")?, partition(parsed)?);
     let whom = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
     let what = format!("Failed to describe producers for partition {partition} on {whom}");
@@ -302,7 +302,7 @@ fn began_at(producers: Vec<ProducerState>, start: i64) -> Option<ProducerState> 
     producers.into_iter().find(|producer| start >= 0 && producer.current_txn_start_offset == start)
 }
 
-async fn abort(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+async fn abort(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
     let partition = partition(parsed)?;
     let start: Option<i64> = parsed.number("--start-offset")?;
     let producer_id: Option<i64> = parsed.number("--producer-id")?;
@@ -345,8 +345,8 @@ async fn abort(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
     };
     let request = WriteTxnMarkersRequest { markers: vec![marker] };
     let written = async {
-        let answer = admin.call(Target::Leader(&partition.topic, partition.partition), &request).await?;
-        let topics = answer.markers.iter().flat_map(|marker| &marker.topics);
+        let response = admin.call(Target::Leader(&partition.topic, partition.partition), &request).await?;
+        let topics = response.markers.iter().flat_map(|marker| &marker.topics);
         let codes = topics.flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
         codes.into_iter().try_for_each(|code| Exception::check(code, None))
     };
@@ -364,7 +364,7 @@ struct Open {
     producer: ProducerState,
 }
 
-async fn find_hanging(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+async fn find_hanging(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
     let (broker, topic) = (parsed.number::<i32>("--broker-id")?, parsed.value("--topic"));
     if topic.is_none() && broker.is_none() {
         return terse(

@@ -37,7 +37,7 @@ pub(crate) struct Command {
 
 /// The parsed arguments of a tool.
 #[derive(Debug)]
-pub(crate) struct Given {
+pub(crate) struct ParsedArgs {
     tool: Commands,
     /// The name of the subcommand, or empty if there is none.
     pub(crate) command: &'static str,
@@ -45,7 +45,7 @@ pub(crate) struct Given {
     known: Vec<&'static Opt>,
     values: Vec<(&'static Opt, Option<String>)>,
     /// The positional arguments.
-    pub(crate) words: Vec<String>,
+    pub(crate) args: Vec<String>,
 }
 
 /// An option as error messages name it, such as `--id/-i`. Kafka's tools put the short form of a flag first.
@@ -126,9 +126,9 @@ impl Commands {
     }
 
     /// Parses the arguments of a tool, and handles `--help`.
-    pub(crate) fn read(self, arguments: &[String]) -> Result<Given, Exit> {
+    pub(crate) fn read(self, arguments: &[String]) -> Result<ParsedArgs, Exit> {
         let known = self.options.iter().filter(|option| option.is_parsed()).collect();
-        let mut parsed = Given { tool: self, command: "", known, values: Vec::new(), words: Vec::new() };
+        let mut parsed = ParsedArgs { tool: self, command: "", known, values: Vec::new(), args: Vec::new() };
 
         let mut arguments = arguments.iter().peekable();
         while let Some(argument) = arguments.next() {
@@ -138,7 +138,7 @@ impl Commands {
                 continue;
             }
             if !argument.starts_with('-') && self.positional.is_some() {
-                parsed.words.push(argument.clone());
+                parsed.args.push(argument.clone());
                 continue;
             }
 
@@ -146,7 +146,7 @@ impl Commands {
             let option = parsed.find(form, argument)?;
             if option.name == Opt::HELP.name {
                 let command = self.command(parsed.command);
-                return Err(Exit::Answer(
+                return Err(Exit::Output(
                     command.map_or_else(|| self.help(), |command| self.command_help(command)),
                 ));
             }
@@ -157,12 +157,14 @@ impl Commands {
                 None if has_value => arguments.next_if(|next| !is_option(next)).cloned(),
                 Some(value) if !has_value => {
                     let message = format!("argument {}: ignore implicit argument '{value}'", label(option));
-                    return Err(parsed.refuse(&message));
+                    return Err(parsed.usage_failure(&message));
                 }
                 value => value.map(str::to_owned),
             };
             if has_value && value.is_none() {
-                return Err(parsed.refuse(&format!("argument {}: expected one argument", label(option))));
+                return Err(
+                    parsed.usage_failure(&format!("argument {}: expected one argument", label(option)))
+                );
             }
             parsed.values.push((option, value));
 
@@ -174,13 +176,13 @@ impl Commands {
         }
 
         if parsed.lacks_command() {
-            return Err(parsed.refuse("too few arguments"));
+            return Err(parsed.usage_failure("too few arguments"));
         }
         Ok(parsed)
     }
 }
 
-impl Given {
+impl ParsedArgs {
     /// Whether the tool needs a subcommand, and none has been read yet.
     fn lacks_command(&self) -> bool {
         self.command.is_empty() && !self.tool.commands.is_empty()
@@ -192,7 +194,7 @@ impl Given {
             let names = self.tool.commands.iter().map(|command| command.name);
             advice::did_you_mean(name, names.clone());
             let choices = names.map(|name| format!("'{name}'")).collect::<Vec<_>>().join(", ");
-            return Err(self.refuse(&format!("invalid choice: '{name}' (choose from {choices})")));
+            return Err(self.usage_failure(&format!("invalid choice: '{name}' (choose from {choices})")));
         };
 
         self.command = command.name;
@@ -219,17 +221,17 @@ impl Given {
                 let long_forms: Vec<String> = self.known.iter().map(|known| known.long_form()).collect();
                 let short_forms = self.known.iter().filter_map(|known| known.short);
                 advice::did_you_mean(form, long_forms.iter().map(String::as_str).chain(short_forms));
-                Err(self.refuse(&format!("unrecognized arguments: '{argument}'")))
+                Err(self.usage_failure(&format!("unrecognized arguments: '{argument}'")))
             }
             _ => {
                 let names = matches.iter().map(|known| known.long_form()).collect::<Vec<_>>().join(", ");
-                Err(self.refuse(&format!("ambiguous option: {form} could match {names}")))
+                Err(self.usage_failure(&format!("ambiguous option: {form} could match {names}")))
             }
         }
     }
 
     /// An error that prints the `usage:` line, and then this message.
-    pub(crate) fn refuse(&self, message: &str) -> Exit {
+    pub(crate) fn usage_failure(&self, message: &str) -> Exit {
         let synopsis = self.tool.synopsis(self.tool.command(self.command));
         Exit::Terse(format!("{synopsis}\n{}: error: {message}", self.tool.program))
     }
@@ -253,7 +255,8 @@ impl Given {
 
     /// The value of an option that cannot be left out.
     pub(crate) fn required(&self, option: &str) -> Result<&str, Exit> {
-        self.value(option).ok_or_else(|| self.refuse(&format!("argument {} is required", self.label(option))))
+        self.value(option)
+            .ok_or_else(|| self.usage_failure(&format!("argument {} is required", self.label(option))))
     }
 
     /// The same for a number.
@@ -264,7 +267,10 @@ impl Given {
                 4 => "Integer (32 bit)",
                 _ => "Long (64 bit)",
             };
-            self.refuse(&format!("argument {}: could not convert '{value}' to {kind}", self.label(option)))
+            self.usage_failure(&format!(
+                "argument {}: could not convert '{value}' to {kind}",
+                self.label(option)
+            ))
         })
     }
 
@@ -281,10 +287,10 @@ impl Given {
             [_] => Ok(()),
             [] => {
                 let all: Vec<String> = options.iter().map(|option| self.label(option)).collect();
-                Err(self.refuse(&format!("one of the arguments {} is required", all.join(" "))))
+                Err(self.usage_failure(&format!("one of the arguments {} is required", all.join(" "))))
             }
             [first, second, ..] => {
-                Err(self.refuse(&format!("argument {second}: not allowed with argument {first}")))
+                Err(self.usage_failure(&format!("argument {second}: not allowed with argument {first}")))
             }
         }
     }
@@ -317,7 +323,7 @@ mod tests {
         examples: &["tool list"],
     };
 
-    fn read(line: &str) -> Result<Given, String> {
+    fn read(line: &str) -> Result<ParsedArgs, String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         COMMANDS.read(&args).map_err(last_line)
     }

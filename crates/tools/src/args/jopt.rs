@@ -36,7 +36,7 @@ pub(crate) enum Exit {
     /// The options do not fit together. The tool prints this message and its table of options.
     Usage(String),
     /// The tool prints this, and ends without an error.
-    Answer(String),
+    Output(String),
     /// The tool prints only this, and fails.
     Terse(String),
     /// An option is wrong by itself.
@@ -87,7 +87,7 @@ impl Exit {
 
     /// Makes `--help` exit with 1, as some of Apache Kafka's tools do.
     pub(crate) fn failing_help(self) -> Self {
-        let Exit::Answer(text) = self else { return self };
+        let Exit::Output(text) = self else { return self };
         screen::out(text);
         Exit::Failed
     }
@@ -119,7 +119,7 @@ impl Exit {
                 screen::err(message);
                 1
             }
-            Exit::Answer(text) => {
+            Exit::Output(text) => {
                 screen::out(text);
                 0
             }
@@ -139,7 +139,7 @@ impl Exit {
 #[derive(Debug)]
 pub(crate) struct Options {
     known: Vec<&'static Opt>,
-    given: Vec<(usize, Option<String>)>,
+    values: Vec<(usize, Option<String>)>,
 }
 
 impl Options {
@@ -151,7 +151,7 @@ impl Options {
             return Err(Exit::Terse(usage.help()));
         }
         if options.has("version") {
-            return Err(Exit::Answer(crate::KAFKA_VERSION.to_owned()));
+            return Err(Exit::Output(crate::KAFKA_VERSION.to_owned()));
         }
         Ok(options)
     }
@@ -159,7 +159,7 @@ impl Options {
     /// Parses the arguments, without handling `--help` or `--version`.
     fn parse(usage: Usage, arguments: &[String]) -> Result<Self, Exception> {
         let known = usage.options.iter().filter(|option| option.is_parsed()).collect();
-        let mut options = Self { known, given: Vec::new() };
+        let mut options = Self { known, values: Vec::new() };
         let mut arguments = arguments.iter().peekable();
         while let Some(argument) = arguments.next() {
             if argument == "--" {
@@ -202,7 +202,7 @@ impl Options {
                 Origin::NewerNameOf(old) => options.known(old),
                 _ => None,
             };
-            options.given.push((old.map_or(at, |(old, _)| old), value));
+            options.values.push((old.map_or(at, |(old, _)| old), value));
         }
         options.required()?;
         Ok(options)
@@ -236,12 +236,12 @@ impl Options {
     /// Whether the option was given.
     pub(crate) fn has(&self, name: &str) -> bool {
         let at = self.known(name).map(|(at, _)| at);
-        self.given.iter().any(|(index, _)| Some(*index) == at)
+        self.values.iter().any(|(index, _)| Some(*index) == at)
     }
 
     /// The names of all options that were given.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        self.given.iter().map(|(at, _)| self.known[*at].name)
+        self.values.iter().map(|(at, _)| self.known[*at].name)
     }
 
     /// The names of these options in the order in which they were given.
@@ -252,9 +252,9 @@ impl Options {
     /// Every value of an option that can be repeated.
     pub(crate) fn values(&self, name: &str) -> Vec<&str> {
         let Some((at, known)) = self.known(name) else { return Vec::new() };
-        let given = self.given.iter().filter(|(given, _)| *given == at);
-        let given: Vec<&str> = given.filter_map(|(_, value)| value.as_deref()).collect();
-        if given.is_empty() { known.default.into_iter().collect() } else { given }
+        let values = self.values.iter().filter(|(values, _)| *values == at);
+        let values: Vec<&str> = values.filter_map(|(_, value)| value.as_deref()).collect();
+        if values.is_empty() { known.default.into_iter().collect() } else { values }
     }
 
     /// The same for an option that takes lists, without their empty parts. A list of nothing else is one value.
@@ -386,7 +386,7 @@ mod tests {
     fn read(line: &str) -> Result<Options, String> {
         let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
         Options::read(USAGE, &args).map_err(|exit| match exit {
-            Exit::Usage(text) | Exit::Answer(text) | Exit::Terse(text) => text,
+            Exit::Usage(text) | Exit::Output(text) | Exit::Terse(text) => text,
             Exit::Thrown(exception) => exception.message(),
             Exit::Failed | Exit::Code(_) => String::new(),
         })

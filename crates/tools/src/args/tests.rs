@@ -71,7 +71,7 @@ fn every_tool_has_examples_that_parse() {
         let examples = match syntax {
             Syntax::Options(usage) => usage.examples,
             Syntax::Commands(commands) => commands.examples,
-            Syntax::Words => continue,
+            Syntax::Positional => continue,
         };
         assert!(!examples.is_empty(), "{tool} has no example");
 
@@ -87,7 +87,7 @@ fn every_tool_has_examples_that_parse() {
                     options
                         .extend(commands.command(parsed.command).map_or(&[][..], |command| command.options));
                 }
-                Syntax::Words => {}
+                Syntax::Positional => {}
             }
 
             // The parsers leave most required options to the tools.
@@ -109,17 +109,17 @@ fn every_help_fits_in_80_columns() {
                 exits.push(jopt::Options::read(usage, std::slice::from_ref(&help)).unwrap_err());
             }
             Syntax::Commands(commands) => {
-                exits.push(jopt::Exit::Answer(commands.help()));
+                exits.push(jopt::Exit::Output(commands.help()));
                 for command in commands.commands {
                     exits.push(commands.read(&[command.name.to_owned(), help.clone()]).unwrap_err());
                 }
             }
-            Syntax::Words => {}
+            Syntax::Positional => {}
         }
     }
 
     for exit in exits {
-        let (jopt::Exit::Terse(text) | jopt::Exit::Answer(text)) = &exit else { panic!("{exit:?}") };
+        let (jopt::Exit::Terse(text) | jopt::Exit::Output(text)) = &exit else { panic!("{exit:?}") };
         for line in text.lines() {
             assert!(line.len() <= 80, "{line}");
         }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use client::{Delivery, Producer, Record};
 use tokio::sync::mpsc;
 
-use crate::args::argparse::{Commands, Given};
+use crate::args::argparse::{Commands, ParsedArgs};
 use crate::args::jopt::{Exit, owned_pair};
 use crate::args::option::{Arity, Opt, Values};
 use crate::clients::config_file::{ConfigFile, State};
@@ -85,7 +85,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let throughput: f64 = parsed.required_number("--throughput")?;
     parsed.one_of(&["--record-size", "--payload-file", "--payload-monotonic"])?;
     if count == 0 {
-        return Err(parsed.refuse("--num-records should be greater than zero"));
+        return Err(parsed.usage_failure("--num-records should be greater than zero"));
     }
     let warmup = warmup(&parsed, count)?;
     let interval = Duration::from_millis(positive(&parsed, "--reporting-interval")?.unwrap_or(INTERVAL_MS));
@@ -130,10 +130,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if transactions.is_some() {
         producer.commit().await?;
     }
-    let (all, steady) = counting.await.map_err(|error| Exception::runtime(error.to_string()))?;
+    let (all, monotonic) = counting.await.map_err(|error| Exception::runtime(error.to_string()))?;
     screen::out(all.total(start.elapsed()));
-    if let Some((steady, since)) = steady {
-        screen::out(steady.total(since.elapsed()).replacen(" records", " steady state records", 1));
+    if let Some((monotonic, since)) = monotonic {
+        screen::out(monotonic.total(since.elapsed()).replacen(" records", " steady state records", 1));
     }
     if parsed.has("--print-metrics") {
         let message = "minikafka's kafka-producer-perf-test does not support --print-metrics, because its client \
@@ -144,10 +144,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 }
 
 /// How many of the `count` records do not belong to the steady state.
-fn warmup(parsed: &Given, count: u64) -> Result<u64, Exit> {
+fn warmup(parsed: &ParsedArgs, count: u64) -> Result<u64, Exit> {
     let warmup = parsed.number::<i64>("--warmup-records")?.unwrap_or_default().max(0).unsigned_abs();
     if warmup >= count {
-        return Err(parsed.refuse(
+        return Err(parsed.usage_failure(
             "The value for --warmup-records must be strictly fewer than the number of records in the test, --num-records.",
         ));
     }
@@ -155,18 +155,18 @@ fn warmup(parsed: &Given, count: u64) -> Result<u64, Exit> {
 }
 
 /// The number of an option that can be left out, but not be 0 or less.
-fn positive(parsed: &Given, option: &str) -> Result<Option<u64>, Exit> {
+fn positive(parsed: &ParsedArgs, option: &str) -> Result<Option<u64>, Exit> {
     match parsed.number::<i64>(option)? {
-        Some(..=0) => Err(parsed.refuse(&format!("{option} should be greater than zero."))),
+        Some(..=0) => Err(parsed.usage_failure(&format!("{option} should be greater than zero."))),
         number => Ok(number.map(i64::unsigned_abs)),
     }
 }
 
-fn properties(parsed: &Given, mut properties: Properties) -> Result<Properties, Exit> {
+fn properties(parsed: &ParsedArgs, mut properties: Properties) -> Result<Properties, Exit> {
     let (file, pairs) = (parsed.value("--producer.config"), parsed.values("--producer-props"));
     let servers = parsed.value("--bootstrap-server");
     if file.is_none() && pairs.is_empty() && servers.is_none() {
-        return Err(parsed.refuse("Either --producer-props or --producer.config must be specified."));
+        return Err(parsed.usage_failure("Either --producer-props or --producer.config must be specified."));
     }
     for pair in pairs {
         let (key, value) = owned_pair(pair);
@@ -188,12 +188,12 @@ struct Transactions {
 
 impl Transactions {
     /// `None` if no argument and no property asks for transactions.
-    fn new(parsed: &Given, properties: &mut Properties) -> Result<Option<Self>, Exit> {
+    fn new(parsed: &ParsedArgs, properties: &mut Properties) -> Result<Option<Self>, Exit> {
         let option = "--transaction-duration-ms";
         let duration: Option<i64> = parsed.number(option)?;
         let duration = duration.map(u64::try_from).transpose().ok().filter(|duration| *duration != Some(0));
         let Some(duration) = duration else {
-            return Err(parsed.refuse("--transaction-duration-ms should be greater than zero"));
+            return Err(parsed.usage_failure("--transaction-duration-ms should be greater than zero"));
         };
         if let Some(id) = parsed.value("--transactional-id") {
             properties.insert(TRANSACTIONAL_ID.to_owned(), id.to_owned());
@@ -228,8 +228,8 @@ enum Keys {
 }
 
 impl Keys {
-    fn new(parsed: &Given, seed: i64) -> Result<Self, Exit> {
-        let reject = |message: &str| Err(parsed.refuse(message));
+    fn new(parsed: &ParsedArgs, seed: i64) -> Result<Self, Exit> {
+        let reject = |message: &str| Err(parsed.usage_failure(message));
         match (parsed.value("--key-distribution").unwrap_or("none"), positive(parsed, "--record-key-range")?)
         {
             ("none", None) => Ok(Keys::None),
@@ -282,14 +282,14 @@ fn next(random: &mut u64) -> u64 {
 }
 
 impl Payloads {
-    fn new(parsed: &Given, random: u64) -> Result<Self, Exit> {
+    fn new(parsed: &ParsedArgs, random: u64) -> Result<Self, Exit> {
         if parsed.has("--payload-monotonic") {
             return Ok(Payloads::Numbers(String::new()));
         }
         let Some(path) = parsed.value("--payload-file") else {
             let size: u32 = parsed.required_number("--record-size")?;
             if size == 0 {
-                return Err(parsed.refuse("--record-size should be greater than zero"));
+                return Err(parsed.usage_failure("--record-size should be greater than zero"));
             }
             return Ok(Payloads::Random { bytes: vec![0; size as usize], random });
         };
@@ -346,14 +346,14 @@ async fn count_results(
     interval: Duration,
 ) -> (Latencies, Option<(Latencies, Instant)>) {
     let (mut all, mut window, mut since) = (Latencies::default(), Latencies::default(), Instant::now());
-    let (mut count, mut steady) = (0, None);
+    let (mut count, mut monotonic) = (0, None);
     while let Some(Sent { delivery, at, bytes }) = results.recv().await {
         let result = match delivery {
             Ok(delivery) => delivery.await,
             Err(error) => Err(error),
         };
         if warmup > 0 && count == warmup {
-            steady = Some((Latencies::default(), at));
+            monotonic = Some((Latencies::default(), at));
             (window, since) = (Latencies::default(), at);
         }
         count += 1;
@@ -366,19 +366,19 @@ async fn count_results(
         let latency = u32::try_from(at.elapsed().as_millis()).unwrap_or(u32::MAX);
         all.add(latency, bytes);
         window.add(latency, bytes);
-        if let Some((steady, _)) = &mut steady {
-            steady.add(latency, bytes);
+        if let Some((monotonic, _)) = &mut monotonic {
+            monotonic.add(latency, bytes);
         }
         if since.elapsed() >= interval {
             progress.clear();
-            if steady.as_ref().is_some_and(|(_, began)| *began == since) {
+            if monotonic.as_ref().is_some_and(|(_, began)| *began == since) {
                 screen::out("In steady state.");
             }
             screen::out(window.window(since.elapsed()));
             (window, since) = (Latencies::default(), Instant::now());
         }
     }
-    (all, steady)
+    (all, monotonic)
 }
 
 /// How long records took, in milliseconds.

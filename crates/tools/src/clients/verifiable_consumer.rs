@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use client::{Consumer, Received, TopicPartition};
 
-use crate::args::argparse::{Commands, Given};
+use crate::args::argparse::{Commands, ParsedArgs};
 use crate::args::jopt::{Exit, exit_with};
 use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::java::exception::{Exception, Thrown};
@@ -68,7 +68,7 @@ const CLOSE_MS: u32 = 30_000;
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if arguments.is_empty() {
-        return Err(Exit::Answer(COMMANDS.help()));
+        return Err(Exit::Output(COMMANDS.help()));
     }
     let mut task = Task::new(arguments).map_err(Exit::failing_help)?;
     events::print("startup_complete", &[]);
@@ -187,7 +187,7 @@ impl Task {
     }
 }
 
-fn properties(parsed: &Given) -> Result<connect::Properties, Exit> {
+fn properties(parsed: &ParsedArgs) -> Result<connect::Properties, Exit> {
     let mut properties = connect::properties(parsed.value("--consumer.config"))?;
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
     let protocol = parsed.value("--group-protocol").unwrap_or("classic").to_lowercase();

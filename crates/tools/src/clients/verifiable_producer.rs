@@ -56,7 +56,7 @@ const MAX_PENDING_RECORDS: usize = 10_000;
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if arguments.is_empty() {
-        return Err(Exit::Answer(COMMANDS.help()));
+        return Err(Exit::Output(COMMANDS.help()));
     }
     let task = Task::new(arguments).map_err(Exit::failing_help)?;
     let start = Instant::now();
@@ -114,9 +114,9 @@ impl Task {
         let topic = parsed.required("--topic")?.to_owned();
         let acks = parsed.number::<i32>("--acks")?.unwrap_or(-1);
         if !(-1..=1).contains(&acks) {
-            return Err(
-                parsed.refuse(&format!("argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"))
-            );
+            return Err(parsed.usage_failure(&format!(
+                "argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"
+            )));
         }
         let servers = parsed.required("--bootstrap-server")?;
         let mut properties = connect::Properties::new();

@@ -57,13 +57,13 @@ fn act(arguments: &[String]) -> Result<(), Exit> {
     let parsed = COMMANDS.read(arguments)?;
     let path = Path::new(parsed.required("--snapshot")?);
     let _lock = lock(path)?;
-    if parsed.words.is_empty() {
+    if parsed.args.is_empty() {
         screen::out("Loading...");
     }
     let image = load(path)?;
     let mut shell = Shell::new(&image);
-    if !parsed.words.is_empty() {
-        screen::out_text(&shell.run(&parsed.words, commands::Mode::Alone));
+    if !parsed.args.is_empty() {
+        screen::out_text(&shell.run(&parsed.args, commands::Mode::Alone));
         return Ok(());
     }
     screen::out("Starting...\n[ Kafka Metadata Shell ]");

@@ -59,7 +59,7 @@ impl Progress {
 
     /// Checks a new connection before it carries other requests. If the ensemble is behind, this closes the session, so
     /// that its ephemeral znodes do not block the nodes that have accepted the older data.
-    pub(super) async fn is_kept(&self, connection: &mut Connection) -> io::Result<bool> {
+    pub(super) async fn has_seen_data(&self, connection: &mut Connection) -> io::Result<bool> {
         // A follower may merely be lagging.
         connection.call(request::SYNC, Writer::new().string(&self.path)).await?.map_err(io::Error::other)?;
 

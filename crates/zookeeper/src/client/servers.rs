@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use net::client::Backoff;
-use net::{LogPause, steady_ms};
+use net::{LogPause, monotonic_ms};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -77,7 +77,7 @@ impl Servers {
         let connect = connect.trim().replace("tcp://", "");
         let (list, chroot) = connect.split_at(connect.find('/').unwrap_or(connect.len()));
         // The brokers of a cluster begin with different servers.
-        let attempt = AtomicUsize::new(steady_ms().rem_euclid(1 << 16) as usize);
+        let attempt = AtomicUsize::new(monotonic_ms().rem_euclid(1 << 16) as usize);
         Arc::new(Self {
             all: list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(Server::new).collect(),
             chroot: chroot.trim_end_matches('/').to_owned(),
@@ -121,7 +121,7 @@ impl Servers {
         let progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(progress) = progress else { return true };
 
-        let has_data = within(self.attempt_timeout(1), progress.is_kept(connection)).await;
+        let has_data = within(self.attempt_timeout(1), progress.has_seen_data(connection)).await;
         match &has_data {
             Ok(false) if self.warned.is_over(Instant::now()) => tracing::error!(
                 "ZooKeeper at {} has older data: it lacks changes to {} that this node has seen. The metadata cannot \

@@ -136,7 +136,7 @@ fn startup_fails_if_a_required_log_or_snapshot_is_damaged() {
     assert!(opened(dir.path()).unwrap_err().contains("transactions are missing: 0x3 follows 0x0"));
     fs::write(&log, whole).unwrap();
     assert_eq!(opened(dir.path()), Ok(all));
-    for (_, path) in files(&dir.path().join(FOLDER), "snapshot").unwrap() {
+    for (_, path) in files(&dir.path().join(DIR), "snapshot").unwrap() {
         fs::remove_file(path).unwrap();
     }
     assert!(opened(dir.path()).unwrap_err().contains("no snapshot for it"));
@@ -154,7 +154,7 @@ fn old_snapshots_and_logs_are_purged() {
         write_snapshot(&data.begin_snapshot().unwrap(), &database).unwrap();
     }
     let zxids = |prefix: &str| -> Vec<i64> {
-        files(&dir.path().join(FOLDER), prefix).unwrap().iter().map(|(zxid, _)| *zxid).collect()
+        files(&dir.path().join(DIR), prefix).unwrap().iter().map(|(zxid, _)| *zxid).collect()
     };
     assert_eq!((zxids("snapshot"), zxids("log")), (vec![8, 10, 12], vec![9, 11]));
     assert!(

@@ -131,7 +131,7 @@ impl Server {
             ("packets_sent", &totals.sent),
             ("watch_count", &self.watch_count()),
             ("approximate_data_size", &tree.nodes().map(size).sum::<usize>()),
-            ("uptime", &(now.steady - self.started)),
+            ("uptime", &(now.monotonic - self.started)),
         ];
         values.iter().map(|(key, value)| format!("zk_{key}\t{value}\n")).collect()
     }

@@ -22,8 +22,8 @@ impl Server {
         out: &mut Output,
     ) -> Response {
         match self.read_record(id, request, out) {
-            Ok(record) => self.answered_with(xid, record),
-            Err(code) => self.refused(xid, code),
+            Ok(record) => self.response_with(xid, record),
+            Err(code) => self.error_response(xid, code),
         }
     }
 

@@ -37,17 +37,17 @@ impl Response {
 
 impl Server {
     /// A response without a record.
-    pub(super) fn answered(&self, xid: i32) -> Response {
-        self.answered_with(xid, Writer::new())
+    pub(super) fn empty_response(&self, xid: i32) -> Response {
+        self.response_with(xid, Writer::new())
     }
 
     /// A response with a record.
-    pub(super) fn answered_with(&self, xid: i32, record: Writer) -> Response {
+    pub(super) fn response_with(&self, xid: i32, record: Writer) -> Response {
         Response { xid, zxid: self.database.last_zxid, result: Ok(record) }
     }
 
     /// An error.
-    pub(super) fn refused(&self, xid: i32, code: Code) -> Response {
+    pub(super) fn error_response(&self, xid: i32, code: Code) -> Response {
         Response { xid, zxid: self.database.last_zxid, result: Err(code) }
     }
 }

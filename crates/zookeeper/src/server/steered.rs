@@ -9,7 +9,7 @@ use crate::watches::ConnectionId;
 
 impl Server {
     /// Notes which node has opened a connection, before its first frame.
-    pub(crate) fn note_node(&mut self, id: ConnectionId, node: Node) {
+    pub(crate) fn record_node(&mut self, id: ConnectionId, node: Node) {
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.node = Some(node);
         }
@@ -33,7 +33,7 @@ impl Server {
     /// Keeps the sessions of nodes whose cluster waits for slow nodes.
     pub(super) fn excuse_slow_nodes(&mut self, now: Now) {
         for (session, _) in self.owners.iter().filter(|(_, owner)| owner.network.waits().for_slow_nodes) {
-            self.deadlines.heard_of(*session, now.steady);
+            self.deadlines.heard_of(*session, now.monotonic);
         }
     }
 
@@ -48,9 +48,9 @@ impl Server {
     pub(crate) fn renew_sessions(&mut self, now: Now) {
         self.deadlines = Deadlines::default();
         for (session, timeout) in &self.database.sessions {
-            self.deadlines.set(*session, *timeout, now.steady);
+            self.deadlines.set(*session, *timeout, now.monotonic);
         }
-        self.next_tick = now.steady;
+        self.next_tick = now.monotonic;
     }
 
     /// Goes on with a database that has no sessions.

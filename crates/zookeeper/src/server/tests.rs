@@ -79,7 +79,7 @@ fn with_sorted_bytes(frames: &[Got]) -> Vec<Got> {
 
 impl Replay {
     fn new(settings: Settings) -> Self {
-        let now = Now { wall: 1_797_500_000_000, steady: 0 };
+        let now = Now { wall: 1_797_500_000_000, monotonic: 0 };
         Self {
             server: Server::new(settings, Database::default(), now),
             now,
@@ -102,11 +102,11 @@ impl Replay {
     }
 
     fn wait(&mut self, millis: i64) {
-        let end = self.now.steady + millis;
-        while self.now.steady < end {
-            let step = (self.server.next_tick() - self.now.steady).clamp(1, end - self.now.steady);
-            self.now = Now { wall: self.now.wall + step, steady: self.now.steady + step };
-            if self.now.steady >= self.server.next_tick() {
+        let end = self.now.monotonic + millis;
+        while self.now.monotonic < end {
+            let step = (self.server.next_tick() - self.now.monotonic).clamp(1, end - self.now.monotonic);
+            self.now = Now { wall: self.now.wall + step, monotonic: self.now.monotonic + step };
+            if self.now.monotonic >= self.server.next_tick() {
                 let mut out = Output::default();
                 self.server.tick(self.now, &mut out);
                 self.keep(out);

@@ -12,9 +12,9 @@ use crate::watches::ConnectionId;
 
 impl Server {
     /// Refuses a write, and notes that in the log.
-    pub(super) fn refuse_write(&mut self, header: Header, code: Code, out: &mut Output) -> Response {
+    pub(super) fn reject_write(&mut self, header: Header, code: Code, out: &mut Output) -> Response {
         self.commit(header, Transaction::Error(code as i32), out);
-        self.refused(header.xid, code)
+        self.error_response(header.xid, code)
     }
 
     /// Changes one node.
@@ -27,14 +27,14 @@ impl Server {
     ) -> Response {
         let form = write.response();
         match rules::prepare(&self.database.tree, write, self.caller(id)) {
-            Err(code) => self.refuse_write(header, code, out),
+            Err(code) => self.reject_write(header, code, out),
             Ok(transaction) => {
                 let events = self.database.apply(&header, &transaction);
                 let mut record = Writer::new();
                 write_result(&self.database.tree, &transaction, form, &mut record);
                 out.log.push((header, transaction));
                 self.notify(&events, header.zxid, out);
-                self.answered_with(header.xid, record)
+                self.response_with(header.xid, record)
             }
         }
     }
@@ -55,7 +55,7 @@ impl Server {
                 Err(code) => {
                     let failed = failure(parts.len(), count, code);
                     self.commit(header, Transaction::Error(code as i32), out);
-                    return self.answered_with(header.xid, failed);
+                    return self.response_with(header.xid, failed);
                 }
                 Ok(part) => {
                     events.extend(changed.apply(&header, &part));
@@ -70,7 +70,7 @@ impl Server {
         out.log.push((header, Transaction::Multi(parts)));
         self.notify(&events, header.zxid, out);
         write_end(&mut results);
-        self.answered_with(header.xid, results)
+        self.response_with(header.xid, results)
     }
 }
 

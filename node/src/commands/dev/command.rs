@@ -41,10 +41,10 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     let mut cluster = DevCluster::new(plan(options)?)?;
     if !cluster.has_broker && !options.ready_json && !options.until_stdin_closes {
         // The control API is served on broker ports, so a controller-only node runs as under `start`.
-        return super::run_node(&cluster.plan, &cluster.place, &cluster.first, None);
+        return super::run_node(&cluster.plan, &cluster.data_dir, &cluster.first, None);
     }
     if cluster.first.brokers > 1 {
-        logging::name_nodes();
+        logging::include_node_ids();
     }
 
     // Reading blocks, so it gets its own thread. The guard cancels the token when the input ends.
@@ -76,7 +76,7 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     // Dropping the cluster stops it. After a signal, request a clean shutdown, except with several controllers:
     // the last ones to stop would wait for a quorum that no longer exists.
     if is_signalled && options.controllers == 1 {
-        cluster.stop_in_order();
+        cluster.stop_cleanly();
     }
     Ok(())
 }
@@ -85,7 +85,7 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
 /// their failures only as text.
 fn with_port_hint(why: String, plan: &Plan) -> String {
     let is_in_use = why.contains("Socket server failed to bind") && why.contains("in use");
-    if is_in_use && !plan.given.contains_key("listeners") {
+    if is_in_use && !plan.properties.contains_key("listeners") {
         return format!("{why} Choose another port with --port, or a free one with --port 0.");
     }
     why
@@ -116,7 +116,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
         security_protocol: options.security_protocol,
         sasl_mechanism: options.sasl_mechanism.clone(),
         is_embedded: false,
-        given: properties::load(None, properties::process_environment(), &options.overrides)?,
+        properties: properties::load(None, properties::process_environment(), &options.overrides)?,
     })
 }
 
@@ -140,7 +140,7 @@ fn announce(cluster: &DevCluster, as_json: bool, has_dashboard: bool) {
     if let Some(notice) = cluster.notice {
         tracing::info!(target: "minikafka", "{notice}");
     }
-    if cluster.place.is_temporary && !cluster.plan.given.contains_key("log.dirs") {
+    if cluster.data_dir.is_temporary && !cluster.plan.properties.contains_key("log.dirs") {
         tracing::info!(target: "minikafka", "The data is temporary and is deleted on exit. Use --data DIR to keep it");
     }
 
@@ -151,7 +151,7 @@ fn announce(cluster: &DevCluster, as_json: bool, has_dashboard: bool) {
     if has_dashboard {
         tracing::info!(target: "minikafka", "Schema Registry: {registry}");
     }
-    node::tell_addresses(&view.bootstrap);
+    node::log_bootstrap_address(&view.bootstrap);
     if has_dashboard {
         tracing::info!(target: "minikafka", "Open {url}/ in a browser to see the cluster");
     }

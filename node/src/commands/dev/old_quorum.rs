@@ -136,7 +136,7 @@ fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, Migratio
         histories.push(history(&log, first_id).map_err(StorageError::of("read", &log_path))?);
         logs.push(log);
     }
-    if choice::is_settled(&histories) {
+    if choice::is_converged(&histories) {
         return Ok(false);
     }
 
@@ -154,7 +154,7 @@ fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, Migratio
         }
         _ => (0, histories[0].end()),
     };
-    let from = logs[node].folder();
+    let from = logs[node].dir();
     tracing::info!(
         "This cluster had several controllers. Continuing with the metadata in {}",
         from.display()
@@ -234,5 +234,5 @@ fn replay(log: &StoredLog, end: i64) -> Result<(MetadataImage, i64), StorageErro
         })?;
         Ok((delta.after().clone(), reached))
     };
-    replayed().map_err(StorageError::of("read", log.folder()))
+    replayed().map_err(StorageError::of("read", log.dir()))
 }

@@ -20,8 +20,8 @@ const ADMIN: &str = "admin";
 /// Properties that `--security-protocol` does not set, but that would override its effect.
 const CONFLICTING_PROPERTIES: [&str; 2] = ["listeners", "security.inter.broker.protocol"];
 
-/// The error message for a configuration that [`lets_nobody_in`] detects.
-pub(super) const NOBODY: &str = "without SASL the brokers are User:ANONYMOUS, and the authorizer would deny them. \
+/// The error message for a configuration that [`denies_anonymous`] detects.
+pub(super) const ANONYMOUS_DENIED: &str = "without SASL the brokers are User:ANONYMOUS, and the authorizer would deny them. \
     Use --security-protocol SASL_SSL or SASL_PLAINTEXT, or set super.users";
 
 /// Returns the protocol and SCRAM mechanism selected by `--security-protocol` and `--sasl-mechanism`.
@@ -62,8 +62,8 @@ pub(super) fn protect(
             "{key} is set to required, but dev does not generate client certificates. Use SASL_SSL"
         ));
     }
-    if protocol == SecurityProtocol::Ssl && lets_nobody_in(properties) {
-        return Err(NOBODY.to_owned());
+    if protocol == SecurityProtocol::Ssl && denies_anonymous(properties) {
+        return Err(ANONYMOUS_DENIED.to_owned());
     }
 
     let mut access = Access::default();
@@ -141,7 +141,7 @@ fn enable_mechanisms(scram: Option<ScramMechanism>, properties: &mut BTreeMap<St
 }
 
 /// Whether an authorizer would deny all requests of unauthenticated clients until an ACL is added.
-pub(super) fn lets_nobody_in(properties: &BTreeMap<String, String>) -> bool {
+pub(super) fn denies_anonymous(properties: &BTreeMap<String, String>) -> bool {
     let has = |key: &str| properties.get(key).is_some_and(|value| !["", "false"].contains(&value.trim()));
     has("authorizer.class.name") && !has("super.users") && !has("allow.everyone.if.no.acl.found")
 }

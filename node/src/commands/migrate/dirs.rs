@@ -12,7 +12,7 @@ use storage::StorageError;
 use storage::dirs::{CLUSTER_METADATA_DIR, DirError, LogDir, MetaProperties, remove_dir};
 
 use crate::commands::format::directories;
-use crate::log_dirs::{OpenError, refuse, verify_ids};
+use crate::log_dirs::{OpenError, reject, verify_ids};
 
 /// The directories of a stopped node. Those that have a `meta.properties` are locked.
 pub(super) struct Dirs<'a>(Vec<(&'a str, Option<(LogDir, MetaProperties)>)>);
@@ -32,7 +32,7 @@ impl<'a> Dirs<'a> {
             }
             let dir = LogDir::open(Path::new(path))?;
             if has_started(Path::new(path)).map_err(DirError::from)? {
-                return refuse(format!(
+                return reject(format!(
                     "{path} has a metadata log. The node has started in KRaft mode, and its records may \
                      have changed since then: neither `migrate` nor `migrate --undo` is possible now."
                 ));
@@ -48,7 +48,7 @@ impl<'a> Dirs<'a> {
         for (path, found) in &self.0 {
             let Some((_, properties)) = found else { continue };
             if let Some(read) = properties.cluster_id.as_ref().filter(|read| *read != cluster_id) {
-                return refuse(format!(
+                return reject(format!(
                     "{path} belongs to the cluster {read}, but --zookeeper points to the cluster \
                      {cluster_id}. Check the chroot path."
                 ));

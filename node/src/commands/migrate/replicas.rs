@@ -97,7 +97,7 @@ fn replicas(dir: &LogDir) -> Result<Vec<(PathBuf, TopicPartition)>, DirError> {
 }
 
 /// Lists the first few partitions, followed by the number of remaining ones.
-pub(super) fn name_some(partitions: &[TopicPartition]) -> String {
+pub(super) fn summarize(partitions: &[TopicPartition]) -> String {
     let named: Vec<String> =
         partitions.iter().take(MAX_PARTITIONS_IN_MESSAGE).map(ToString::to_string).collect();
     let more = partitions.len() - named.len();
@@ -149,10 +149,10 @@ mod tests {
         let image = image(&[Some(&[1, 2]), Some(&[1]), Some(&[2]), None]);
         assert_eq!(missing(&image, 1, [&a, &b]).unwrap(), []);
         let lost = missing(&image, 1, [&a]).unwrap();
-        assert_eq!(name_some(&lost), "t-1");
+        assert_eq!(summarize(&lost), "t-1");
         assert_eq!(missing(&image, 3, []).unwrap(), []);
         let many: Vec<_> = (0..7).map(|id| TopicPartition::new("t", id)).collect();
-        assert_eq!(name_some(&many), "t-0, t-1, t-2, t-3, t-4 and 2 more");
+        assert_eq!(summarize(&many), "t-0, t-1, t-2, t-3, t-4 and 2 more");
     }
 
     #[test]

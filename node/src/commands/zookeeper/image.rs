@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use container::zookeeper::{Translation, check_writable, is_wanted, start_in_background, status, translated};
+use container::zookeeper::{
+    Translation, check_writable, is_requested, start_in_background, status, translated,
+};
 
 use super::{ServerError, end, serve};
 use crate::process::logging::{self, LogOptions};
@@ -41,7 +43,7 @@ pub(crate) fn zk_server(args: Vec<OsString>) -> ExitCode {
     let ZkServer { action, file, log } = ZkServer::parse_from(args);
     let status = match action {
         Action::StartForeground => return run(&log, file),
-        Action::IsWanted => return if is_wanted() { ExitCode::SUCCESS } else { ExitCode::FAILURE },
+        Action::IsWanted => return if is_requested() { ExitCode::SUCCESS } else { ExitCode::FAILURE },
         Action::Start => start_in_background(file),
         Action::Status => status(file),
     };
@@ -87,7 +89,7 @@ pub(crate) fn run(log: &LogOptions, file: Option<PathBuf>) -> ExitCode {
             tracing::info!("This container runs ZooKeeper, with {key}={dir}");
             check_writable(Path::new(dir))?;
         }
-        let admin_port = super::admin::port(&properties).map_err(ServerError::Refused)?;
+        let admin_port = super::admin::port(&properties).map_err(ServerError::Rejected)?;
         serve(properties, admin_port)
     }))
 }

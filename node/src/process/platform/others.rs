@@ -13,7 +13,7 @@ const HAS_PROC: bool = cfg!(all(target_os = "linux", not(feature = "portable")))
 pub(crate) struct OtherProcess {
     pub(crate) pid: i32,
     /// Its command line.
-    pub(crate) words: Vec<OsString>,
+    pub(crate) args: Vec<OsString>,
 }
 
 impl OtherProcess {
@@ -49,7 +49,7 @@ fn from_proc() -> Vec<OtherProcess> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     pids.filter(|pid| !is_in_container(pid))
-        .map(|pid| OtherProcess { pid, words: strings(pid, "cmdline") })
+        .map(|pid| OtherProcess { pid, args: strings(pid, "cmdline") })
         .collect()
 }
 
@@ -64,8 +64,8 @@ fn strings(pid: i32, file: &str) -> Vec<OsString> {
 fn from_ps() -> Vec<OtherProcess> {
     let output = Command::new("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output();
     let process = |line: &str| {
-        let mut words = line.split_whitespace();
-        Some(OtherProcess { pid: words.next()?.parse().ok()?, words: words.map(OsString::from).collect() })
+        let mut args = line.split_whitespace();
+        Some(OtherProcess { pid: args.next()?.parse().ok()?, args: args.map(OsString::from).collect() })
     };
     String::from_utf8_lossy(&output.map(|output| output.stdout).unwrap_or_default())
         .lines()

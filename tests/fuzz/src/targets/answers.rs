@@ -3,7 +3,7 @@
 //! Invariants, for every answer and every version: the frame has the size that its size field says, and it decodes
 //! completely to the original content.
 
-use broker::fuzzing::{AnsweredPartition, Hints, encode_fetch, encode_produce};
+use broker::fuzzing::{Hints, PartitionResponse, encode_fetch, encode_produce};
 use bytes::Bytes;
 use protocol::messages::{FetchResponse, ProduceResponse};
 use protocol::request::parse_response_header;
@@ -50,11 +50,11 @@ fn records(dir: &std::path::Path) -> Option<LogSlice> {
     log.read(0, 1 << 20, log.log_end_offset(), true).ok()
 }
 
-fn partitions(source: &mut Source<'_>, records: Option<LogSlice>) -> Vec<AnsweredPartition> {
+fn partitions(source: &mut Source<'_>, records: Option<LogSlice>) -> Vec<PartitionResponse> {
     let mut all = Vec::new();
     while !source.is_empty() && all.len() < 40 {
         let kind = source.byte();
-        all.push(AnsweredPartition {
+        all.push(PartitionResponse {
             topic: source.text(),
             topic_id: Uuid::from_u64_pair(source.wide() as u64, 7),
             index: source.int(),
@@ -80,7 +80,7 @@ fn body_of(frame: &[u8], key: i16, version: i16, correlation_id: i32) -> Bytes {
     Bytes::copy_from_slice(&frame[4 + start..])
 }
 
-fn produce(version: i16, correlation_id: i32, partitions: &[AnsweredPartition], hints: &Hints) {
+fn produce(version: i16, correlation_id: i32, partitions: &[PartitionResponse], hints: &Hints) {
     let frame = encode_produce(version, correlation_id, partitions, hints);
     let mut body = body_of(&frame, ApiKey::PRODUCE, version, correlation_id);
     let answer = ProduceResponse::decode(&mut body, version).expect("an answer can be decoded");
@@ -118,7 +118,7 @@ fn fetch(
     version: i16,
     correlation_id: i32,
     whole: (i16, i32),
-    partitions: &[AnsweredPartition],
+    partitions: &[PartitionResponse],
     hints: &Hints,
 ) {
     let (frame, size) = encode_fetch(version, correlation_id, whole, partitions, hints);

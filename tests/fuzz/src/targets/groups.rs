@@ -199,11 +199,11 @@ impl Bench {
     }
 
     fn pass(&mut self, ms: i64) {
-        let until = self.now.ticks_ms + ms;
+        let until = self.now.monotonic_ms + ms;
         while let Some((timer, at)) = self.first_timer().filter(|(_, at)| *at <= until) {
             self.fire(timer, at);
         }
-        self.now = Now { ticks_ms: until, wall_ms: until };
+        self.now = Now { monotonic_ms: until, wall_ms: until };
     }
 
     fn next_timer(&mut self) {
@@ -218,8 +218,8 @@ impl Bench {
 
     fn fire(&mut self, timer: Timer, at: i64) {
         self.timers.remove(&timer);
-        let ticks_ms = self.now.ticks_ms.max(at);
-        self.now = Now { ticks_ms, wall_ms: ticks_ms };
+        let ticks_ms = self.now.monotonic_ms.max(at);
+        self.now = Now { monotonic_ms: ticks_ms, wall_ms: ticks_ms };
         self.step(|group, now, settings, out| group.expired(timer, now, settings, out));
     }
 

@@ -235,7 +235,7 @@ fn compact(mut log: Log) -> Log {
         hash_seed: RandomState::new(),
         stop: &|_| false,
     };
-    let mut doomed = storage::DoomedFiles::default();
+    let mut doomed = storage::PendingDeletion::default();
     let before = log.borrow().log_end_offset();
     let _ = storage::log::clean(|| log.borrow_mut(), &cleanable, args, |old| doomed.paths.extend(old.paths));
     let _ = doomed.remove();

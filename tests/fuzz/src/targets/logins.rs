@@ -9,7 +9,7 @@ use protocol::records::{DelegationTokenRecord, UserScramCredentialRecord};
 use protocol::scram::{ScramMechanism, TokenLogin};
 use security::old_certificate::{OldCertificate, has_common_name, is_authority, validity};
 use security::principal_rules::PrincipalRules;
-use security::sasl::client::{parse_token_answer, token_end_ms};
+use security::sasl::client::{parse_token_response, token_end_ms};
 use security::sasl::server::{
     Credentials, Login, LoginContext, Offer, SaslRules, ServerMechanism, Session, Step,
 };
@@ -56,7 +56,9 @@ static RULES: LazyLock<Arc<SaslRules>> = LazyLock::new(|| {
     let plain = ServerMechanism::Plain(PlainUsers::of(&[entry]));
     let ways =
         [plain, ServerMechanism::Scram(ScramMechanism::Sha256), ServerMechanism::OauthBearer(signed())];
-    Arc::new(SaslRules { offers: ways.map(|way| Offer { way, max_session_ms: Some(5000) }).into() })
+    Arc::new(SaslRules {
+        offers: ways.map(|way| Offer { mechanism: way, max_session_ms: Some(5000) }).into(),
+    })
 });
 
 /// A token issuer whose key has signed none of the tokens in the corpus.
@@ -99,15 +101,15 @@ fn log_in(mut rest: &[u8]) {
         let Some(exchange) = &mut login else { continue };
 
         match exchange.step(frame, &LoginContext { now_ms, nonce: "nonce", credentials: &*ANN }) {
-            Step::AskVersions => exchange.versions_answered(frame.len() % 2 == 0),
-            Step::Answer(_) => {}
+            Step::ServeApiVersions => exchange.api_versions_served(frame.len() % 2 == 0),
+            Step::Respond(_) => {}
             Step::LoggedIn(_, logged_in) => {
                 let has_password = frame.windows(PASSWORD.len()).any(|bytes| bytes == PASSWORD.as_bytes());
                 assert!(has_password, "somebody logged in without the password");
                 assert_eq!(logged_in.principal.name, "ann");
                 (login, session) = (None, Some(logged_in));
             }
-            Step::Refused(..) | Step::Closed(_) => return,
+            Step::Rejected(..) | Step::Closed(_) => return,
         }
     }
 }
@@ -118,7 +120,7 @@ fn texts(bytes: &[u8]) {
         assert!(!entry.module.is_empty());
     }
     let _ = jaas::parse_file(&text, &|_| Some("x".to_owned()));
-    let _ = (token_end_ms(&text), parse_token_answer(bytes));
+    let _ = (token_end_ms(&text), parse_token_response(bytes));
     assert!(NAMES.name(&text).is_some(), "the last rule applies to every subject");
 }
 

@@ -25,13 +25,13 @@ use crate::replica::manager::ReplicaManager;
 /// How long a peer has to respond. This must be shorter than the request timeout of `minikafka cluster`.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) struct Additions {
+pub(super) struct DiagnosisFields {
     replicas: Arc<ReplicaManager>,
     zookeeper: Option<ZkMetadata>,
     unreachable: Option<Pin<Box<dyn Future<Output = Vec<Peer>> + Send>>>,
 }
 
-impl Additions {
+impl DiagnosisFields {
     pub(super) fn new(ctx: &Context, depth: Depth) -> Self {
         let unreachable = (depth == Depth::Peers).then(|| Box::pin(unreachable_peers(ctx)) as _);
         Self { replicas: ctx.replicas.clone(), zookeeper: ctx.zk_metadata.clone(), unreachable }
@@ -71,7 +71,7 @@ async fn add_details(
         let mut paths = replicas.stray_paths(at);
         if !paths.is_empty() {
             let existing = move || paths.into_iter().filter(|path| path.exists()).collect();
-            paths = replicas.read_aside(at, existing).await.unwrap_or_default();
+            paths = replicas.read_blocking(at, existing).await.unwrap_or_default();
         }
 
         let mut strays: Vec<String> =
@@ -88,8 +88,12 @@ async fn add_details(
 
 /// Returns a future that probes all peers concurrently, and lists those that are unreachable.
 fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
-    let peers =
-        Arc::new(Peers::new(ctx.config.asker(), "health", ctx.settings.clone(), ctx.metadata.clone()));
+    let peers = Arc::new(Peers::new(
+        ctx.config.peer_identity(),
+        "health",
+        ctx.settings.clone(),
+        ctx.metadata.clone(),
+    ));
     let ids: Vec<i32> = MetadataCache::alive(&ctx.metadata.image()).map(|broker| broker.id).collect();
     let endpoints = ctx.metadata.inter_broker_endpoints(&ids);
     let (zookeeper, has_acls) = (ctx.zk_metadata.clone(), ctx.authorizer.is_some());
@@ -123,7 +127,7 @@ fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
 /// Whether this broker can authenticate to broker `id`, and is authorized to fetch from it as a follower.
 async fn can_follow(peers: &Peers, id: i32, has_acls: bool) -> bool {
     // A new connection is ready only after the broker has responded to ApiVersions.
-    let Ok(peer) = peers.reach(id).await else { return false };
+    let Ok(peer) = peers.acquire(id).await else { return false };
     if !has_acls {
         return true;
     }

@@ -9,18 +9,18 @@ use uuid::Uuid;
 
 use crate::api::fetch::read::ReadResult;
 use crate::api::fetch::response::encode_records;
-use crate::hooks::results::note_partition;
+use crate::hooks::results::report_partition;
 use crate::metrics::error_codes;
 use crate::share::{AcknowledgeError, AcquiredRange, TopicPartition};
 use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response};
 
 /// The result of a fetch for one partition.
-pub(super) struct Found {
+pub(super) struct PartitionResult {
     pub(super) read: ReadResult,
     pub(super) acquired: Vec<AcquiredRange>,
 }
 
-impl Found {
+impl PartitionResult {
     /// Creates a result with an error code and no records.
     pub(super) fn failed((topic, partition): TopicPartition, error: ErrorCode) -> Self {
         Self { read: ReadResult::failed((TopicKey::Id(topic), partition), error), acquired: Vec::new() }
@@ -37,7 +37,7 @@ impl Found {
     }
 
     /// Whether this result has records or an error, so that the response should be sent without further waiting.
-    pub(super) fn is_news(&self) -> bool {
+    pub(super) fn has_records_or_error(&self) -> bool {
         !self.acquired.is_empty() || self.read.error != ErrorCode::NONE
     }
 
@@ -50,8 +50,8 @@ impl Found {
 }
 
 /// Writes a response that has only a top-level error.
-pub(super) fn refuse(correlation_id: i32, error: ErrorCode, out: &mut Outbox) {
-    error_codes::note(error);
+pub(super) fn encode_error(correlation_id: i32, error: ErrorCode, out: &mut Outbox) {
+    error_codes::record(error);
     let mark = begin_response(out, correlation_id, true);
 
     // The fields are: throttle time, error code, error message, lock timeout, topics and node endpoints.
@@ -70,12 +70,13 @@ pub(super) fn refuse(correlation_id: i32, error: ErrorCode, out: &mut Outbox) {
 pub(super) fn encode(
     leaders: &impl Leaders,
     head: (i32, i32),
-    found: &[Found],
+    found: &[PartitionResult],
     acknowledged: &[(TopicPartition, AcknowledgeError)],
     out: &mut Outbox,
 ) {
     // Merge the fetch results with the acknowledgement results. A partition may have either or both.
-    let mut topics: BTreeMap<Uuid, BTreeMap<i32, (Option<&Found>, AcknowledgeError)>> = BTreeMap::new();
+    let mut topics: BTreeMap<Uuid, BTreeMap<i32, (Option<&PartitionResult>, AcknowledgeError)>> =
+        BTreeMap::new();
     for found in found {
         let Some((topic, partition)) = found.key() else { continue };
         topics.entry(topic).or_default().entry(partition).or_default().0 = Some(found);
@@ -107,7 +108,7 @@ pub(super) fn encode(
 
             // Report the partition's result to the request log and the fault injection rules.
             let first = found.and_then(|found| found.acquired.first()).map(|range| range.first);
-            note_partition(&(TopicKey::Id(topic), partition), acknowledged.code, first);
+            report_partition(&(TopicKey::Id(topic), partition), acknowledged.code, first);
             encode_partition(partition, found, acknowledged, leader, out);
         }
         FieldWriter::new(out.buffer(), true).no_tags();
@@ -130,7 +131,7 @@ pub(super) fn encode(
 
 fn encode_partition(
     partition: i32,
-    found: Option<&Found>,
+    found: Option<&PartitionResult>,
     acknowledged: AcknowledgeError,
     leader: Option<LeaderHint>,
     out: &mut Outbox,

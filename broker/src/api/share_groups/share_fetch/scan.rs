@@ -39,7 +39,8 @@ pub(super) fn batches(
         let is_void = header.is_control()
             || header.is_transactional() && aborted.is_some_and(|aborted| aborted.iter().any(is_aborted));
 
-        let offsets = FetchedBatch { first: header.base_offset, last: header.last_offset(), is_void };
+        let offsets =
+            FetchedBatch { first: header.base_offset, last: header.last_offset(), is_skipped: is_void };
         found.push(FoundBatch { offsets, position, len: header.size() });
         position += header.size() as u64;
         if header.next_offset() - from >= max_records {

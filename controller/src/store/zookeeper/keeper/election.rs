@@ -43,7 +43,7 @@ pub(super) enum Step {
         after: Epoch,
     },
     /// Leaves the election permanently, because a KRaft controller has taken over the cluster.
-    Refuse,
+    Reject,
 }
 
 impl Holder {
@@ -64,7 +64,7 @@ impl Holder {
 pub(super) fn next_step(holder: Holder, epoch: Option<Epoch>) -> Step {
     let held = match holder {
         Holder::Other => return Step::Wait,
-        Holder::KraftQuorum => return Step::Refuse,
+        Holder::KraftQuorum => return Step::Reject,
         Holder::Nobody => None,
         Holder::ThisNode { version } => Some(version),
     };
@@ -82,7 +82,7 @@ mod tests {
         let after = Epoch { epoch: 8, version: 10 };
         let step = |owner| next_step(Holder::of(owner, 3, 42), Some(before));
         assert_eq!(step(41), Step::Wait);
-        assert_eq!(step(0), Step::Refuse);
+        assert_eq!(step(0), Step::Reject);
         assert_eq!(step(42), Step::Claim { held: Some(3), before, after });
         assert_eq!(next_step(Holder::Nobody, Some(before)), Step::Claim { held: None, before, after });
         assert_eq!(next_step(Holder::Nobody, None), Step::CreateEpoch);

@@ -255,7 +255,7 @@ impl KeeperRules {
     }
 
     /// Takes the next request to send, if there is one.
-    pub(crate) fn ask(&mut self) -> Option<KeeperRequest> {
+    pub(crate) fn next_request(&mut self) -> Option<KeeperRequest> {
         self.request.take()
     }
 
@@ -410,7 +410,7 @@ impl KeeperRules {
             // node had missed the new epoch, since it watches only `/controller`, which had not changed.
             Step::Wait if is_dead => self.delete_dead_controller(epoch),
             Step::Wait => self.stage = Stage::Standby(epoch, self.holder),
-            Step::Refuse => self.events.push(KeeperEvent::Failed(MIGRATED.to_owned())),
+            Step::Reject => self.events.push(KeeperEvent::Failed(MIGRATED.to_owned())),
             Step::CreateEpoch => {
                 self.stage = Stage::CreatingEpoch;
                 self.request = Some(create(ControllerEpochZnode::PATH, ControllerEpochZnode(0).encode()));
@@ -517,7 +517,7 @@ mod tests {
     fn reply(rules: &mut KeeperRules, result: ReadResult) -> Option<KeeperRequest> {
         rules.step(Input::Replied(Reply::Read(vec![result])), 0);
         rules.step(Input::Tick, 0);
-        rules.ask()
+        rules.next_request()
     }
 
     /// Replies that broker 2 is the controller, with session 7 and this version of the epoch. Returns the candidate's
@@ -542,7 +542,7 @@ mod tests {
         rules.armed.insert(topics.clone());
         rules.step(Input::Command(1, Command::Read(vec![topics.clone()])), 0);
         rules.step(Input::Tick, 0);
-        assert_eq!(rules.ask(), Some(KeeperRequest::Read(vec![topics.look(false)])));
+        assert_eq!(rules.next_request(), Some(KeeperRequest::Read(vec![topics.look(false)])));
         rules.step(Input::Fired(topics.clone()), 0);
         assert_eq!(
             reply(&mut rules, ReadResult::default()),
@@ -568,6 +568,6 @@ mod tests {
         reply(&mut rules, ReadResult::default());
         reply(&mut rules, ReadResult::default());
         rules.step(Input::Replied(Reply::Written(Err((0, OpError::NoNode)))), 0);
-        assert_eq!((rules.ask(), rules.next_deadline()), (None, Some(RETRY_BACKOFF_MS)));
+        assert_eq!((rules.next_request(), rules.next_deadline()), (None, Some(RETRY_BACKOFF_MS)));
     }
 }

@@ -43,7 +43,7 @@ impl Survey {
     /// Reads all metadata.
     pub(crate) fn of_everything() -> Self {
         let alone = [FeatureZnode::PATH, ProducerIdBlockZnode::PATH];
-        let members = |folder: &str| Step::Members(vec![folder.to_owned()]);
+        let members = |parent: &str| Step::Members(vec![parent.to_owned()]);
         Self::new([
             Step::Notifications,
             Step::Data(alone.map(str::to_owned).to_vec()),
@@ -59,7 +59,7 @@ impl Survey {
     }
 
     fn new(first: impl IntoIterator<Item = Step>) -> Self {
-        let whole = SUBTREES.map(|folder| Step::Below(vec![folder.to_owned()]));
+        let whole = SUBTREES.map(|parent| Step::Below(vec![parent.to_owned()]));
         let steps = first.into_iter().chain(whole).collect();
         Self { steps, current: None, tree: Tree::default(), notifications: Notifications::default() }
     }
@@ -70,11 +70,11 @@ impl Survey {
             let step = self.steps.pop_front()?;
             let targets: Vec<Target> = match &step {
                 Step::Notifications => {
-                    NOTIFICATIONS.map(|folder| Target::Children(folder.to_owned())).to_vec()
+                    NOTIFICATIONS.map(|parent| Target::Children(parent.to_owned())).to_vec()
                 }
                 Step::Data(paths) => paths.iter().cloned().map(Target::Data).collect(),
-                Step::Members(folders) | Step::Below(folders) => {
-                    folders.iter().cloned().map(Target::Children).collect()
+                Step::Members(parents) | Step::Below(parents) => {
+                    parents.iter().cloned().map(Target::Children).collect()
                 }
                 Step::States => partition_states(&self.tree).into_iter().map(Target::Data).collect(),
             };

@@ -64,7 +64,7 @@ async fn server_with_a_higher_zxid_but_without_a_seen_topic_is_rejected() {
         }
         server
     };
-    write(&dir, 0, &FOLDERS).await.stop().await;
+    write(&dir, 0, &PARENT_PATHS).await.stop().await;
     let [files, copies] = [&dir, &backup].map(|dir| dir.path().join("version-2"));
     std::fs::create_dir(&copies).unwrap();
     for file in std::fs::read_dir(files).unwrap().map(Result::unwrap) {

@@ -138,7 +138,7 @@ impl Target {
     pub(crate) fn is_watched(&self) -> bool {
         match self {
             Self::Data(path) => matches!(ZnodeKind::of(path), ZnodeKind::Broker(_) | ZnodeKind::Topic(_)),
-            Self::Children(folder) => MEMBERS.iter().chain(&NOTIFICATIONS).any(|watched| watched == folder),
+            Self::Children(parent) => MEMBERS.iter().chain(&NOTIFICATIONS).any(|watched| watched == parent),
         }
     }
 }
@@ -158,8 +158,8 @@ pub(crate) fn is_overwritten(target: &Target, multis: &[Vec<Op>]) -> bool {
     multis.iter().flatten().any(|op| match (op, target) {
         (Op::Check { .. }, _) | (Op::Set { .. }, Target::Children(_)) => false,
         (_, Target::Data(path)) => op.path() == path,
-        (_, Target::Children(folder)) => {
-            op.path().rsplit_once('/').is_some_and(|(parent, _)| parent == folder)
+        (_, Target::Children(parent_path)) => {
+            op.path().rsplit_once('/').is_some_and(|(parent, _)| parent == parent_path)
         }
     })
 }
@@ -172,13 +172,13 @@ impl Notifications {
     /// Given the current children `names` of the znode `folder`, returns those that need to be read. If the children
     /// are change notifications, only the ones that are new since the previous call are returned. Otherwise all names
     /// are returned.
-    pub(crate) fn unread<'a>(&mut self, folder: &str, names: &'a [String]) -> Vec<&'a str> {
+    pub(crate) fn unread<'a>(&mut self, parent: &str, names: &'a [String]) -> Vec<&'a str> {
         let all = names.iter().map(String::as_str);
-        if !NOTIFICATIONS.contains(&folder) {
+        if !NOTIFICATIONS.contains(&parent) {
             return all.collect();
         }
 
-        let known = self.0.insert(folder.to_owned(), names.iter().cloned().collect()).unwrap_or_default();
+        let known = self.0.insert(parent.to_owned(), names.iter().cloned().collect()).unwrap_or_default();
         all.filter(|name| !known.contains(*name)).collect()
     }
 }
@@ -194,10 +194,10 @@ impl NotificationAges {
     const RETENTION_MS: i64 = 15 * 60 * 1000;
 
     /// Takes the current notifications in `folder`, and returns the paths of those that have expired.
-    pub(crate) fn outdated(&mut self, folder: &str, names: &[String], now_ms: i64) -> Vec<String> {
-        let paths: BTreeSet<String> = names.iter().map(|name| format!("{folder}/{name}")).collect();
-        let is_of_folder = |path: &str| path.rsplit_once('/').is_some_and(|(parent, _)| parent == folder);
-        self.0.retain(|path, _| !is_of_folder(path) || paths.contains(path));
+    pub(crate) fn outdated(&mut self, parent_path: &str, names: &[String], now_ms: i64) -> Vec<String> {
+        let paths: BTreeSet<String> = names.iter().map(|name| format!("{parent_path}/{name}")).collect();
+        let is_parent = |path: &str| path.rsplit_once('/').is_some_and(|(parent, _)| parent == parent_path);
+        self.0.retain(|path, _| !is_parent(path) || paths.contains(path));
 
         let mut outdated = Vec::new();
         for path in paths {

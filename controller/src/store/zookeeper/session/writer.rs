@@ -12,7 +12,7 @@ pub(crate) enum WriteError {
     Client(#[from] Error),
     /// ZooKeeper refuses an operation.
     #[error("{path}: {error}")]
-    Refused { path: String, error: OpError },
+    Rejected { path: String, error: OpError },
 }
 
 /// Sends a multi once, without retries. If the multi creates `/controller`, that znode is ephemeral. If ZooKeeper
@@ -37,7 +37,7 @@ pub(crate) async fn write_unless_changed(client: &Client, mut multi: Vec<Op>) ->
         let creates_data = matches!(multi.get(at), Some(Op::Create { data, .. }) if !data.is_empty());
         let is_conflict = creates_data && error == OpError::NodeExists;
         if is_conflict || !op::correct(&mut multi, at, error) {
-            return Err(WriteError::Refused { path, error });
+            return Err(WriteError::Rejected { path, error });
         }
     }
 }

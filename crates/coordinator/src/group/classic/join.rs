@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 
 use super::{
     AfterWrite, ClassicGroup, Effect, InitialDelay, MIN_STATIC_WAIT_MS, Member, NEW_MEMBER_JOIN_TIMEOUT_MS,
-    Now, Protocol, Settings, State, StaticReplacement, SyncReply, Timer, Token,
+    Now, Protocol, Settings, State, StaticReplacement, SyncResponse, Timer, Token,
 };
 
 /// A JoinGroup request.
@@ -41,7 +41,7 @@ pub struct JoinRequest {
 
 /// The response to a JoinGroup.
 #[derive(Clone, Debug, PartialEq)]
-pub struct JoinReply {
+pub struct JoinResponse {
     /// Error, or NONE.
     pub error: ErrorCode,
     /// The generation of the group. -1 in an error response.
@@ -71,7 +71,7 @@ pub struct JoinMember {
     pub metadata: Bytes,
 }
 
-impl JoinReply {
+impl JoinResponse {
     /// Creates an error response.
     pub fn error(member_id: Arc<str>, error: ErrorCode) -> Self {
         Self {
@@ -104,7 +104,7 @@ impl ClassicGroup {
         out: &mut Vec<Effect>,
     ) {
         let rejection =
-            |member_id: &Arc<str>, error| Effect::Join(token, JoinReply::error(member_id.clone(), error));
+            |member_id: &Arc<str>, error| Effect::Join(token, JoinResponse::error(member_id.clone(), error));
 
         // If the group is full, reject the request and remove the member. The join phase may have been
         // waiting only for this member, so check whether it can end now.
@@ -174,9 +174,9 @@ impl ClassicGroup {
             // Hand out a member id, and make the client join again with it (KIP-394). Otherwise every retry
             // of a JoinGroup would add another member.
             self.pending_joins.insert(id.clone());
-            let deadline = now.ticks_ms + i64::from(request.session_timeout_ms);
+            let deadline = now.monotonic_ms + i64::from(request.session_timeout_ms);
             out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));
-            out.push(Effect::Join(token, JoinReply::error(id, ErrorCode::MEMBER_ID_REQUIRED)));
+            out.push(Effect::Join(token, JoinResponse::error(id, ErrorCode::MEMBER_ID_REQUIRED)));
         } else {
             self.add_joining(id, request, token, now, settings, out);
         }
@@ -215,7 +215,7 @@ impl ClassicGroup {
         };
         self.add(id.clone(), member);
 
-        out.push(Effect::SetTimer(Timer::Session(id), now.ticks_ms + NEW_MEMBER_JOIN_TIMEOUT_MS));
+        out.push(Effect::SetTimer(Timer::Session(id), now.monotonic_ms + NEW_MEMBER_JOIN_TIMEOUT_MS));
         self.rebalance_or_complete_join(now, settings, out);
     }
 
@@ -240,12 +240,12 @@ impl ClassicGroup {
             // such as new partitions.
             State::Stable => unchanged && !self.is_leader(&id),
             State::Empty => {
-                out.push(Effect::Join(token, JoinReply::error(id, ErrorCode::UNKNOWN_MEMBER_ID)));
+                out.push(Effect::Join(token, JoinResponse::error(id, ErrorCode::UNKNOWN_MEMBER_ID)));
                 return;
             }
         };
         if is_retry {
-            out.push(Effect::Join(token, self.join_reply(&id)));
+            out.push(Effect::Join(token, self.join_response(&id)));
             return;
         }
 
@@ -254,9 +254,9 @@ impl ClassicGroup {
     }
 
     /// The response for the current generation. Only the leader gets the list of members.
-    fn join_reply(&self, id: &Arc<str>) -> JoinReply {
+    fn join_response(&self, id: &Arc<str>) -> JoinResponse {
         let members = if self.is_leader(id) { self.join_members() } else { Vec::new() };
-        JoinReply {
+        JoinResponse {
             error: ErrorCode::NONE,
             generation: self.generation,
             protocol_type: self.protocol_type.clone(),
@@ -294,7 +294,7 @@ impl ClassicGroup {
         self.joining += 1;
         if let Some(token) = before {
             self.joining -= 1;
-            out.push(Effect::Join(token, JoinReply::error(id.clone(), ErrorCode::REBALANCE_IN_PROGRESS)));
+            out.push(Effect::Join(token, JoinResponse::error(id.clone(), ErrorCode::REBALANCE_IN_PROGRESS)));
         }
     }
 
@@ -367,10 +367,10 @@ impl ClassicGroup {
 
         if let Some(token) = member.joining.take() {
             self.joining -= 1;
-            out.push(Effect::Join(token, JoinReply::error(old_id.into(), ErrorCode::FENCED_INSTANCE_ID)));
+            out.push(Effect::Join(token, JoinResponse::error(old_id.into(), ErrorCode::FENCED_INSTANCE_ID)));
         }
         if let Some(token) = member.syncing.take() {
-            out.push(Effect::Sync(token, SyncReply::error(ErrorCode::FENCED_INSTANCE_ID)));
+            out.push(Effect::Sync(token, SyncResponse::error(ErrorCode::FENCED_INSTANCE_ID)));
         }
         out.push(Effect::CancelTimer(Timer::Session(old_id.into())));
         member.is_new = false;
@@ -411,16 +411,16 @@ impl ClassicGroup {
 
         let mut reply = match outcome {
             Ok(()) if done.can_skip_assignment => {
-                let mut reply = self.join_reply(&done.new_member_id);
+                let mut reply = self.join_response(&done.new_member_id);
                 reply.skip_assignment = self.is_leader(&done.new_member_id);
                 reply
             }
             // An older client cannot be told to skip the assignment, so it must not learn that it is the
             // leader. Respond with the leader's id from before the restart. If this member is the leader,
             // that is its old member id, which it does not recognize as its own.
-            Ok(()) => JoinReply {
+            Ok(()) => JoinResponse {
                 leader: done.old_leader.clone().unwrap_or_default(),
-                ..self.join_reply(&done.new_member_id)
+                ..self.join_response(&done.new_member_id)
             },
             Err(error) => {
                 // Undo the replacement, so that memory matches the log.
@@ -431,12 +431,12 @@ impl ClassicGroup {
                     done.old_session_timeout_ms,
                 );
                 self.rename(&done.new_member_id, &done.old_member_id, out);
-                JoinReply {
+                JoinResponse {
                     generation: self.generation,
                     protocol_type: self.protocol_type.clone(),
                     protocol: self.protocol.clone(),
                     leader: done.old_leader.clone().unwrap_or_default(),
-                    ..JoinReply::error("".into(), error)
+                    ..JoinResponse::error("".into(), error)
                 }
             }
         };
@@ -487,11 +487,11 @@ impl ClassicGroup {
             let remaining_ms = (self.max_rebalance_timeout_ms() - delay_ms).max(0);
             self.initial_delay = Some(InitialDelay { delay_ms, remaining_ms });
             self.new_member_added = false;
-            out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + delay_ms));
+            out.push(Effect::SetTimer(Timer::Join, now.monotonic_ms + delay_ms));
         } else if self.all_joined() {
             self.complete_join(now, out);
         } else {
-            out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + self.max_rebalance_timeout_ms()));
+            out.push(Effect::SetTimer(Timer::Join, now.monotonic_ms + self.max_rebalance_timeout_ms()));
         }
     }
 
@@ -523,7 +523,7 @@ impl ClassicGroup {
             let next_ms = settings.initial_rebalance_delay_ms.min(remaining_ms);
             self.initial_delay =
                 Some(InitialDelay { delay_ms: next_ms, remaining_ms: (remaining_ms - delay_ms).max(0) });
-            out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + next_ms));
+            out.push(Effect::SetTimer(Timer::Join, now.monotonic_ms + next_ms));
             return;
         }
 
@@ -561,7 +561,7 @@ impl ClassicGroup {
             // Only static members are left, and none of them has rejoined. Keep waiting until one of them
             // rejoins or their sessions expire.
             let wait_ms = self.max_rebalance_timeout_ms().max(MIN_STATIC_WAIT_MS);
-            out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + wait_ms));
+            out.push(Effect::SetTimer(Timer::Join, now.monotonic_ms + wait_ms));
         }
     }
 
@@ -599,7 +599,7 @@ impl ClassicGroup {
             member.is_new = false;
             let token = member.joining.take();
             if let Some(token) = token {
-                out.push(Effect::Join(token, self.join_reply(&id)));
+                out.push(Effect::Join(token, self.join_response(&id)));
             }
             if let Some(member) = self.members.get(&id) {
                 self.restart_session(&id, member, now, out);
@@ -607,6 +607,6 @@ impl ClassicGroup {
         }
 
         // A member that sends no SyncGroup within the rebalance timeout is removed.
-        out.push(Effect::SetTimer(Timer::Sync, now.ticks_ms + self.max_rebalance_timeout_ms()));
+        out.push(Effect::SetTimer(Timer::Sync, now.monotonic_ms + self.max_rebalance_timeout_ms()));
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::{ClassicGroup, Effect, JoinReply, Now, Settings, State, SyncReply, Timer};
+use super::{ClassicGroup, Effect, JoinResponse, Now, Settings, State, SyncResponse, Timer};
 
 /// One member in a LeaveGroup request.
 #[derive(Clone, Debug, PartialEq)]
@@ -217,10 +217,10 @@ impl ClassicGroup {
         self.joining = 0;
         for (id, member) in &mut self.members {
             if let Some(token) = member.joining.take() {
-                out.push(Effect::Join(token, JoinReply::error(id.clone(), error)));
+                out.push(Effect::Join(token, JoinResponse::error(id.clone(), error)));
             }
             if let Some(token) = member.syncing.take() {
-                out.push(Effect::Sync(token, SyncReply::error(error)));
+                out.push(Effect::Sync(token, SyncResponse::error(error)));
             }
         }
     }

@@ -27,7 +27,7 @@ pub struct SyncRequest {
 
 /// The response to a SyncGroup.
 #[derive(Clone, Debug, PartialEq)]
-pub struct SyncReply {
+pub struct SyncResponse {
     /// Error, or NONE.
     pub error: ErrorCode,
     /// The protocol type of the group. `None` in an error response.
@@ -38,7 +38,7 @@ pub struct SyncReply {
     pub assignment: Bytes,
 }
 
-impl SyncReply {
+impl SyncResponse {
     /// Creates an error response.
     pub fn error(error: ErrorCode) -> Self {
         Self { error, protocol_type: None, protocol: None, assignment: Bytes::new() }
@@ -50,18 +50,18 @@ impl ClassicGroup {
     /// leader's assignment is committed.
     pub fn sync(&mut self, request: SyncRequest, token: Token, now: Now, out: &mut Vec<Effect>) {
         if let Err(error) = self.check_sync(&request) {
-            out.push(Effect::Sync(token, SyncReply::error(error)));
+            out.push(Effect::Sync(token, SyncResponse::error(error)));
             return;
         }
 
         let Some(member) = self.members.get_mut(&request.member_id) else { return };
-        let session_deadline = now.ticks_ms + i64::from(member.session_timeout_ms);
+        let session_deadline = now.monotonic_ms + i64::from(member.session_timeout_ms);
 
         match self.state {
             State::CompletingRebalance => {
                 // Park the request until the assignment is committed. A retry replaces the earlier request.
                 if let Some(before) = member.syncing.replace(token) {
-                    out.push(Effect::Sync(before, SyncReply::error(ErrorCode::REBALANCE_IN_PROGRESS)));
+                    out.push(Effect::Sync(before, SyncResponse::error(ErrorCode::REBALANCE_IN_PROGRESS)));
                 }
                 self.sync_arrived(&request.member_id, out);
 
@@ -82,7 +82,7 @@ impl ClassicGroup {
                 out.push(Effect::Sync(token, self.synced(assignment)));
             }
             State::PreparingRebalance | State::Empty => {
-                out.push(Effect::Sync(token, SyncReply::error(ErrorCode::REBALANCE_IN_PROGRESS)));
+                out.push(Effect::Sync(token, SyncResponse::error(ErrorCode::REBALANCE_IN_PROGRESS)));
             }
         }
     }
@@ -114,8 +114,8 @@ impl ClassicGroup {
         }
     }
 
-    fn synced(&self, assignment: Bytes) -> SyncReply {
-        SyncReply {
+    fn synced(&self, assignment: Bytes) -> SyncResponse {
+        SyncResponse {
             error: ErrorCode::NONE,
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
@@ -175,18 +175,18 @@ impl ClassicGroup {
         for (id, member) in &mut self.members {
             let Some(token) = member.syncing.take() else { continue };
             let reply = match error {
-                ErrorCode::NONE => SyncReply {
+                ErrorCode::NONE => SyncResponse {
                     error,
                     protocol_type: protocol_type.clone(),
                     protocol: protocol.clone(),
                     assignment: member.assignment.clone(),
                 },
-                error => SyncReply::error(error),
+                error => SyncResponse::error(error),
             };
             out.push(Effect::Sync(token, reply));
 
             // Restart the session timer, because the session could not expire while the request was parked.
-            let deadline = now.ticks_ms + i64::from(member.session_timeout_ms);
+            let deadline = now.monotonic_ms + i64::from(member.session_timeout_ms);
             out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));
         }
     }

@@ -46,7 +46,7 @@ fn first_rebalance_is_not_extended_beyond_the_rebalance_timeout() {
 fn dynamic_member_must_rejoin_with_its_assigned_member_id() {
     let mut sim = Sim::new();
     let first = sim.send_join(JoinRequest { requires_member_id: true, ..new_member("a") });
-    assert_eq!(sim.joined(first), &JoinReply::error("a".into(), ErrorCode::MEMBER_ID_REQUIRED));
+    assert_eq!(sim.joined(first), &JoinResponse::error("a".into(), ErrorCode::MEMBER_ID_REQUIRED));
     assert_eq!(sim.group.state(), State::Empty);
     let second = sim.send_join(JoinRequest { requires_member_id: true, ..member("a") });
     sim.pass(3_000);
@@ -84,7 +84,7 @@ fn omitted_member_gets_an_empty_assignment() {
     let a = sim.send_sync("a", 1, &[("a", "all")]);
     assert_eq!(sim.synced(a).assignment, "all");
     assert_eq!(sim.synced(a).protocol.as_deref(), Some("range"));
-    assert_eq!(sim.synced(b), &SyncReply { assignment: Bytes::new(), ..sim.synced(a).clone() });
+    assert_eq!(sim.synced(b), &SyncResponse { assignment: Bytes::new(), ..sim.synced(a).clone() });
     assert_eq!(sim.group.state(), State::Stable);
     let again = sim.send_sync("a", 1, &[]);
     assert_eq!(sim.synced(again).assignment, "all");
@@ -118,7 +118,7 @@ fn failed_assignment_write_starts_a_new_rebalance() {
     sim.pass(3_000);
     let a = sim.send_sync("a", 1, &[("a", "all")]);
     sim.complete(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
-    assert_eq!(sim.synced(a), &SyncReply::error(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+    assert_eq!(sim.synced(a), &SyncResponse::error(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     assert_eq!(sim.group.state(), State::PreparingRebalance);
     assert_eq!(sim.heartbeat("a", 1), ErrorCode::REBALANCE_IN_PROGRESS);
 }
@@ -266,7 +266,7 @@ fn waiting_requests_of_a_leaving_member_fail_with_unknown_member_id() {
     let mut sim = Sim::new();
     let (a, b) = (sim.send_join(new_member("a")), sim.send_join(new_member("b")));
     assert_eq!(sim.leave("b", None), ErrorCode::NONE);
-    assert_eq!(sim.joined(b), &JoinReply::error("".into(), ErrorCode::UNKNOWN_MEMBER_ID));
+    assert_eq!(sim.joined(b), &JoinResponse::error("".into(), ErrorCode::UNKNOWN_MEMBER_ID));
     sim.pass(6_000);
     assert_eq!(sim.joined(a).members.len(), 1);
     let c = sim.send_join(new_member("c"));
@@ -325,7 +325,7 @@ fn full_group_rejects_new_members() {
     sim.settings.max_size = 2;
     sim.stable(&["a", "b"]);
     let c = sim.send_join(new_member("c"));
-    assert_eq!(sim.joined(c), &JoinReply::error("".into(), ErrorCode::GROUP_MAX_SIZE_REACHED));
+    assert_eq!(sim.joined(c), &JoinResponse::error("".into(), ErrorCode::GROUP_MAX_SIZE_REACHED));
     let (a, b) = (sim.join("a"), sim.join("b"));
     assert_eq!((sim.joined(a).generation, sim.joined(b).generation), (2, 2));
 }
@@ -372,7 +372,7 @@ fn join_with_a_mismatched_instance_id_is_rejected() {
     sim.send_join(static_member("a1", "A"));
     sim.pass(3_000);
     let fenced = sim.send_join(JoinRequest { instance_id: Some("A".into()), ..member("other") });
-    assert_eq!(sim.joined(fenced), &JoinReply::error("other".into(), ErrorCode::FENCED_INSTANCE_ID));
+    assert_eq!(sim.joined(fenced), &JoinResponse::error("other".into(), ErrorCode::FENCED_INSTANCE_ID));
     let unknown = sim.send_join(JoinRequest { instance_id: Some("Z".into()), ..member("a1") });
     assert_eq!(sim.joined(unknown).error, ErrorCode::UNKNOWN_MEMBER_ID);
 }

@@ -18,10 +18,10 @@ use protocol::{Encodable, ErrorCode};
 use super::member::{Member, MemberMetadata};
 use super::{Change, ConsumerGroup, Partitions, View};
 use crate::group::classic::{
-    CONSUMER_PROTOCOL_TYPE, JoinReply, JoinRequest, LeaveRequest, LeaveResult, Protocol, SyncReply,
-    SyncRequest,
+    CONSUMER_PROTOCOL_TYPE, JoinRequest, JoinResponse, LeaveRequest, LeaveResult, Protocol, SyncRequest,
+    SyncResponse,
 };
-use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, STATIC_LEAVE_EPOCH, When};
+use crate::group::modern::{MemberTimer, Reconciliation, Rejected, STATIC_LEAVE_EPOCH, TimerUpdate, When};
 
 /// The newest supported version of `ConsumerProtocolAssignment`.
 const ASSIGNMENT_VERSION: i16 = 3;
@@ -32,10 +32,10 @@ impl ConsumerGroup {
         &self,
         request: &JoinRequest,
         view: &View<'_>,
-    ) -> Result<Change<JoinReply>, Refused> {
+    ) -> Result<Change<JoinResponse>, Rejected> {
         let is_unknown = request.member_id.is_empty();
         let member_id = if is_unknown { &request.new_member_id } else { &request.member_id };
-        let reject = |message: &str| Refused::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message);
+        let reject = |message: &str| Rejected::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message);
 
         if !view.settings.may_upgrade && !view.settings.may_downgrade {
             return Err(reject("The group uses the consumer protocol, and protocol migration is disabled."));
@@ -47,7 +47,7 @@ impl ConsumerGroup {
 
         // A new dynamic member must first come back with its member id (KIP-394).
         if is_unknown && request.instance_id.is_none() && request.requires_member_id {
-            return Ok(self.unchanged(JoinReply::error(member_id.clone(), ErrorCode::MEMBER_ID_REQUIRED)));
+            return Ok(self.unchanged(JoinResponse::error(member_id.clone(), ErrorCode::MEMBER_ID_REQUIRED)));
         }
 
         let subscription = request.protocols.first().and_then(|(_, metadata)| subscription(metadata));
@@ -81,11 +81,11 @@ impl ConsumerGroup {
             self.update_group_and_member(&sender, &Cow::Owned(metadata), Some(&owned), view, records)?;
 
         // The member has rejoined, and must now send SyncGroup within its rebalance timeout.
-        let alarm = |timer, when| Alarm { member: member_id.clone(), timer, when };
-        change.alarms.push(alarm(MemberTimer::Join, When::Never));
-        change.alarms.push(alarm(MemberTimer::Sync, When::In(request.rebalance_timeout_ms)));
+        let timer_update = |timer, when| TimerUpdate { member: member_id.clone(), timer, when };
+        change.timer_updates.push(timer_update(MemberTimer::Join, When::Never));
+        change.timer_updates.push(timer_update(MemberTimer::Sync, When::In(request.rebalance_timeout_ms)));
 
-        Ok(change.map(|current| JoinReply {
+        Ok(change.map(|current| JoinResponse {
             error: ErrorCode::NONE,
             generation: current.epoch,
             protocol_type: Some(CONSUMER_PROTOCOL_TYPE.into()),
@@ -102,7 +102,7 @@ impl ConsumerGroup {
         &self,
         request: &SyncRequest,
         view: &View<'_>,
-    ) -> Result<Change<SyncReply>, Refused> {
+    ) -> Result<Change<SyncResponse>, Rejected> {
         let instance_id = request.instance_id.as_deref();
         let (id, member, classic) =
             self.classic_member(&request.member_id, instance_id, request.generation)?;
@@ -117,28 +117,28 @@ impl ConsumerGroup {
             .is_some_and(|name| protocol.is_none_or(|offered| *offered.name != **name));
         if is_other_type || is_other_protocol {
             let message = "The protocol is not the one that the member got when it joined.";
-            return Err(Refused::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message));
+            return Err(Rejected::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message));
         }
 
         // A member with an outdated assignment must rejoin. The exception is a member that has partitions to
         // revoke: it needs this response to learn which ones.
         if self.is_behind(member) && member.current.state != Reconciliation::Unrevoked {
-            let mut change = self.unchanged(SyncReply::error(ErrorCode::REBALANCE_IN_PROGRESS));
-            change.alarms.push(join_timeout(id, member));
+            let mut change = self.unchanged(SyncResponse::error(ErrorCode::REBALANCE_IN_PROGRESS));
+            change.timer_updates.push(join_timeout(id, member));
             return Ok(change);
         }
 
         let version = protocol.map_or(0, |protocol| version_of(&protocol.metadata));
-        let mut change = self.unchanged(SyncReply {
+        let mut change = self.unchanged(SyncResponse {
             error: ErrorCode::NONE,
             protocol_type: request.protocol_type.clone(),
             protocol: request.protocol.clone(),
             assignment: assignment(&member.current.assigned, version, &view.metadata.topics),
         });
 
-        let alarm = |timer, when| Alarm { member: id.clone(), timer, when };
-        change.alarms.push(alarm(MemberTimer::Sync, When::Never));
-        change.alarms.push(alarm(MemberTimer::Session, When::In(classic.session_timeout_ms)));
+        let timer_update = |timer, when| TimerUpdate { member: id.clone(), timer, when };
+        change.timer_updates.push(timer_update(MemberTimer::Sync, When::Never));
+        change.timer_updates.push(timer_update(MemberTimer::Session, When::In(classic.session_timeout_ms)));
         Ok(change)
     }
 
@@ -148,11 +148,15 @@ impl ConsumerGroup {
         member_id: &str,
         instance_id: Option<&str>,
         generation: i32,
-    ) -> Result<Change<ErrorCode>, Refused> {
+    ) -> Result<Change<ErrorCode>, Rejected> {
         let (id, member, classic) = self.classic_member(member_id, instance_id, generation)?;
         let mut change = self.unchanged(ErrorCode::NONE);
         let session = When::In(classic.session_timeout_ms);
-        change.alarms.push(Alarm { member: id.clone(), timer: MemberTimer::Session, when: session });
+        change.timer_updates.push(TimerUpdate {
+            member: id.clone(),
+            timer: MemberTimer::Session,
+            when: session,
+        });
 
         // The member must rejoin to get a newer assignment, to revoke partitions, or to pick up those that
         // have become free.
@@ -163,8 +167,8 @@ impl ConsumerGroup {
                 Reconciliation::Stable | Reconciliation::Unknown => false,
             };
         if must_join {
-            change.answer = ErrorCode::REBALANCE_IN_PROGRESS;
-            change.alarms.push(join_timeout(id, member));
+            change.response = ErrorCode::REBALANCE_IN_PROGRESS;
+            change.timer_updates.push(join_timeout(id, member));
         }
         Ok(change)
     }
@@ -215,15 +219,15 @@ impl ConsumerGroup {
         member_id: &str,
         instance_id: Option<&str>,
         generation: i32,
-    ) -> Result<(&Arc<str>, &Member, &ClassicMemberMetadata), Refused> {
+    ) -> Result<(&Arc<str>, &Member, &ClassicMemberMetadata), Rejected> {
         let (id, member) = self.known(member_id, instance_id)?;
         let Some(classic) = &member.metadata.classic else {
             let message = "The member does not use the classic protocol.";
-            return Err(Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
+            return Err(Rejected::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
         };
 
         if member.current.epoch != generation {
-            return Err(Refused::new(
+            return Err(Rejected::new(
                 ErrorCode::ILLEGAL_GENERATION,
                 "The member's generation does not match.",
             ));
@@ -252,9 +256,9 @@ impl ConsumerGroup {
 }
 
 /// Starts the timer that removes the member unless it rejoins within its rebalance timeout.
-fn join_timeout(id: &Arc<str>, member: &Member) -> Alarm {
+fn join_timeout(id: &Arc<str>, member: &Member) -> TimerUpdate {
     let when = When::InUnlessSet(member.metadata.rebalance_timeout_ms);
-    Alarm { member: id.clone(), timer: MemberTimer::Join, when }
+    TimerUpdate { member: id.clone(), timer: MemberTimer::Join, when }
 }
 
 /// The member's metadata after a JoinGroup.

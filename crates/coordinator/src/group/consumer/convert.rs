@@ -37,7 +37,7 @@ use super::member::{Current, MemberMetadata};
 use super::view::State as GroupState;
 use super::{Change, ConsumerGroup, Partitions, Subscriptions, View};
 use crate::group::classic::{ClassicGroup, JoinRequest, Member, Protocol, State};
-use crate::group::modern::{Alarm, MemberTimer, ModernGroup, Reconciliation, Refused, When};
+use crate::group::modern::{MemberTimer, ModernGroup, Reconciliation, Rejected, TimerUpdate, When};
 
 /// A consumer group that was just created or upgraded.
 pub(crate) struct Upgrade {
@@ -45,7 +45,7 @@ pub(crate) struct Upgrade {
     /// The records that create the group.
     pub(crate) records: Vec<OffsetsRecord>,
     /// The members' session timers.
-    pub(crate) alarms: Vec<Alarm>,
+    pub(crate) timer_updates: Vec<TimerUpdate>,
 }
 
 impl ConsumerGroup {
@@ -54,7 +54,7 @@ impl ConsumerGroup {
     pub(crate) fn empty(id: Arc<str>) -> Upgrade {
         let group = Self { epoch: 1, assignment_epoch: 1, ..Self::new(id) };
         let records = vec![group.epoch_record(1, group.metadata_hash), group.assignment_record(1)];
-        Upgrade { group, records, alarms: Vec::new() }
+        Upgrade { group, records, timer_updates: Vec::new() }
     }
 
     /// Upgrades a classic group that has members.
@@ -62,10 +62,10 @@ impl ConsumerGroup {
         id: Arc<str>,
         classic: &ClassicGroup,
         view: &View<'_>,
-    ) -> Result<Upgrade, Refused> {
+    ) -> Result<Upgrade, Rejected> {
         let reject = |reason: &str| {
             let message = format!("The classic group {id} cannot change to the consumer protocol: {reason}.");
-            Err(Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, message))
+            Err(Rejected::new(ErrorCode::GROUP_ID_NOT_FOUND, message))
         };
 
         if !view.settings.may_upgrade {
@@ -146,7 +146,7 @@ impl ConsumerGroup {
         );
         records.push(group.assignment_record(epoch));
 
-        let mut alarms = Vec::with_capacity(members.len());
+        let mut timer_updates = Vec::with_capacity(members.len());
         for (id, metadata, assigned) in members {
             let current = Current {
                 epoch,
@@ -157,13 +157,13 @@ impl ConsumerGroup {
             };
             records.push(group.current_record(id, Some(&current)));
             let when = When::In(metadata.session_timeout_ms(view.settings));
-            alarms.push(Alarm { member: (*id).clone(), timer: MemberTimer::Session, when });
+            timer_updates.push(TimerUpdate { member: (*id).clone(), timer: MemberTimer::Session, when });
         }
 
         for record in &records {
             group.apply(record.clone());
         }
-        Upgrade { group, records, alarms }
+        Upgrade { group, records, timer_updates }
     }
 
     /// Downgrades the group to a classic group, without the members in `gone`. If `leader` is `None`, the
@@ -212,8 +212,8 @@ impl ConsumerGroup {
 
         let classic =
             Some(Box::new(ClassicGroup::converted(self.epoch, leader, members, assigned, view.now)));
-        let alarms = self.members.keys().flat_map(stop_timers).collect();
-        Some(Change { records: self.tombstone_records(), alarms, classic, ..self.unchanged(()) })
+        let timer_updates = self.members.keys().flat_map(stop_timers).collect();
+        Some(Change { records: self.tombstone_records(), timer_updates, classic, ..self.unchanged(()) })
     }
 
     /// Downgrades the group after its last member with the consumer protocol has restarted as the classic

@@ -14,7 +14,7 @@ use super::member::{Current, Member, MemberMetadata};
 use super::reconcile::{self, Target};
 use super::target::UpdatedMember;
 use super::{Change, ConsumerGroup, Matches, Partitions, Subscriptions, View};
-use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, When};
+use crate::group::modern::{MemberTimer, Reconciliation, Rejected, TimerUpdate, When};
 use crate::pattern::Pattern;
 
 /// The minimum time between two resolutions of a group's patterns.
@@ -39,7 +39,7 @@ impl ConsumerGroup {
         owned: Option<&Partitions>,
         view: &View<'_>,
         mut records: Vec<OffsetsRecord>,
-    ) -> Result<Change<Cow<'a, Current>>, Refused> {
+    ) -> Result<Change<Cow<'a, Current>>, Rejected> {
         let before = &sender.member.metadata;
         if let Cow::Owned(metadata) = metadata {
             records.push(self.member_record(&sender.id, Some(metadata)));
@@ -78,7 +78,7 @@ impl ConsumerGroup {
         let assigns = epoch > self.assignment_epoch
             && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms);
         let partitions = if assigns {
-            soft.assigned_ms = Some(view.now.ticks_ms);
+            soft.assigned_ms = Some(view.now.monotonic_ms);
             Cow::Owned(self.assign(epoch, updated, subscriptions.kind(), view, &mut records))
         } else {
             Cow::Borrowed(self.target_of(&sender.id, sender.replaces).unwrap_or(&empty))
@@ -87,16 +87,18 @@ impl ConsumerGroup {
             Target { epoch: if assigns { epoch } else { self.assignment_epoch }, partitions: &partitions };
 
         // Step 3: move the member towards its target.
-        let (answer, mut alarms) = self.reconcile(sender, metadata, target, owned, view, &mut records)?;
+        let (response, mut timer_updates) =
+            self.reconcile(sender, metadata, target, owned, view, &mut records)?;
 
         // Extend the member's session, and stop the timers of the id that it replaces.
-        alarms.push(Alarm {
+        timer_updates.push(TimerUpdate {
             member: sender.id.clone(),
             timer: MemberTimer::Session,
             when: When::In(metadata.session_timeout_ms(view.settings)),
         });
-        alarms.extend(sender.replaces.filter(|old| **old != sender.id).into_iter().flat_map(stop_timers));
-        Ok(Change { records, alarms, soft, look_up, classic: None, answer })
+        timer_updates
+            .extend(sender.replaces.filter(|old| **old != sender.id).into_iter().flat_map(stop_timers));
+        Ok(Change { records, timer_updates, soft, look_up, classic: None, response })
     }
 
     /// Moves the member one step towards its target assignment, and adds a record if its state changes.
@@ -108,7 +110,7 @@ impl ConsumerGroup {
         owned: Option<&Partitions>,
         view: &View<'_>,
         records: &mut Vec<OffsetsRecord>,
-    ) -> Result<(Cow<'a, Current>, Vec<Alarm>), Refused> {
+    ) -> Result<(Cow<'a, Current>, Vec<TimerUpdate>), Rejected> {
         let Member { metadata: old, current: before } = &*sender.member;
         let has_resubscribed = old.topics != metadata.topics || old.pattern != metadata.pattern;
         if !has_resubscribed && before.has_reached(target.epoch) {
@@ -125,7 +127,7 @@ impl ConsumerGroup {
         let mut next =
             reconcile::next(before, target, owned, is_held).map_err(|reconcile::UnknownState| {
                 let message = "The member is in a state that this broker does not know. It must join again.";
-                Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message)
+                Rejected::new(ErrorCode::FENCED_MEMBER_EPOCH, message)
             })?;
         if has_resubscribed {
             next = reconcile::revoke_unsubscribed(next, &topics, owned);
@@ -145,8 +147,8 @@ impl ConsumerGroup {
             }
             _ => When::Never,
         };
-        let alarm = Alarm { member: sender.id.clone(), timer: MemberTimer::Rebalance, when };
-        Ok((Cow::Owned(next), vec![alarm]))
+        let timer_update = TimerUpdate { member: sender.id.clone(), timer: MemberTimer::Rebalance, when };
+        Ok((Cow::Owned(next), vec![timer_update]))
     }
 
     /// Handles a change to the member's subscription pattern. Returns whether the group epoch must be bumped,
@@ -158,7 +160,7 @@ impl ConsumerGroup {
         now: &MemberMetadata,
         view: &View<'_>,
         records: &mut Vec<OffsetsRecord>,
-    ) -> Result<(bool, BTreeSet<Arc<str>>), Refused> {
+    ) -> Result<(bool, BTreeSet<Arc<str>>), Rejected> {
         let old = before.pattern();
         let new = now.pattern();
         let users = |pattern: &Arc<str>| self.patterns.get(pattern).copied().unwrap_or(0);
@@ -176,7 +178,7 @@ impl ConsumerGroup {
         if is_unknown && let Some(new) = new {
             Pattern::compile(new).map_err(|error| {
                 let message = format!("The regular expression `{new}` for topics is invalid: {error}");
-                Refused::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
+                Rejected::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
             })?;
         }
 

@@ -15,7 +15,7 @@ use super::follow::Sender;
 use super::member::{Current, Member, MemberMetadata};
 use super::{Change, ConsumerGroup, Partitions, View};
 use crate::group::ClientContext;
-use crate::group::modern::{Refused, STATIC_LEAVE_EPOCH};
+use crate::group::modern::{Rejected, STATIC_LEAVE_EPOCH};
 
 impl ConsumerGroup {
     /// Handles a heartbeat that the caller has validated. If the group does not exist yet, `self` is a new
@@ -25,7 +25,7 @@ impl ConsumerGroup {
         request: &ConsumerGroupHeartbeatRequest,
         client: ClientContext<'_>,
         view: &View<'_>,
-    ) -> Result<Change<ConsumerGroupHeartbeatResponse>, Refused> {
+    ) -> Result<Change<ConsumerGroupHeartbeatResponse>, Rejected> {
         if request.member_epoch < 0 {
             return self.leave(request, view);
         }
@@ -53,7 +53,7 @@ impl ConsumerGroup {
 
         // Send the assignment only if it has changed, the member is joining, or the request is a full one. A
         // client sends a full request, with all fields set, after an error.
-        let current = &change.answer;
+        let current = &change.response;
         let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
             && owned.is_some();
@@ -61,12 +61,12 @@ impl ConsumerGroup {
             || is_full_request
             || current.assigned != sender.member.current.assigned;
 
-        let answer = ConsumerGroupHeartbeatResponse::default()
+        let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(request.member_id.clone()))
             .with_member_epoch(current.epoch)
             .with_heartbeat_interval_ms(view.settings.heartbeat_interval_ms)
             .with_assignment(sends_assignment.then(|| assignment(&current.assigned)));
-        Ok(change.map(|_| answer))
+        Ok(change.map(|_| response))
     }
 
     /// Rejects a new member if the group is full. A restarted static member is always accepted, although it
@@ -76,7 +76,7 @@ impl ConsumerGroup {
         member_id: &str,
         instance_id: Option<&str>,
         view: &View<'_>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejected> {
         if self.members.len() < view.settings.max_size
             || self.members.contains_key(member_id)
             || instance_id.is_some_and(|instance| self.static_members.contains_key(instance))
@@ -85,7 +85,7 @@ impl ConsumerGroup {
         }
         let message =
             format!("The group has reached its maximum size of {} members.", view.settings.max_size);
-        Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+        Err(Rejected::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
     /// Finds the sender of a heartbeat with epoch 0. The sender is a new member, a member that was fenced, or
@@ -95,7 +95,7 @@ impl ConsumerGroup {
         &self,
         member_id: &str,
         instance_id: Option<&str>,
-    ) -> Result<(Sender<'_>, Vec<OffsetsRecord>), Refused> {
+    ) -> Result<(Sender<'_>, Vec<OffsetsRecord>), Rejected> {
         let old_id = instance_id.and_then(|instance| self.static_members.get(instance));
         let Some((old_id, old)) = old_id.and_then(|id| self.members.get_key_value(id)) else {
             return Ok((self.new_or_known(member_id), Vec::new()));
@@ -107,13 +107,13 @@ impl ConsumerGroup {
             if **old_id == *member_id {
                 return Ok((self.new_or_known(member_id), Vec::new()));
             }
-            return Err(Refused::unreleased_instance(old_id, instance_id));
+            return Err(Rejected::unreleased_instance(old_id, instance_id));
         }
         Ok(self.replace(old_id, old, member_id))
     }
 
     /// Finds the sender of a heartbeat with a positive epoch.
-    fn existing_sender(&self, member_id: &str, instance_id: Option<&str>) -> Result<Sender<'_>, Refused> {
+    fn existing_sender(&self, member_id: &str, instance_id: Option<&str>) -> Result<Sender<'_>, Rejected> {
         let (id, member) = self.known(member_id, instance_id)?;
         Ok(Sender { id: id.clone(), member: Cow::Borrowed(member), replaces: None })
     }
@@ -150,7 +150,7 @@ impl Sender<'_> {
     /// - The previous epoch, if the member owns only partitions that are still assigned to it. It may have
     ///   missed the last response.
     /// - Epoch 0, with which a fenced member rejoins after giving up its partitions (KAFKA-19233).
-    fn check_epoch(&self, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refused> {
+    fn check_epoch(&self, epoch: i32, owned: Option<&Partitions>) -> Result<(), Rejected> {
         let current = &self.member.current;
         let has_missed_response = epoch == current.previous_epoch
             && epoch < current.epoch
@@ -158,7 +158,7 @@ impl Sender<'_> {
         if epoch == 0 || epoch == current.epoch || has_missed_response {
             return Ok(());
         }
-        Err(Refused::fenced_epoch(epoch, current.epoch))
+        Err(Rejected::fenced_epoch(epoch, current.epoch))
     }
 }
 

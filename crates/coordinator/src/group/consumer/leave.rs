@@ -7,7 +7,7 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 
 use super::member::{Current, Member};
 use super::{Change, ConsumerGroup, Partitions, Settings, Subscriptions, View};
-use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, STATIC_LEAVE_EPOCH, When};
+use crate::group::modern::{MemberTimer, Reconciliation, Rejected, STATIC_LEAVE_EPOCH, TimerUpdate, When};
 
 impl ConsumerGroup {
     /// A heartbeat with epoch -1 (the member leaves) or -2 (a static member leaves temporarily).
@@ -15,13 +15,13 @@ impl ConsumerGroup {
         &self,
         request: &ConsumerGroupHeartbeatRequest,
         view: &View<'_>,
-    ) -> Result<Change<ConsumerGroupHeartbeatResponse>, Refused> {
+    ) -> Result<Change<ConsumerGroupHeartbeatResponse>, Rejected> {
         let (id, member) = self.known(&request.member_id, request.instance_id.as_deref())?;
-        let answer = ConsumerGroupHeartbeatResponse::default()
+        let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(request.member_id.clone()))
             .with_member_epoch(request.member_epoch);
         if request.member_epoch != STATIC_LEAVE_EPOCH || request.instance_id.is_none() {
-            return Ok(self.without(&[id], view, answer));
+            return Ok(self.without(&[id], view, response));
         }
 
         // The static member keeps its partitions until its session expires.
@@ -29,7 +29,7 @@ impl ConsumerGroup {
             Current { epoch: STATIC_LEAVE_EPOCH, revoking: Partitions::default(), ..member.current.clone() };
         // The member will rejoin with epoch 0, so record its partitions as assigned since epoch 0.
         let away = away.with_assignment_epochs(&Current::default(), 0);
-        Ok(Change { records: vec![self.current_record(id, Some(&away))], ..self.unchanged(answer) })
+        Ok(Change { records: vec![self.current_record(id, Some(&away))], ..self.unchanged(response) })
     }
 
     /// Looks up a member. If an instance id is given, it must belong to this member.
@@ -37,13 +37,13 @@ impl ConsumerGroup {
         &self,
         member_id: &str,
         instance_id: Option<&str>,
-    ) -> Result<(&Arc<str>, &Member), Refused> {
-        let unknown = || Refused::unknown_member(member_id, &self.id);
+    ) -> Result<(&Arc<str>, &Member), Rejected> {
+        let unknown = || Rejected::unknown_member(member_id, &self.id);
         if let Some(instance) = instance_id {
             let id = self.static_members.get(instance).ok_or_else(unknown)?;
             if **id != *member_id {
                 let message = format!("The instance id {instance} belongs to member {id} now.");
-                return Err(Refused::new(ErrorCode::FENCED_INSTANCE_ID, message));
+                return Err(Rejected::new(ErrorCode::FENCED_INSTANCE_ID, message));
             }
         }
         self.members.get_key_value(member_id).ok_or_else(unknown)
@@ -51,9 +51,9 @@ impl ConsumerGroup {
 
     /// Removes members, which frees their partitions at once. The group is downgraded if only classic members
     /// remain.
-    pub(crate) fn without<T>(&self, gone: &[&Arc<str>], view: &View<'_>, answer: T) -> Change<T> {
+    pub(crate) fn without<T>(&self, gone: &[&Arc<str>], view: &View<'_>, response: T) -> Change<T> {
         if let Some(change) = self.to_classic(gone, None, view) {
-            return change.map(|()| answer);
+            return change.map(|()| response);
         }
 
         let mut records: Vec<_> = gone.iter().flat_map(|id| self.removal(id)).collect();
@@ -85,8 +85,8 @@ impl ConsumerGroup {
         Change {
             records,
             soft,
-            alarms: gone.iter().flat_map(|id| stop_timers(id)).collect(),
-            ..self.unchanged(answer)
+            timer_updates: gone.iter().flat_map(|id| stop_timers(id)).collect(),
+            ..self.unchanged(response)
         }
     }
 
@@ -118,20 +118,21 @@ impl ConsumerGroup {
 
     /// The timers to start after the group is loaded from the log. Each member has one session timeout to
     /// send a heartbeat.
-    pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
-        let mut alarms = Vec::with_capacity(self.members.len());
+    pub(crate) fn loaded(&self, settings: &Settings) -> Vec<TimerUpdate> {
+        let mut timer_updates = Vec::with_capacity(self.members.len());
         for (id, member) in &self.members {
-            let alarm = |timer, ms| Alarm { member: id.clone(), timer, when: When::In(ms) };
-            alarms.push(alarm(MemberTimer::Session, settings.session_timeout_ms));
+            let timer_update = |timer, ms| TimerUpdate { member: id.clone(), timer, when: When::In(ms) };
+            timer_updates.push(timer_update(MemberTimer::Session, settings.session_timeout_ms));
             if member.current.state == Reconciliation::Unrevoked {
-                alarms.push(alarm(MemberTimer::Rebalance, member.metadata.rebalance_timeout_ms));
+                timer_updates
+                    .push(timer_update(MemberTimer::Rebalance, member.metadata.rebalance_timeout_ms));
             }
         }
-        alarms
+        timer_updates
     }
 }
 
-pub(super) fn stop_timers(member: &Arc<str>) -> [Alarm; 4] {
+pub(super) fn stop_timers(member: &Arc<str>) -> [TimerUpdate; 4] {
     let timers = [MemberTimer::Session, MemberTimer::Rebalance, MemberTimer::Join, MemberTimer::Sync];
-    timers.map(|timer| Alarm { member: member.clone(), timer, when: When::Never })
+    timers.map(|timer| TimerUpdate { member: member.clone(), timer, when: When::Never })
 }

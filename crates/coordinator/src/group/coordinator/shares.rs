@@ -7,13 +7,13 @@ use protocol::messages::ShareGroupHeartbeatRequest;
 use protocol::messages::share_group_describe_response::DescribedGroup;
 use uuid::Uuid;
 
-use crate::runtime::Reply;
+use crate::runtime::ResponseFuture;
 
 use super::super::shard::SHARE;
 use super::super::share::{Change, Heartbeat, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
 use super::GroupCoordinator;
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 
 impl GroupCoordinator {
     /// ShareGroupHeartbeat. The caller has validated the request.
@@ -21,7 +21,7 @@ impl GroupCoordinator {
         &self,
         client: ClientContext<'_>,
         request: &ShareGroupHeartbeatRequest,
-    ) -> Reply<Result<Heartbeat, Refused>> {
+    ) -> ResponseFuture<Result<Heartbeat, Rejected>> {
         self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
             shard.share_heartbeat(request, client, token, cx)
         })
@@ -34,7 +34,7 @@ impl GroupCoordinator {
         group_id: &str,
         partitions: &Partitions,
         is_done: bool,
-    ) -> Reply<Result<(), ErrorCode>> {
+    ) -> ResponseFuture<Result<(), ErrorCode>> {
         self.change_share_group(group_id, |group, view| Ok(group.initialized(partitions, is_done, view)))
     }
 
@@ -44,7 +44,7 @@ impl GroupCoordinator {
         &self,
         group_id: &str,
         partitions: &Partitions,
-    ) -> Reply<Result<i32, ErrorCode>> {
+    ) -> ResponseFuture<Result<i32, ErrorCode>> {
         let alter = |group: &ShareGroup, view: &View<'_>| {
             check_empty(group)?;
             Ok(group.alter_offsets(partitions, view))
@@ -61,7 +61,7 @@ impl GroupCoordinator {
         &self,
         group_id: &str,
         topics: Option<&BTreeSet<Uuid>>,
-    ) -> Reply<Result<Partitions, ErrorCode>> {
+    ) -> ResponseFuture<Result<Partitions, ErrorCode>> {
         self.change_share_group(group_id, |group, view| {
             check_empty(group)?;
             Ok(group.delete_states(topics, view))
@@ -73,7 +73,7 @@ impl GroupCoordinator {
         &self,
         group_id: &str,
         topics: &BTreeSet<Uuid>,
-    ) -> Reply<Result<(), ErrorCode>> {
+    ) -> ResponseFuture<Result<(), ErrorCode>> {
         self.change_share_group(group_id, |group, view| Ok(group.states_deleted(topics, view)))
     }
 
@@ -81,7 +81,7 @@ impl GroupCoordinator {
         &self,
         group_id: &str,
         change: impl FnOnce(&ShareGroup, &View<'_>) -> Result<Change<T>, ErrorCode>,
-    ) -> Reply<Result<T, ErrorCode>> {
+    ) -> ResponseFuture<Result<T, ErrorCode>> {
         self.written(self.partition_for(group_id), |shard, token, cx| {
             shard.change_share_group(group_id, change, token, cx)
         })

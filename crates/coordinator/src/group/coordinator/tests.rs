@@ -120,7 +120,7 @@ async fn offset(coordinator: &GroupCoordinator, group: &str) -> Result<i64, Erro
 #[tokio::test(start_paused = true)]
 async fn offset_commit_responds_at_once_if_its_record_is_already_replicated() {
     let (coordinator, _) = coordinator();
-    assert!(matches!(coordinator.commit("g", commit(5)), Reply::Ready(Some(Ok(())))));
+    assert!(matches!(coordinator.commit("g", commit(5)), ResponseFuture::Ready(Some(Ok(())))));
     assert_eq!(offset(&coordinator, "g").await, Ok(5));
 }
 
@@ -144,12 +144,12 @@ async fn offset_commits_and_stable_fetches_wait_for_the_high_watermark() {
     let written = coordinator.commit("g", commit(5));
     let read = |stable| coordinator.fetch("g", Some(&[("t", &[0])]), stable);
     let stable = read(true);
-    assert!(matches!((&written, &stable), (Reply::Later(_), Reply::Later(_))));
-    assert!(matches!(read(false), Reply::Ready(Some(Ok(found))) if found[0].1[0].offset == -1));
+    assert!(matches!((&written, &stable), (ResponseFuture::Later(_), ResponseFuture::Later(_))));
+    assert!(matches!(read(false), ResponseFuture::Ready(Some(Ok(found))) if found[0].1[0].offset == -1));
     coordinator.on_high_watermark(coordinator.partition_for("g"), 1);
     assert_eq!(written.await, Ok(()));
     assert_eq!(stable.await.unwrap()[0].1[0].offset, 5);
-    assert!(matches!(read(false), Reply::Ready(Some(Ok(found))) if found[0].1[0].offset == 5));
+    assert!(matches!(read(false), ResponseFuture::Ready(Some(Ok(found))) if found[0].1[0].offset == 5));
 }
 
 /// Another group of the same partition has an uncommitted write. Other groups do not wait for it.
@@ -162,14 +162,14 @@ async fn fetch_does_not_wait_for_writes_of_other_groups() {
     coordinator.commit(&busy, commit(6)).await.unwrap();
     *log.held.lock() = true;
     let written = coordinator.commit(&busy, commit(7));
-    let at_once = |reply: Reply<Result<FetchedTopics, ErrorCode>>| match reply {
-        Reply::Ready(Some(fetched)) => fetched.unwrap()[0].1[0].offset,
+    let at_once = |reply: ResponseFuture<Result<FetchedTopics, ErrorCode>>| match reply {
+        ResponseFuture::Ready(Some(fetched)) => fetched.unwrap()[0].1[0].offset,
         other => panic!("{other:?}"),
     };
     assert_eq!(at_once(coordinator.fetch("g", None, true)), 5);
     assert_eq!(at_once(coordinator.fetch(&busy, None, false)), 6);
     assert_eq!(coordinator.describe("g").unwrap().state, "Empty");
-    assert!(matches!(coordinator.delete_offsets("g", &[("other", 0)]), Reply::Ready(Some(Ok(_)))));
+    assert!(matches!(coordinator.delete_offsets("g", &[("other", 0)]), ResponseFuture::Ready(Some(Ok(_)))));
 
     // A member that may take over from the writer waits for the write, but not longer than the writer does.
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -246,7 +246,7 @@ async fn offsets_of_topics_deleted_during_a_load_are_removed() {
     delete_all_topics(&coordinator);
     coordinator.drop_topics(deleted());
     assert!(coordinator.begin_load(partition, 3).is_none(), "the same load continues in the new epoch");
-    assert!(coordinator.is_wanted(&load));
+    assert!(coordinator.is_current(&load));
     coordinator.finish_load(load, 1);
     assert_eq!(offset(&coordinator, "g").await, Ok(-1));
     let last = log.partitions.lock()[&partition].last().cloned().unwrap();
@@ -377,7 +377,7 @@ async fn new_coordinator_fails_sync_group_only_with_errors_that_the_java_consume
     assert_eq!(sync().await.error, ErrorCode::COORDINATOR_NOT_AVAILABLE);
 }
 
-async fn join(coordinator: &GroupCoordinator, member_id: &str) -> JoinReply {
+async fn join(coordinator: &GroupCoordinator, member_id: &str) -> JoinResponse {
     let request = JoinRequest {
         member_id: member_id.into(),
         new_member_id: "m".into(),

@@ -36,6 +36,6 @@ impl GroupCoordinator {
 
     /// Reports a metadata change that is already visible to the API handlers.
     pub fn metadata_changed(&self, delta: &MetadataDelta) {
-        self.shared.cluster.note(delta);
+        self.shared.cluster.record(delta);
     }
 }

@@ -45,10 +45,10 @@ impl Presence {
 
 impl Coordinator<Shard> {
     /// Records the connection that a member uses. `peer` is `None` if the member is leaving its group.
-    pub fn note_connection(&self, group_id: &str, member_id: &str, peer: Option<SocketAddr>) {
+    pub fn record_connection(&self, group_id: &str, member_id: &str, peer: Option<SocketAddr>) {
         if self.shared.cluster.dev_clock.get().is_some() {
             // If the shard is not loaded, the member's next heartbeat records the connection.
-            let _ = self.with_id(group_id, |shard, _| shard.note_connection(group_id, member_id, peer));
+            let _ = self.with_id(group_id, |shard, _| shard.record_connection(group_id, member_id, peer));
         }
     }
 
@@ -109,7 +109,7 @@ impl Shard {
         self.cluster.dev_clock.get().map(|dev_clock| dev_clock.advances()).unwrap_or_default()
     }
 
-    pub(super) fn note_connection(&mut self, group_id: &str, member_id: &str, peer: Option<SocketAddr>) {
+    pub(super) fn record_connection(&mut self, group_id: &str, member_id: &str, peer: Option<SocketAddr>) {
         if self.cluster.dev_clock.get().is_some() {
             let member = (group_id.into(), member_id.into());
             match peer.filter(|_| self.knows_member(group_id, member_id)) {
@@ -150,25 +150,28 @@ impl Shard {
         let advanced_ms = self.advances().older_by(i64::MIN);
         let by_ms = advanced_ms - std::mem::replace(&mut self.presence.advanced_ms, advanced_ms);
         for (timer, deadline_ms) in self.absent_sessions(is_cut_off) {
-            self.timers.set(timer, deadline_ms.saturating_sub(by_ms).max(cx.now.ticks_ms));
+            self.timers.set(timer, deadline_ms.saturating_sub(by_ms).max(cx.now.monotonic_ms));
         }
 
         // Expiring one session can cancel the timers of others, so check that each is still set.
         for (timer, deadline_ms) in self.absent_sessions(is_cut_off) {
-            if deadline_ms <= cx.now.ticks_ms && self.timers.is_set(&timer) {
+            if deadline_ms <= cx.now.monotonic_ms && self.timers.is_set(&timer) {
                 self.timers.cancel(&timer);
                 self.fire(timer, cx);
             }
         }
 
-        self.absent_sessions(is_cut_off).iter().map(|(_, deadline_ms)| deadline_ms - cx.now.ticks_ms).min()
+        self.absent_sessions(is_cut_off)
+            .iter()
+            .map(|(_, deadline_ms)| deadline_ms - cx.now.monotonic_ms)
+            .min()
     }
 
     /// Schedules an immediate check for expired offsets if the clock was ever advanced, because the previous
     /// coordinator may not have applied the advance.
     pub(super) fn expire_aged_soon(&mut self, cx: &Cx<'_>) {
         if self.advances().older_by(i64::MIN) > 0 {
-            self.timers.set(ShardTimer::Retention, cx.now.ticks_ms);
+            self.timers.set(ShardTimer::Retention, cx.now.monotonic_ms);
         }
     }
 

@@ -280,7 +280,7 @@ impl Shard {
         };
         if self.end_offset > self.high_watermark {
             let change = Change { topic: topic.into(), partition, before, written: self.written(now) };
-            self.uncommitted.note(group, change);
+            self.uncommitted.record(group, change);
         }
     }
 
@@ -304,7 +304,8 @@ impl Shard {
 
         // If the fetch waits, prepare both results: the latest offsets in case the pending writes commit in
         // time, and the previous offsets in case they do not.
-        let awaited = last.filter(|written| fetch_request.is_stable && written.deadline_ms > now.ticks_ms);
+        let awaited =
+            last.filter(|written| fetch_request.is_stable && written.deadline_ms > now.monotonic_ms);
         let fetched = match (&committed, awaited) {
             (None, _) => Fetched { in_time: visible(latest), late: None },
             (Some(committed), None) => Fetched { in_time: visible(Some(committed)), late: None },
@@ -317,13 +318,13 @@ impl Shard {
         // to be safe. Every fetch then waits for the high watermark, and fails if that times out.
         if self.loaded_end > self.high_watermark {
             let end_offset = awaited.map_or(self.loaded_end, |written| written.end_offset);
-            let deadline_ms = now.ticks_ms + self.config.commit_timeout_ms;
-            self.defer(Deferred::Answer(token), Written { end_offset, deadline_ms });
+            let deadline_ms = now.monotonic_ms + self.config.commit_timeout_ms;
+            self.defer(Deferred::Respond(token), Written { end_offset, deadline_ms });
             return (Fetched { late: None, ..fetched }, Wait::Yes);
         }
 
         let Some(written) = awaited else { return (fetched, Wait::No) };
-        self.defer(Deferred::Answer(token), written);
+        self.defer(Deferred::Respond(token), written);
         (fetched, Wait::Yes)
     }
 
@@ -413,8 +414,8 @@ impl Shard {
         // Wait for the group's last uncommitted write, even if this request wrote nothing. An earlier request
         // may have deleted the same offsets, and its tombstones can still be lost.
         let Some(last) = self.uncommitted.last_of(group_id) else { return Ok((codes, Wait::No)) };
-        let deadline_ms = cx.now.ticks_ms + self.config.commit_timeout_ms;
-        self.defer(Deferred::Answer(token), Written { deadline_ms, ..last });
+        let deadline_ms = cx.now.monotonic_ms + self.config.commit_timeout_ms;
+        self.defer(Deferred::Respond(token), Written { deadline_ms, ..last });
         Ok((codes, Wait::Yes))
     }
 
@@ -447,7 +448,7 @@ impl Shard {
                 .map(|(group, topic, partition)| records::offset_tombstone(group, topic, *partition))
                 .collect();
             let (appended, count) = cx.append_prefix(&entries?)?;
-            self.note_append(appended);
+            self.record_append(appended);
 
             let (chunk, rest) = left.split_at(count);
             left = rest;

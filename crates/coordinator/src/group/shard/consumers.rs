@@ -15,14 +15,14 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 
 use crate::runtime::{Now, Token, write_error};
 
-use super::super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
+use super::super::classic::{JoinRequest, JoinResponse, LeaveRequest, LeaveResult, SyncRequest, Timer};
 use super::super::cluster_view::EventContext;
 use super::super::consumer::{Change, ConsumerGroup, Matches, Settings, Upgrade, View};
 use super::super::{ClientContext, classic, records};
 use super::memory::RecordSizes;
 use super::modern::CONSUMER;
 use super::{Cx, Deferred, Shard, ShardResponse, ShardTimer, Wait};
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 
 /// The response to a heartbeat, and the subscription patterns that must be resolved.
 pub(in crate::group) struct HeartbeatResult {
@@ -38,7 +38,7 @@ impl Shard {
         client: ClientContext<'_>,
         token: Token,
         cx: &mut Cx<'_>,
-    ) -> Result<(HeartbeatResult, Wait), Refused> {
+    ) -> Result<(HeartbeatResult, Wait), Rejected> {
         let context = self.consumer_context(&request.group_id, cx.now);
         let view = context.view();
         let (id, creation_records, mut change) = match self.consumers.get_key_value(request.group_id.as_str())
@@ -46,10 +46,10 @@ impl Shard {
             Some((id, entry)) => (id.clone(), Vec::new(), entry.group.heartbeat(request, client, &view)?),
             None => {
                 let id: Arc<str> = request.group_id.as_str().into();
-                let Upgrade { group, records, alarms } =
+                let Upgrade { group, records, timer_updates } =
                     self.create_or_upgrade(&id, request.member_epoch == 0, &view)?;
                 let mut change = group.heartbeat(request, client, &view)?;
-                change.alarms.splice(0..0, alarms);
+                change.timer_updates.splice(0..0, timer_updates);
                 (id, records, change)
             }
         };
@@ -68,7 +68,7 @@ impl Shard {
     }
 
     /// Creates a consumer group for a joining member, or upgrades the classic group with this id.
-    fn create_or_upgrade(&self, id: &Arc<str>, joins: bool, view: &View<'_>) -> Result<Upgrade, Refused> {
+    fn create_or_upgrade(&self, id: &Arc<str>, joins: bool, view: &View<'_>) -> Result<Upgrade, Rejected> {
         if !joins || self.is_modern(id) {
             return Err(self.no_group(id, CONSUMER));
         }
@@ -109,7 +109,7 @@ impl Shard {
             );
             // Store the in-memory state although the write failed. It marks the resolution as finished, so
             // that a later heartbeat resolves the patterns again.
-            self.consumers.note(&id, soft);
+            self.consumers.record(&id, soft);
         }
     }
 
@@ -121,7 +121,7 @@ impl Shard {
         change: Change<T>,
         cx: &mut Cx<'_>,
     ) -> Result<T, ErrorCode> {
-        let Change { records, alarms, soft, look_up: _, classic, answer } = change;
+        let Change { records, timer_updates, soft, look_up: _, classic, response } = change;
         if !records.is_empty() {
             let entries: Result<Vec<_>, _> = records.iter().map(records::entry).collect();
             let mut entries = entries?;
@@ -136,18 +136,18 @@ impl Shard {
             self.consumers.written(id, self.end_offset);
         }
 
-        self.consumers.note(id, soft);
+        self.consumers.record(id, soft);
         // In a downgrade, insert the classic group before stopping the consumer group's timers. Stopping a
         // session timer releases the member's memory charge, unless the member is still found in a group.
         let is_classic = classic.is_some();
         if let Some(classic) = classic {
             self.groups.insert(id.clone(), *classic);
         }
-        self.set_alarms(id, alarms, cx.now);
+        self.update_timers(id, timer_updates, cx.now);
         if is_classic {
             self.with_group(id, cx, |group, now, settings, out| group.loaded(now, settings, out));
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Removes a classic group that is being upgraded. Its parked requests get REBALANCE_IN_PROGRESS, so its
@@ -208,7 +208,7 @@ impl Shard {
                     });
                 }
                 Err(error) => {
-                    cx.responses.push((token, ShardResponse::Join(JoinReply::error("".into(), error))))
+                    cx.responses.push((token, ShardResponse::Join(JoinResponse::error("".into(), error))))
                 }
             }
             return;
@@ -217,9 +217,9 @@ impl Shard {
         match group.classic_join(&request, &context.view()) {
             Ok(change) => self.respond_after_commit(&id, Ok(change.map(ShardResponse::Join)), token, cx),
             // As in Apache Kafka, an error response has no member id.
-            Err(rejection) => {
-                cx.responses.push((token, ShardResponse::Join(JoinReply::error("".into(), rejection.error))))
-            }
+            Err(rejection) => cx
+                .responses
+                .push((token, ShardResponse::Join(JoinResponse::error("".into(), rejection.error)))),
         }
     }
 
@@ -270,7 +270,7 @@ impl Shard {
     fn respond_after_commit(
         &mut self,
         id: &Arc<str>,
-        change: Result<Change<ShardResponse>, Refused>,
+        change: Result<Change<ShardResponse>, Rejected>,
         token: Token,
         cx: &mut Cx<'_>,
     ) {
@@ -280,11 +280,11 @@ impl Shard {
 
         let end_offset = self.consumers.end_offset(id).unwrap_or(0);
         match done {
-            Ok(answer) if end_offset > self.high_watermark => {
+            Ok(response) if end_offset > self.high_watermark => {
                 let written = super::Written { end_offset, ..self.written(cx.now) };
-                self.defer(Deferred::Response(token, Box::new(answer)), written);
+                self.defer(Deferred::Response(token, Box::new(response)), written);
             }
-            Ok(answer) => cx.responses.push((token, answer)),
+            Ok(response) => cx.responses.push((token, response)),
             Err(error) => cx.responses.push((token, ShardResponse::Done(Err(error)))),
         }
     }
@@ -322,7 +322,7 @@ impl Shard {
         let change = entry.group.classic_leave(requests, &context.view());
 
         // If the write fails, every member gets that error.
-        let results = change.answer.clone();
+        let results = change.response.clone();
         self.write_consumer_change(&id, change, cx).unwrap_or_else(|error| {
             results.into_iter().map(|result| LeaveResult { error, ..result }).collect()
         })

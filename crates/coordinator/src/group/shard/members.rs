@@ -8,7 +8,7 @@ use protocol::ErrorCode;
 use crate::runtime::write_error;
 
 use super::super::classic::{
-    ClassicGroup, JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest, Token,
+    ClassicGroup, JoinRequest, JoinResponse, LeaveRequest, LeaveResult, SyncRequest, SyncResponse, Token,
 };
 use super::super::records;
 use super::{Cx, Shard, ShardResponse, Wait};
@@ -32,7 +32,7 @@ impl Shard {
         {
             return cx
                 .responses
-                .push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))));
+                .push((token, ShardResponse::Join(JoinResponse::error(request.member_id, error))));
         }
 
         self.with_group(group_id, cx, |group, now, settings, out| {
@@ -82,7 +82,8 @@ impl Shard {
         }
         if self.with_group(group_id, cx, |group, now, _, out| group.sync(request, token, now, out)).is_none()
         {
-            cx.responses.push((token, ShardResponse::Sync(SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID))));
+            cx.responses
+                .push((token, ShardResponse::Sync(SyncResponse::error(ErrorCode::UNKNOWN_MEMBER_ID))));
         }
     }
 

@@ -14,7 +14,7 @@ use protocol::messages::StreamsGroupHeartbeatRequest;
 
 use crate::runtime::{Now, Token, shrink};
 
-use super::super::classic::{JoinReply, JoinRequest, SyncReply, SyncRequest};
+use super::super::classic::{JoinRequest, JoinResponse, SyncRequest, SyncResponse};
 use super::super::member_memory::{Charge, MemberMemory};
 use super::super::{ClientContext, subscription};
 use super::{Cx, Shard, ShardResponse};
@@ -81,13 +81,13 @@ impl Shard {
         match self.charge((group_id, &member), bytes + topics, client, cx.now) {
             Ok(()) => self.join(group_id, request, token, cx),
             Err(error) => {
-                cx.responses.push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))))
+                cx.responses.push((token, ShardResponse::Join(JoinResponse::error(request.member_id, error))))
             }
         }
 
         // Release the charge again if the join was rejected.
         self.release(group_id, &member);
-        self.note_connection(group_id, &member, Some(client.peer));
+        self.record_connection(group_id, &member, Some(client.peer));
     }
 
     /// Reserves memory for the leader's assignment, and then handles the SyncGroup. The request fails if the
@@ -99,7 +99,7 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) {
-        self.note_connection(group_id, &request.member_id, Some(client.peer));
+        self.record_connection(group_id, &request.member_id, Some(client.peer));
 
         // Reserve memory only for the leader's request, because the group stores no assignments from other
         // members.
@@ -107,7 +107,7 @@ impl Shard {
             self.groups.get(group_id).is_some_and(|group| group.expects_assignments_from(&request));
         let bytes = request.assignments.values().map(|assignment| assignment.len()).sum();
         if is_stored && let Err(error) = self.charge((group_id, WHOLE_GROUP), bytes, client, cx.now) {
-            return cx.responses.push((token, ShardResponse::Sync(SyncReply::error(error))));
+            return cx.responses.push((token, ShardResponse::Sync(SyncResponse::error(error))));
         }
         self.sync(group_id, request, token, cx);
     }
@@ -123,7 +123,7 @@ impl Shard {
     ) -> Result<T, ErrorCode> {
         // Most heartbeats store nothing new.
         if sizes == RecordSizes::default() {
-            self.note_connection(group_id, member_id, Some(client.peer));
+            self.record_connection(group_id, member_id, Some(client.peer));
             return write(self);
         }
 
@@ -134,7 +134,7 @@ impl Shard {
 
         // Release the charge again if the sender did not become a member.
         self.release(group_id, member_id);
-        self.note_connection(group_id, member_id, Some(client.peer));
+        self.record_connection(group_id, member_id, Some(client.peer));
         written
     }
 
@@ -158,8 +158,8 @@ impl Shard {
             return Ok(());
         }
 
-        if warned_ms.is_none_or(|at| now.ticks_ms - at >= WARNING_INTERVAL_MS) {
-            *warned_ms = Some(now.ticks_ms);
+        if warned_ms.is_none_or(|at| now.monotonic_ms - at >= WARNING_INTERVAL_MS) {
+            *warned_ms = Some(now.monotonic_ms);
             let ClientContext { client_id, peer, principal } = client;
             tracing::warn!(
                 target: "minikafka_broker::group::shard::memory",
@@ -184,7 +184,7 @@ impl Shard {
     pub(super) fn release(&mut self, group_id: &str, member_id: &str) {
         let is_member = self.knows_member(group_id, member_id);
         if !is_member {
-            self.note_connection(group_id, member_id, None);
+            self.record_connection(group_id, member_id, None);
         }
 
         let Some(held) = self.charges.held.get_mut(group_id) else { return };

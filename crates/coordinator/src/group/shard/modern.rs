@@ -14,7 +14,7 @@ use super::super::cluster_view::{ClusterSnapshot, ClusterView};
 use super::super::records;
 use super::super::topic_changes::Followed;
 use super::{Cx, Deferred, Shard, ShardTimer, Wait, Written};
-use crate::group::modern::{Alarm, Applied, Change, MemberTimer, ModernGroup, Refused, When};
+use crate::group::modern::{Applied, Change, MemberTimer, ModernGroup, Rejected, TimerUpdate, When};
 
 /// The group types, as ListGroups names them.
 pub(in crate::group) const CLASSIC: &str = "classic";
@@ -89,8 +89,8 @@ impl<G: ModernGroup> ModernGroups<G> {
     }
 
     /// Stores the part of a group's state that is kept only in memory.
-    pub(super) fn note(&mut self, id: &Arc<str>, soft: G::SoftState) {
-        if self.groups.get_mut(id).is_some_and(|entry| entry.group.note(soft)) {
+    pub(super) fn record(&mut self, id: &Arc<str>, soft: G::SoftState) {
+        if self.groups.get_mut(id).is_some_and(|entry| entry.group.record(soft)) {
             self.uncount(id);
         }
     }
@@ -195,9 +195,9 @@ impl Shard {
             groups(self).written(id, end_offset);
         }
 
-        groups(self).note(id, change.soft);
-        self.set_alarms(id, change.alarms, cx.now);
-        Ok(change.answer)
+        groups(self).record(id, change.soft);
+        self.update_timers(id, change.timer_updates, cx.now);
+        Ok(change.response)
     }
 
     /// Starts the members' timers after a load. Each member has one session timeout to send a heartbeat.
@@ -214,8 +214,8 @@ impl Shard {
             all.push((id.clone(), group.loaded(&seen.streams_settings(id, self.config.streams))));
         }
 
-        for (id, alarms) in all {
-            self.set_alarms(&id, alarms, now);
+        for (id, timer_updates) in all {
+            self.update_timers(&id, timer_updates, now);
         }
     }
 
@@ -228,13 +228,13 @@ impl Shard {
         }
 
         let written = Written { end_offset, ..self.written(now) };
-        self.defer(Deferred::Answer(token), written);
+        self.defer(Deferred::Respond(token), written);
         Wait::Yes
     }
 
     /// Sets and stops timers of members.
-    pub(super) fn set_alarms(&mut self, id: &Arc<str>, alarms: Vec<Alarm>, now: Now) {
-        for Alarm { member, timer, when } in alarms {
+    pub(super) fn update_timers(&mut self, id: &Arc<str>, timer_updates: Vec<TimerUpdate>, now: Now) {
+        for TimerUpdate { member, timer, when } in timer_updates {
             // A session timer is cancelled when its member leaves, so release the member's memory.
             if (timer, when) == (MemberTimer::Session, When::Never) {
                 self.release(id, &member);
@@ -243,7 +243,9 @@ impl Shard {
             let timer = ShardTimer::Member(id.clone(), member, timer);
             match when {
                 When::InUnlessSet(_) if self.timers.is_set(&timer) => {}
-                When::In(ms) | When::InUnlessSet(ms) => self.timers.set(timer, now.ticks_ms + i64::from(ms)),
+                When::In(ms) | When::InUnlessSet(ms) => {
+                    self.timers.set(timer, now.monotonic_ms + i64::from(ms))
+                }
                 When::Never => self.timers.cancel(&timer),
             }
         }
@@ -290,19 +292,19 @@ impl Shard {
                     group = &**id, error = error.name(), "cannot remove a member yet"
                 );
                 let timer = ShardTimer::Member(id.clone(), member_id.clone(), timer);
-                self.timers.set(timer, cx.now.ticks_ms + REMOVAL_RETRY_BACKOFF_MS);
+                self.timers.set(timer, cx.now.monotonic_ms + REMOVAL_RETRY_BACKOFF_MS);
             }
         }
     }
 
     /// The error for a request to a group that does not exist or has another type.
-    pub(super) fn no_group(&self, group_id: &str, kind: &str) -> Refused {
+    pub(super) fn no_group(&self, group_id: &str, kind: &str) -> Rejected {
         // Kafka names this type in the response to a heartbeat, but not when it describes a group.
         let message = match kind == STREAMS && !self.is_known(group_id) {
             true => format!("Streams group {group_id} not found."),
             false => self.why_missing(group_id, kind),
         };
-        Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
+        Rejected::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
     }
 
     /// The message for GROUP_ID_NOT_FOUND.

@@ -14,7 +14,7 @@ use super::super::{ClientContext, Partitions};
 use super::memory::RecordSizes;
 use super::modern::SHARE;
 use super::{Cx, Shard, Wait};
-use crate::group::modern::{ModernGroup, Refused};
+use crate::group::modern::{ModernGroup, Rejected};
 
 impl Shard {
     /// ShareGroupHeartbeat.
@@ -24,7 +24,7 @@ impl Shard {
         client: ClientContext<'_>,
         token: Token,
         cx: &mut Cx<'_>,
-    ) -> Result<(Heartbeat, Wait), Refused> {
+    ) -> Result<(Heartbeat, Wait), Rejected> {
         let context = self.share_context(&request.group_id, cx.now);
         let (id, change) = match self.shares.get_key_value(request.group_id.as_str()) {
             Some((id, entry)) => (id.clone(), entry.group.heartbeat(request, client, &context.view())?),
@@ -75,8 +75,8 @@ impl Shard {
         let id = id.clone();
         let change = change(&entry.group, &context.view())?;
 
-        let answer = self.write_change(|shard| &mut shard.shares, &id, change, cx)?;
-        Ok((answer, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
+        let response = self.write_change(|shard| &mut shard.shares, &id, change, cx)?;
+        Ok((response, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
     }
 
     pub(super) fn share_context(&mut self, group_id: &str, now: Now) -> EventContext<Settings> {

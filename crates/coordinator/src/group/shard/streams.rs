@@ -17,7 +17,7 @@ use super::super::streams::{Heartbeat, IfMissing, StreamsGroup};
 use super::memory::RecordSizes;
 use super::modern::STREAMS;
 use super::{Cx, Shard, Wait};
-use crate::group::modern::{ModernGroup, Refused};
+use crate::group::modern::{ModernGroup, Rejected};
 
 impl Shard {
     /// StreamsGroupHeartbeat.
@@ -27,7 +27,7 @@ impl Shard {
         if_missing: IfMissing,
         token: Token,
         cx: &mut Cx<'_>,
-    ) -> Result<(Heartbeat, Wait), Refused> {
+    ) -> Result<(Heartbeat, Wait), Rejected> {
         let seen = self.streams.snapshot(&request.group_id, &self.cluster);
         let settings = seen.streams_settings(&request.group_id, self.config.streams);
         let context = EventContext { seen, settings, now: cx.now };
@@ -53,8 +53,8 @@ impl Shard {
         };
 
         // Write nothing yet if the caller wants to create the missing internal topics first.
-        if if_missing == IfMissing::Wait && !change.answer.missing.is_empty() {
-            return Ok((change.answer, Wait::No));
+        if if_missing == IfMissing::Wait && !change.response.missing.is_empty() {
+            return Ok((change.response, Wait::No));
         }
 
         let sender = (&*id, request.member_id.as_str(), client);

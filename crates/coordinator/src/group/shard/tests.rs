@@ -122,12 +122,12 @@ impl World {
 
     fn run<R>(&mut self, event: impl FnOnce(&mut Shard, &mut Cx<'_>) -> R) -> R {
         let mut responses = Vec::new();
-        let now = Now { ticks_ms: self.now, wall_ms: 1_000_000_000 + self.now };
+        let now = Now { monotonic_ms: self.now, wall_ms: 1_000_000_000 + self.now };
         let mut cx = Cx { now, leader_epoch: 0, log: &self.log, responses: &mut responses };
         let result = event(&mut self.shard, &mut cx);
-        self.shard.settle(self.log.high_watermark(), &mut cx);
-        for (token, answer) in responses {
-            assert!(self.responses.insert(token, answer).is_none(), "{token:?} is answered twice");
+        self.shard.advance_to(self.log.high_watermark(), &mut cx);
+        for (token, response) in responses {
+            assert!(self.responses.insert(token, response).is_none(), "{token:?} is answered twice");
         }
         for group in self.shard.groups.values() {
             group.check();
@@ -272,7 +272,7 @@ fn a_failed_append_changes_nothing() {
     assert_eq!(world.commit("g", "t", 5), Err(ErrorCode::NOT_ENOUGH_REPLICAS));
     let token = world.token();
     world.run(|shard, cx| shard.join("g", join_of("", "m"), token, cx));
-    let rejected = JoinReply::error("".into(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    let rejected = JoinResponse::error("".into(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
     assert_eq!(world.responses[&token], ShardResponse::Join(rejected));
     assert!(world.shard.list().is_empty() && world.shard.next_timer_ms().is_none());
 }
@@ -286,7 +286,7 @@ fn failed_assignment_write_fails_sync_group_and_starts_a_rebalance() {
     world.run(|shard, cx| shard.sync("g", sync_of("m", 1), Token(51), cx));
     assert_eq!(
         world.responses[&Token(51)],
-        ShardResponse::Sync(SyncReply::error(ErrorCode::NOT_COORDINATOR))
+        ShardResponse::Sync(SyncResponse::error(ErrorCode::NOT_COORDINATOR))
     );
     assert_eq!(world.shard.groups["g"].state(), State::PreparingRebalance);
 }
@@ -310,7 +310,7 @@ fn new_coordinator_does_not_hold_back_a_sync_group_error() {
     world.reload_with_last_record_uncommitted();
 
     world.run(|shard, cx| shard.sync("g", sync_of("m", 9), Token(51), cx));
-    let rejected = SyncReply::error(ErrorCode::ILLEGAL_GENERATION);
+    let rejected = SyncResponse::error(ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(world.responses[&Token(51)], ShardResponse::Sync(rejected));
 }
 
@@ -520,9 +520,9 @@ impl Clients {
     fn learn(&mut self) {
         let mut responses: Vec<_> = std::mem::take(&mut self.world.responses).into_iter().collect();
         responses.sort_unstable_by_key(|(token, _)| *token);
-        for (token, answer) in responses {
+        for (token, response) in responses {
             assert!(self.asked.remove(&token), "{token:?} was not asked, or is answered again");
-            let ShardResponse::Join(reply) = answer else { continue };
+            let ShardResponse::Join(reply) = response else { continue };
             let Some((group, instance)) = self.joins.remove(&token) else { continue };
             if reply.error != ErrorCode::NONE && reply.error != ErrorCode::MEMBER_ID_REQUIRED {
                 continue;

@@ -15,7 +15,7 @@ use super::assignor::{self, Candidate};
 use super::{Change, Member, MemberMetadata, Partitions, ShareGroup, SoftState, View};
 use crate::group::ClientContext;
 use crate::group::consumer::hash_of_topics;
-use crate::group::modern::{Alarm, LEAVE_EPOCH, MemberTimer, Refused, When};
+use crate::group::modern::{LEAVE_EPOCH, MemberTimer, Rejected, TimerUpdate, When};
 
 /// How long to wait for the share coordinator to initialize partitions before asking it again.
 const INITIALIZE_RETRY_MS: i64 = 10_000;
@@ -52,7 +52,7 @@ impl ShareGroup {
         request: &ShareGroupHeartbeatRequest,
         client: ClientContext<'_>,
         view: &View<'_>,
-    ) -> Result<Change<Heartbeat>, Refused> {
+    ) -> Result<Change<Heartbeat>, Rejected> {
         let id: &str = &request.member_id;
         let response = ShareGroupHeartbeatResponse::default().with_member_id(Some(request.member_id.clone()));
 
@@ -91,7 +91,7 @@ impl ShareGroup {
         let assigns = epoch > self.assignment_epoch
             && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms);
         let target = if assigns {
-            soft.assigned_ms = Some(view.now.ticks_ms);
+            soft.assigned_ms = Some(view.now.monotonic_ms);
             Cow::Owned(self.assign(epoch, (id, &metadata), view, &mut records))
         } else {
             Cow::Borrowed(self.targets.get(id).unwrap_or(&member.assigned))
@@ -125,12 +125,12 @@ impl ShareGroup {
 
         let added = self.states.added(&missing);
         let when = When::In(view.settings.session_timeout_ms);
-        let alarms = vec![Alarm { member: id.into(), timer: MemberTimer::Session, when }];
+        let timer_updates = vec![TimerUpdate { member: id.into(), timer: MemberTimer::Session, when }];
         Ok(Change {
             records,
-            alarms,
+            timer_updates,
             soft,
-            answer: Heartbeat { response, initialize: missing, added, epoch },
+            response: Heartbeat { response, initialize: missing, added, epoch },
         })
     }
 
@@ -140,8 +140,10 @@ impl ShareGroup {
         let mut check =
             TopicCheck { epoch: self.epoch, soft: self.soft, record: None, missing: Partitions::default() };
         let has_changed = member.metadata.topics != metadata.topics;
-        let is_retry_due =
-            self.soft.asked_ms.is_some_and(|at| view.now.ticks_ms.saturating_sub(at) >= INITIALIZE_RETRY_MS);
+        let is_retry_due = self
+            .soft
+            .init_requested_ms
+            .is_some_and(|at| view.now.monotonic_ms.saturating_sub(at) >= INITIALIZE_RETRY_MS);
         if !has_changed && self.has_current_hash(view) && !is_retry_due {
             return check;
         }
@@ -149,10 +151,10 @@ impl ShareGroup {
         check.soft.checked_at = Some(view.metadata.provenance.last_offset);
         let topics: BTreeSet<&str> =
             self.topics_without(member).chain(metadata.topics.iter().map(|topic| &**topic)).collect();
-        let is_waiting = self.soft.asked_ms.is_some() && !is_retry_due;
+        let is_waiting = self.soft.init_requested_ms.is_some() && !is_retry_due;
         check.missing = self.states.missing(&topics, is_waiting, view);
         if !check.missing.is_empty() {
-            check.soft.asked_ms = Some(view.now.ticks_ms);
+            check.soft.init_requested_ms = Some(view.now.monotonic_ms);
         }
 
         let hash = hash_of_topics(topics.iter().copied(), view.metadata);
@@ -219,21 +221,21 @@ impl ShareGroup {
         all.remove(sender.0).unwrap_or_default()
     }
 
-    fn check_capacity(&self, member_id: &str, view: &View<'_>) -> Result<(), Refused> {
+    fn check_capacity(&self, member_id: &str, view: &View<'_>) -> Result<(), Rejected> {
         if self.members.len() < view.settings.max_size || self.members.contains_key(member_id) {
             return Ok(());
         }
         let max = view.settings.max_size;
         let message = format!("The share group has reached its maximum capacity of {max} members.");
-        Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+        Err(Rejected::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
-    fn known(&self, member_id: &str) -> Result<&Member, Refused> {
-        self.members.get(member_id).ok_or_else(|| Refused::unknown_member(member_id, &self.id))
+    fn known(&self, member_id: &str) -> Result<&Member, Rejected> {
+        self.members.get(member_id).ok_or_else(|| Rejected::unknown_member(member_id, &self.id))
     }
 
     /// Removes a member. The others get its partitions with their next heartbeats.
-    fn without<T>(&self, (member_id, member): (&str, &Member), view: &View<'_>, answer: T) -> Change<T> {
+    fn without<T>(&self, (member_id, member): (&str, &Member), view: &View<'_>, response: T) -> Change<T> {
         let mut records = self.removal(member_id).to_vec();
 
         // Recompute the hash of the subscribed topics, unless the removal cannot have changed it.
@@ -253,8 +255,9 @@ impl ShareGroup {
             soft.assigned_ms = None;
         }
 
-        let alarms = vec![Alarm { member: member_id.into(), timer: MemberTimer::Session, when: When::Never }];
-        Change { records, alarms, soft, answer }
+        let timer_updates =
+            vec![TimerUpdate { member: member_id.into(), timer: MemberTimer::Session, when: When::Never }];
+        Change { records, timer_updates, soft, response }
     }
 
     /// Removes a member whose session has expired. Returns `None` if the member has already left.
@@ -274,11 +277,11 @@ impl MemberMetadata {
 impl Member {
     /// Fences a member whose epoch is wrong. The previous epoch is accepted, because the member may have
     /// missed the last response.
-    fn check_epoch(&self, epoch: i32) -> Result<(), Refused> {
+    fn check_epoch(&self, epoch: i32) -> Result<(), Rejected> {
         if epoch == self.epoch || epoch == self.previous_epoch {
             return Ok(());
         }
-        Err(Refused::fenced_epoch(epoch, self.epoch))
+        Err(Rejected::fenced_epoch(epoch, self.epoch))
     }
 }
 

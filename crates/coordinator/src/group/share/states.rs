@@ -158,11 +158,11 @@ impl ShareGroup {
         self.with_states(&next, view, ())
     }
 
-    fn with_states<T>(&self, next: &StatePartitions, view: &View<'_>, answer: T) -> Change<T> {
+    fn with_states<T>(&self, next: &StatePartitions, view: &View<'_>, response: T) -> Change<T> {
         let records = Vec::from_iter((*next != self.states).then(|| self.states_record(next, view)));
 
         // Make the next heartbeat check the topics again.
-        let soft = SoftState { checked_at: None, asked_ms: None, ..self.soft };
-        Change { records, alarms: Vec::new(), soft, answer }
+        let soft = SoftState { checked_at: None, init_requested_ms: None, ..self.soft };
+        Change { records, timer_updates: Vec::new(), soft, response }
     }
 }

@@ -8,7 +8,7 @@ use protocol::records::{PartitionRecord, Record, TopicRecord};
 use uuid::Uuid;
 
 use super::*;
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 use crate::group::{ClientContext, Now};
 
 mod histories;
@@ -52,22 +52,22 @@ impl World {
     /// Runs an event and applies its records. Returns the response and the key types of the records.
     fn event<T>(
         &mut self,
-        event: impl FnOnce(&ShareGroup, &View<'_>) -> Result<Change<T>, Refused>,
-    ) -> Result<(T, Vec<i16>), Refused> {
-        let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
+        event: impl FnOnce(&ShareGroup, &View<'_>) -> Result<Change<T>, Rejected>,
+    ) -> Result<(T, Vec<i16>), Rejected> {
+        let now = Now { monotonic_ms: self.now_ms, wall_ms: self.now_ms };
         let view =
             View { now, metadata: &self.image, topics_changed: 0, topics_created: 0, settings: &SETTINGS };
-        let Change { records, soft, answer, .. } = event(&self.group, &view)?;
+        let Change { records, soft, response, .. } = event(&self.group, &view)?;
         let kinds = records.iter().map(OffsetsRecord::kind).collect();
         for record in records {
             self.log.push(record.clone());
             self.group.apply(record);
         }
-        self.group.note(soft);
-        Ok((answer, kinds))
+        self.group.record(soft);
+        Ok((response, kinds))
     }
 
-    fn beat(&mut self, member: &str, epoch: i32) -> Result<(Heartbeat, Vec<i16>), Refused> {
+    fn beat(&mut self, member: &str, epoch: i32) -> Result<(Heartbeat, Vec<i16>), Rejected> {
         self.beat_with(member, epoch, epoch == 0)
     }
 
@@ -76,7 +76,7 @@ impl World {
         member: &str,
         epoch: i32,
         is_full_request: bool,
-    ) -> Result<(Heartbeat, Vec<i16>), Refused> {
+    ) -> Result<(Heartbeat, Vec<i16>), Rejected> {
         let topics = is_full_request.then(|| vec![TopicName("t".into())]);
         let request = ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId("g".into()))
@@ -159,7 +159,7 @@ fn replaying_the_log_restores_the_group() {
     for record in &world.log {
         assert_eq!(loaded.apply(record.clone()), Applied::Exists);
     }
-    loaded.note(world.group.soft);
+    loaded.record(world.group.soft);
     assert_eq!(loaded, world.group);
 
     let (gone, _) = world.event(|group, view| Ok(group.delete_states(None, view))).unwrap();

@@ -9,7 +9,7 @@ use protocol::messages::share_group_describe_response::{
 };
 
 use super::{Member, Partitions, Settings, ShareGroup, StatePartitions};
-use crate::group::modern::{Alarm, MemberTimer, When};
+use crate::group::modern::{MemberTimer, TimerUpdate, When};
 use crate::group::wire_text;
 
 /// The name of the only assignor.
@@ -32,9 +32,10 @@ impl ShareGroup {
 
     /// The timers to start after the group is loaded from the log. Each member has one session timeout to
     /// send a heartbeat.
-    pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
+    pub(crate) fn loaded(&self, settings: &Settings) -> Vec<TimerUpdate> {
         let when = When::In(settings.session_timeout_ms);
-        let session = |member: &Arc<str>| Alarm { member: member.clone(), timer: MemberTimer::Session, when };
+        let session =
+            |member: &Arc<str>| TimerUpdate { member: member.clone(), timer: MemberTimer::Session, when };
         self.members.keys().map(session).collect()
     }
 

@@ -18,7 +18,7 @@ use super::topology::{Configured, configure, required_topics, sorted};
 use super::{AssignmentInputs, Change, Current, Member, Role, SoftState, StreamsGroup, Tasks, View};
 use crate::group::ClientContext;
 use crate::group::consumer::hash_of_topics;
-use crate::group::modern::{Alarm, MemberTimer, ModernGroup, Reconciliation, Refused, When};
+use crate::group::modern::{MemberTimer, ModernGroup, Reconciliation, Rejected, TimerUpdate, When};
 
 /// The first group epoch. As in Apache Kafka, epoch 1 is skipped, because members get it while they wait for
 /// the first assignment.
@@ -54,7 +54,7 @@ impl StreamsGroup {
         request: &StreamsGroupHeartbeatRequest,
         client: ClientContext<'_>,
         view: &View<'_>,
-    ) -> Result<Change<Heartbeat>, Refused> {
+    ) -> Result<Change<Heartbeat>, Rejected> {
         if request.member_epoch < 0 {
             return self.leave(request);
         }
@@ -73,8 +73,8 @@ impl StreamsGroup {
 
         let mut change = group.update_group_and_member(request, client, view)?;
         records.append(&mut change.records);
-        let gone = alarm(old_id, MemberTimer::Session, When::Never);
-        change.alarms.insert(0, gone);
+        let gone = timer_update(old_id, MemberTimer::Session, When::Never);
+        change.timer_updates.insert(0, gone);
         Ok(Change { records, ..change })
     }
 
@@ -84,7 +84,7 @@ impl StreamsGroup {
         request: &StreamsGroupHeartbeatRequest,
         client: ClientContext<'_>,
         view: &View<'_>,
-    ) -> Result<Change<Heartbeat>, Refused> {
+    ) -> Result<Change<Heartbeat>, Rejected> {
         let id = request.member_id.as_str();
         let new = Member::default();
         let owned = Tasks::owned(request);
@@ -115,7 +115,7 @@ impl StreamsGroup {
 
         // Compute a new target assignment, unless the initial delay or the assignment interval holds it back.
         let initial_delay_end_ms = self.initial_delay_end(view);
-        let in_initial_delay = epoch > self.assignment_epoch && view.now.ticks_ms < initial_delay_end_ms;
+        let in_initial_delay = epoch > self.assignment_epoch && view.now.monotonic_ms < initial_delay_end_ms;
         let may_assign = view.may_assign(self.soft.assigned_ms, view.settings.assignment_interval_ms);
         let assigns = epoch > self.assignment_epoch && !in_initial_delay && may_assign;
         let assigned = assigns.then(|| self.assign(epoch, (id, &updated), &configured, view, &mut records));
@@ -147,13 +147,13 @@ impl StreamsGroup {
             endpoint_epoch: self.soft.endpoint_epoch + i32::from(changed_endpoint),
             shutdown_by: self.shutdown_by(request),
             initial_delay_end_ms,
-            assigned_ms: assigns.then_some(view.now.ticks_ms).or(self.soft.assigned_ms),
+            assigned_ms: assigns.then_some(view.now.monotonic_ms).or(self.soft.assigned_ms),
             reported: (request.task_offsets.is_some() || request.task_end_offsets.is_some())
                 .then(|| (id.into(), updated.offsets.clone())),
         };
 
         let now = Member { current, ..updated };
-        let alarms = now.alarms(id, &member.current, view);
+        let timer_updates = now.timer_updates(id, &member.current, view);
 
         let mut response = self.response((id, &now), sends_assignment, &soft, view);
         let delay = (epoch > self.assignment_epoch && !assigns).then(|| delay_status(in_initial_delay));
@@ -161,8 +161,8 @@ impl StreamsGroup {
         if soft.endpoint_epoch != request.endpoint_information_epoch {
             response.partitions_by_user_endpoint = Some(self.endpoints((id, &now), &topology, view));
         }
-        let answer = Heartbeat { response, missing: configured.missing.clone(), member: Some(now.metadata) };
-        Ok(Change { records, alarms, soft, answer })
+        let outcome = Heartbeat { response, missing: configured.missing.clone(), member: Some(now.metadata) };
+        Ok(Change { records, timer_updates, soft, response: outcome })
     }
 
     fn response(
@@ -192,7 +192,7 @@ impl StreamsGroup {
         &self,
         request: &StreamsGroupHeartbeatRequest,
         records: &mut Vec<OffsetsRecord>,
-    ) -> Result<Arc<StreamsGroupTopologyValue>, Refused> {
+    ) -> Result<Arc<StreamsGroupTopologyValue>, Rejected> {
         let sent = request.topology.as_ref().map(|topology| {
             sorted(StreamsGroupTopologyValue {
                 epoch: topology.epoch,
@@ -203,13 +203,13 @@ impl StreamsGroup {
             (Some(known), None) => Ok(known.clone()),
             (Some(known), Some(sent)) if known.epoch > sent.epoch || **known == sent => Ok(known.clone()),
             (Some(_), Some(_)) => {
-                Err(Refused::new(ErrorCode::INVALID_REQUEST, "Topology updates are not supported yet."))
+                Err(Rejected::new(ErrorCode::INVALID_REQUEST, "Topology updates are not supported yet."))
             }
             (None, Some(sent)) => {
                 records.push(self.topology_record(&sent));
                 Ok(Arc::new(sent))
             }
-            (None, None) => Err(Refused::new(ErrorCode::INVALID_REQUEST, "The group has no topology.")),
+            (None, None) => Err(Rejected::new(ErrorCode::INVALID_REQUEST, "The group has no topology.")),
         }
     }
 
@@ -218,7 +218,7 @@ impl StreamsGroup {
         &self,
         topology: &StreamsGroupTopologyValue,
         view: &View<'_>,
-    ) -> Result<TopicCheck, Refused> {
+    ) -> Result<TopicCheck, Rejected> {
         let standby_replicas = Some(view.settings.standby_replicas);
         // While a topic is missing or has the wrong partition count, check again after every metadata change.
         let has_problem =
@@ -290,7 +290,7 @@ impl StreamsGroup {
     /// lets more members join before the first assignment, so that tasks do not move with each of them.
     fn initial_delay_end(&self, view: &View<'_>) -> i64 {
         if self.members.is_empty() {
-            view.now.ticks_ms + i64::from(view.settings.initial_delay_ms)
+            view.now.monotonic_ms + i64::from(view.settings.initial_delay_ms)
         } else {
             self.soft.initial_delay_end_ms
         }
@@ -302,7 +302,7 @@ impl StreamsGroup {
         &self,
         request: &StreamsGroupHeartbeatRequest,
         view: &View<'_>,
-    ) -> Result<Option<&Member>, Refused> {
+    ) -> Result<Option<&Member>, Rejected> {
         if request.member_epoch != 0 {
             return self.known(&request.member_id, request.instance_id.as_deref()).map(Some);
         }
@@ -311,7 +311,7 @@ impl StreamsGroup {
             return Ok(member);
         }
         let message = format!("The streams group has reached its maximum capacity of {max} members.");
-        Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+        Err(Rejected::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
     /// The first member that has requested a shutdown of the application.
@@ -332,8 +332,8 @@ impl Member {
     /// The timer updates after a heartbeat. The session timer is always restarted. If the assignment differs
     /// from `before`, the rebalance timer is started or stopped, depending on whether the member must revoke
     /// tasks.
-    fn alarms(&self, id: &str, before: &Current, view: &View<'_>) -> Vec<Alarm> {
-        let session = alarm(id, MemberTimer::Session, When::In(view.settings.session_timeout_ms));
+    fn timer_updates(&self, id: &str, before: &Current, view: &View<'_>) -> Vec<TimerUpdate> {
+        let session = timer_update(id, MemberTimer::Session, When::In(view.settings.session_timeout_ms));
         if self.current == *before {
             return vec![session];
         }
@@ -342,7 +342,7 @@ impl Member {
             Reconciliation::Unrevoked => When::In(self.metadata.rebalance_timeout_ms),
             _ => When::Never,
         };
-        vec![session, alarm(id, MemberTimer::Rebalance, limit)]
+        vec![session, timer_update(id, MemberTimer::Rebalance, limit)]
     }
 
     /// Checks the member epoch of a heartbeat, and returns FENCED_MEMBER_EPOCH if it is wrong. Two epochs are
@@ -350,7 +350,7 @@ impl Member {
     /// - The previous epoch, if the member owns only tasks that are still assigned to it. It may have missed
     ///   the last response.
     /// - Epoch 0, with which a fenced member rejoins.
-    fn check_epoch(&self, epoch: i32, owned: Option<&Tasks>) -> Result<(), Refused> {
+    fn check_epoch(&self, epoch: i32, owned: Option<&Tasks>) -> Result<(), Rejected> {
         let current = &self.current;
         let has_missed_response = epoch == current.previous_epoch
             && epoch < current.epoch
@@ -365,12 +365,12 @@ impl Member {
              ({}). The member must abandon all its partitions and rejoin.",
             current.epoch
         );
-        Err(Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
+        Err(Rejected::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
     }
 }
 
-pub(super) fn alarm(member_id: &str, timer: MemberTimer, when: When) -> Alarm {
-    Alarm { member: member_id.into(), timer, when }
+pub(super) fn timer_update(member_id: &str, timer: MemberTimer, when: When) -> TimerUpdate {
+    TimerUpdate { member: member_id.into(), timer, when }
 }
 
 /// The status that explains why the next assignment is delayed.

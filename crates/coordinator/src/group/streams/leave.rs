@@ -8,12 +8,15 @@ use protocol::ErrorCode;
 use protocol::internal_topics::offsets::OffsetsRecord;
 use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::heartbeat::{Heartbeat, alarm};
+use super::heartbeat::{Heartbeat, timer_update};
 use super::{Change, Current, Member, StreamsGroup, Tasks};
-use crate::group::modern::{MemberTimer, Refused, STATIC_LEAVE_EPOCH, When};
+use crate::group::modern::{MemberTimer, Rejected, STATIC_LEAVE_EPOCH, When};
 
 impl StreamsGroup {
-    pub(super) fn leave(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Change<Heartbeat>, Refused> {
+    pub(super) fn leave(
+        &self,
+        request: &StreamsGroupHeartbeatRequest,
+    ) -> Result<Change<Heartbeat>, Rejected> {
         let id = request.member_id.as_str();
         let member = self.known(id, request.instance_id.as_deref())?;
         let response = StreamsGroupHeartbeatResponse {
@@ -21,7 +24,7 @@ impl StreamsGroup {
             member_epoch: request.member_epoch,
             ..StreamsGroupHeartbeatResponse::default()
         };
-        let answer = Heartbeat { response, missing: Vec::new(), member: None };
+        let outcome = Heartbeat { response, missing: Vec::new(), member: None };
 
         let mut change = match request.member_epoch {
             STATIC_LEAVE_EPOCH => {
@@ -32,10 +35,10 @@ impl StreamsGroup {
                 let current =
                     Current { epoch: STATIC_LEAVE_EPOCH, revoking, assigned_since, ..member.current.clone() };
                 let records = vec![self.current_record(id, Some(&current))];
-                let alarms = vec![alarm(id, MemberTimer::Rebalance, When::Never)];
-                Change { records, alarms, soft: self.soft.clone(), answer }
+                let timer_updates = vec![timer_update(id, MemberTimer::Rebalance, When::Never)];
+                Change { records, timer_updates, soft: self.soft.clone(), response: outcome }
             }
-            _ => self.without(id, answer),
+            _ => self.without(id, outcome),
         };
 
         change.soft.shutdown_by = self.shutdown_by(request);
@@ -43,7 +46,7 @@ impl StreamsGroup {
     }
 
     /// Removes a member. The others get its tasks with their next heartbeats.
-    fn without<T>(&self, member_id: &str, answer: T) -> Change<T> {
+    fn without<T>(&self, member_id: &str, response: T) -> Change<T> {
         let mut records = self.removal(member_id).to_vec();
         records.push(self.epoch_record(self.epoch + 1, self.inputs));
         let mut soft = self.soft.clone();
@@ -54,8 +57,8 @@ impl StreamsGroup {
         }
 
         let timers = [MemberTimer::Session, MemberTimer::Rebalance];
-        let alarms = timers.map(|timer| alarm(member_id, timer, When::Never)).to_vec();
-        Change { records, alarms, soft, answer }
+        let timer_updates = timers.map(|timer| timer_update(member_id, timer, When::Never)).to_vec();
+        Change { records, timer_updates, soft, response }
     }
 
     /// Removes a member whose session or rebalance timeout has expired. Returns `None` if the member has
@@ -65,10 +68,10 @@ impl StreamsGroup {
     }
 
     /// Looks up a member. If an instance id is given, it must belong to this member.
-    pub(super) fn known(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, Refused> {
+    pub(super) fn known(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, Rejected> {
         let member = self.members.get(member_id);
         let Some(instance_id) = instance_id else {
-            return member.ok_or_else(|| Refused::unknown_member(member_id, &self.id));
+            return member.ok_or_else(|| Rejected::unknown_member(member_id, &self.id));
         };
         if let Some(member) =
             member.filter(|member| member.metadata.instance_id.as_deref() == Some(instance_id))
@@ -78,11 +81,11 @@ impl StreamsGroup {
 
         Err(match self.static_member(instance_id) {
             None => {
-                Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))
+                Rejected::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))
             }
             Some((other, _)) => {
                 let message = format!("Member {other} has the instance id {instance_id} now.");
-                Refused::new(ErrorCode::FENCED_INSTANCE_ID, message)
+                Rejected::new(ErrorCode::FENCED_INSTANCE_ID, message)
             }
         })
     }
@@ -96,7 +99,7 @@ impl StreamsGroup {
     pub(super) fn replaced_member(
         &self,
         request: &StreamsGroupHeartbeatRequest,
-    ) -> Result<Option<&Arc<str>>, Refused> {
+    ) -> Result<Option<&Arc<str>>, Rejected> {
         let joins = request.instance_id.as_deref().filter(|_| request.member_epoch == 0);
         let Some((old_id, old)) = joins.and_then(|instance| self.static_member(instance)) else {
             return Ok(None);
@@ -110,7 +113,7 @@ impl StreamsGroup {
         if **old_id == *request.member_id {
             return Ok(None);
         }
-        Err(Refused::unreleased_instance(old_id, joins))
+        Err(Rejected::unreleased_instance(old_id, joins))
     }
 
     /// The records that move a static member to a new member id.

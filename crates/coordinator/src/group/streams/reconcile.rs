@@ -10,7 +10,7 @@
 use protocol::ErrorCode;
 
 use super::{Current, Role, StreamsGroup, TaskId, Tasks};
-use crate::group::modern::{Reconciliation, Refused};
+use crate::group::modern::{Reconciliation, Rejected};
 
 /// A member's target assignment, and its epoch.
 pub(super) struct Target<'a> {
@@ -27,7 +27,7 @@ impl StreamsGroup {
         current: &Current,
         target: &Target<'_>,
         owned: Option<&Tasks>,
-    ) -> Result<Current, Refused> {
+    ) -> Result<Current, Rejected> {
         // Nothing changes if the member is already reconciled, or has yet to confirm a revocation.
         let epoch = match current.progress {
             Reconciliation::Stable if current.epoch == target.epoch => return Ok(current.clone()),
@@ -39,7 +39,7 @@ impl StreamsGroup {
             Reconciliation::Unknown if owned.is_some_and(Tasks::is_empty) => target.epoch,
             Reconciliation::Unknown => {
                 let message = "The state of the member is unknown. It must give up its tasks and join again.";
-                return Err(Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message));
+                return Err(Rejected::new(ErrorCode::FENCED_MEMBER_EPOCH, message));
             }
         };
         Ok(self.advance(sender, &Current { epoch, ..current.clone() }, target, owned, current.epoch))

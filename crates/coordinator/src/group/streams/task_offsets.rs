@@ -10,7 +10,7 @@ use protocol::messages::StreamsGroupHeartbeatRequest;
 use protocol::messages::streams_group_heartbeat::TaskOffset;
 
 use super::TaskId;
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 
 /// For each task, the sum of the offsets in its changelogs.
 pub(super) type OffsetSums = BTreeMap<TaskId, i64>;
@@ -25,7 +25,7 @@ pub(super) struct TaskOffsets {
 impl TaskOffsets {
     /// Merges a heartbeat into the reported offsets. A list that is null in the request keeps its previous
     /// value.
-    pub(super) fn updated(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Self, Refused> {
+    pub(super) fn updated(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Self, Rejected> {
         Ok(Self {
             restored: request.task_offsets.as_deref().map_or_else(|| Ok(self.restored.clone()), from_list)?,
             end: request.task_end_offsets.as_deref().map_or_else(|| Ok(self.end.clone()), from_list)?,
@@ -33,12 +33,12 @@ impl TaskOffsets {
     }
 }
 
-fn from_list(list: &[TaskOffset]) -> Result<Arc<OffsetSums>, Refused> {
+fn from_list(list: &[TaskOffset]) -> Result<Arc<OffsetSums>, Rejected> {
     let mut sums = OffsetSums::new();
     for TaskOffset { subtopology_id, partition, offset } in list {
         if sums.insert((subtopology_id.as_str().into(), *partition), *offset).is_some() {
             let message = format!("The task offsets list task {subtopology_id}_{partition} twice.");
-            return Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(Rejected::new(ErrorCode::INVALID_REQUEST, message));
         }
     }
     Ok(Arc::new(sums))

@@ -10,7 +10,7 @@ use protocol::records::{PartitionRecord, Record, TopicRecord};
 use uuid::Uuid;
 
 use super::*;
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 use crate::group::{ClientContext, Now};
 
 mod histories;
@@ -67,7 +67,7 @@ impl World {
         self.image.provenance.last_offset += 1;
     }
 
-    fn beat(&mut self, member: &'static str, epoch: i32) -> Result<Heartbeat, Refused> {
+    fn beat(&mut self, member: &'static str, epoch: i32) -> Result<Heartbeat, Rejected> {
         self.send(member, StreamsGroupHeartbeatRequest { member_epoch: epoch, ..Default::default() })
     }
 
@@ -76,7 +76,7 @@ impl World {
         &mut self,
         member: &'static str,
         request: StreamsGroupHeartbeatRequest,
-    ) -> Result<Heartbeat, Refused> {
+    ) -> Result<Heartbeat, Rejected> {
         let joins = request.member_epoch == 0;
         let owned =
             if joins { Default::default() } else { self.owned.get(member).cloned().unwrap_or_default() };
@@ -93,18 +93,19 @@ impl World {
                 .then(|| request.process_id.clone().unwrap_or_else(|| format!("process-{member}"))),
             ..request
         };
-        let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
+        let now = Now { monotonic_ms: self.now_ms, wall_ms: self.now_ms };
         let topics_changed = self.image.provenance.last_offset;
         let metadata = &self.image;
         let view = View { now, metadata, topics_changed, topics_created: 0, settings: &self.settings };
-        let Change { records, soft, answer, .. } = self.group.heartbeat(&request, CLIENT, &view)?;
+        let Change { records, soft, response: outcome, .. } =
+            self.group.heartbeat(&request, CLIENT, &view)?;
         self.apply(records);
-        self.group.note(soft);
-        let response = &answer.response;
+        self.group.record(soft);
+        let response = &outcome.response;
         if let (Some(active), Some(standby)) = (&response.active_tasks, &response.standby_tasks) {
             self.owned.insert(member, [active.clone(), standby.clone(), Vec::new()]);
         }
-        Ok(answer)
+        Ok(outcome)
     }
 
     fn apply(&mut self, records: Vec<OffsetsRecord>) {
@@ -398,9 +399,9 @@ fn replaying_the_log_restores_the_group() {
     for record in &world.log {
         assert_eq!(loaded.apply(record.clone()), Applied::Exists);
     }
-    loaded.note(world.group.soft.clone());
+    loaded.record(world.group.soft.clone());
     assert_eq!(loaded, world.group);
-    loaded.note(SoftState::default());
+    loaded.record(SoftState::default());
     assert_eq!(loaded.state(), "Stable", "before the first heartbeat");
     world.group = loaded;
     let records = world.log.len();

@@ -11,7 +11,7 @@ use metadata::image::TopicsImage;
 use protocol::ErrorCode;
 use protocol::internal_topics::offsets::{StreamsGroupTopologyValue, StreamsTopicInfo, Subtopology};
 
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 
 /// The result of checking a topology against the existing topics.
 #[derive(Clone, Debug, PartialEq)]
@@ -87,14 +87,14 @@ pub(super) fn sources(part: &Subtopology) -> impl Iterator<Item = &str> {
 pub(super) fn configure(
     topology: &StreamsGroupTopologyValue,
     topics: &TopicsImage,
-) -> Result<Configured, Refused> {
+) -> Result<Configured, Rejected> {
     let mut planner = Planner { topology, topics, decided: HashMap::new() };
     match planner.plan() {
         Ok(configured) => Ok(configured),
         Err(TopologyError::Topics(problem)) => {
             Ok(Configured { subtopologies: BTreeMap::new(), problem: Some(problem), missing: Vec::new() })
         }
-        Err(TopologyError::Invalid(why)) => Err(Refused::new(ErrorCode::STREAMS_INVALID_TOPOLOGY, why)),
+        Err(TopologyError::Invalid(why)) => Err(Rejected::new(ErrorCode::STREAMS_INVALID_TOPOLOGY, why)),
     }
 }
 

@@ -12,7 +12,7 @@ use super::task_offsets::to_list;
 use super::tasks::by_subtopology;
 use super::topology::{Configured, ConfiguredSubtopology, sources};
 use super::{Member, Role, Settings, StreamsGroup, Tasks, View};
-use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, When};
+use crate::group::modern::{MemberTimer, Reconciliation, Rejected, TimerUpdate, When};
 
 impl StreamsGroup {
     pub(crate) fn is_empty(&self) -> bool {
@@ -52,16 +52,17 @@ impl StreamsGroup {
 
     /// The timers to start after the group is loaded from the log. Each member has one session timeout to
     /// send a heartbeat.
-    pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
-        let mut alarms = Vec::with_capacity(self.members.len());
+    pub(crate) fn loaded(&self, settings: &Settings) -> Vec<TimerUpdate> {
+        let mut timer_updates = Vec::with_capacity(self.members.len());
         for (id, member) in &self.members {
-            let alarm = |timer, ms| Alarm { member: id.clone(), timer, when: When::In(ms) };
-            alarms.push(alarm(MemberTimer::Session, settings.session_timeout_ms));
+            let timer_update = |timer, ms| TimerUpdate { member: id.clone(), timer, when: When::In(ms) };
+            timer_updates.push(timer_update(MemberTimer::Session, settings.session_timeout_ms));
             if member.current.progress == Reconciliation::Unrevoked {
-                alarms.push(alarm(MemberTimer::Rebalance, member.metadata.rebalance_timeout_ms));
+                timer_updates
+                    .push(timer_update(MemberTimer::Rebalance, member.metadata.rebalance_timeout_ms));
             }
         }
-        alarms
+        timer_updates
     }
 
     /// The group for StreamsGroupDescribe.
@@ -160,13 +161,13 @@ impl Member {
 
 impl Configured {
     /// Refuses tasks that the topology does not have.
-    pub(super) fn check_tasks(&self, tasks: &Tasks) -> Result<(), Refused> {
+    pub(super) fn check_tasks(&self, tasks: &Tasks) -> Result<(), Rejected> {
         if self.problem.is_some() {
             return Ok(());
         }
 
         for (subtopology, partition) in tasks.iter() {
-            let reject = |message: String| Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
+            let reject = |message: String| Err(Rejected::new(ErrorCode::INVALID_REQUEST, message));
             match self.subtopologies.get(subtopology) {
                 None => return reject(format!("Subtopology {subtopology} does not exist in the topology.")),
                 Some(part) if !(0..part.tasks).contains(partition) => {

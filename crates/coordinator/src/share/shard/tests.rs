@@ -93,7 +93,7 @@ impl World {
 
     fn call(&mut self, call: impl FnOnce(&mut StateShard, &mut Cx<'_>)) -> Vec<(Token, StateResponse)> {
         let mut responses = Vec::new();
-        let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
+        let now = Now { monotonic_ms: self.now_ms, wall_ms: self.now_ms };
         call(&mut self.shard, &mut Cx { now, leader_epoch: 0, log: &self.log, responses: &mut responses });
         responses
     }
@@ -102,9 +102,9 @@ impl World {
     fn send(&mut self, key: &ShareKey, request: &StateRequest) -> Option<Result<PartitionState, ErrorCode>> {
         self.tokens += 1;
         let token = Token(self.tokens);
-        self.call(|shard, cx| shard.answer(key, request, token, cx))
+        self.call(|shard, cx| shard.response(key, request, token, cx))
             .pop()
-            .map(|(_, StateResponse(answer))| answer)
+            .map(|(_, StateResponse(response))| response)
     }
 
     fn state(&mut self, key: &ShareKey) -> PartitionState {
@@ -220,10 +220,10 @@ fn responses_wait_for_the_high_watermark() {
     world.log.held_at.set(Some(0));
     assert_eq!(world.send(&key, &BEGIN), None);
     assert_eq!(world.send(&key, &StateRequest::Read { leader_epoch: 0 }), None);
-    assert_eq!(world.call(|shard, cx| shard.settle(1, cx)).len(), 2);
+    assert_eq!(world.call(|shard, cx| shard.advance_to(1, cx)).len(), 2);
     assert_eq!(world.send(&key, &write(0, 1, &[])), None);
     world.now_ms += 5_000;
-    let late = world.call(|shard, cx| shard.settle(1, cx));
+    let late = world.call(|shard, cx| shard.advance_to(1, cx));
     assert_eq!(late[0].1, StateResponse(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
 }
 
@@ -307,7 +307,7 @@ fn topic_deletion_does_not_scan_the_share_states_of_other_topics() {
     }
     // All topics are deleted, so every state that the shard visits is removed.
     delete_all_topics(&mut world.shard);
-    world.shard.note_deleted(&DeletedTopics { names: Vec::new(), ids: vec![key(0).topic] });
+    world.shard.record_deleted(&DeletedTopics { names: Vec::new(), ids: vec![key(0).topic] });
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
     assert!(world.shard.entries.keys().eq([&other]));
 }

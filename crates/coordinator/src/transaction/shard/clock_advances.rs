@@ -97,7 +97,7 @@ impl TransactionShard {
     }
 
     /// Remembers the producer of a deleted id, if the id expired only because of a clock advance.
-    pub(super) fn note_expired(&self, id: &str, now_ms: i64) {
+    pub(super) fn record_expired(&self, id: &str, now_ms: i64) {
         let (Some(dev_clock), Some(last)) = (self.common.dev_clock.get(), self.transactions.get(id)) else {
             return;
         };

@@ -44,7 +44,7 @@ enum Sent {
 
 /// An order, and the partitions that have not answered yet.
 struct Delivery {
-    markers: Order,
+    markers: PendingMarkers,
     left: Vec<i32>,
 }
 
@@ -54,7 +54,7 @@ struct History {
     partitions: Vec<Partition>,
     deliveries: Vec<Delivery>,
     /// The markers that have arrived. The network may have copies of them.
-    arrived: Vec<(Order, i32)>,
+    arrived: Vec<(PendingMarkers, i32)>,
     /// What the client was told, and how each partition ended.
     transactions: Vec<(Option<Outcome>, BTreeMap<i32, Outcome>)>,
 }
@@ -138,7 +138,7 @@ impl History {
             }
             Step::Sleep(ms) => self.world.sleep(ms),
         }
-        while let Ok(markers) = self.world.orders.try_recv() {
+        while let Ok(markers) = self.world.pending_markers.try_recv() {
             let left = markers.partitions.values().flatten().copied().collect();
             self.deliveries.push(Delivery { markers, left });
         }
@@ -149,9 +149,9 @@ impl History {
         let client = &mut self.clients[number];
         let (id, version) = (client.id, client.version);
         if let Some((token, sent)) = client.sent {
-            if let Some(answer) = self.world.responses.remove(&token) {
+            if let Some(response) = self.world.responses.remove(&token) {
                 client.sent = None;
-                self.handle_response(number, sent, answer);
+                self.handle_response(number, sent, response);
             }
             return;
         }
@@ -180,14 +180,14 @@ impl History {
         client.sent = Some((token, sent));
     }
 
-    fn handle_response(&mut self, number: usize, sent: Sent, answer: Answer) {
+    fn handle_response(&mut self, number: usize, sent: Sent, response: TransactionResponse) {
         let client = &mut self.clients[number];
-        let answer = match answer {
-            Answer::Done(producer) => Ok(producer),
-            Answer::Refused(error) => Err(error),
-            Answer::NeedsProducerId => unreachable!(),
+        let response = match response {
+            TransactionResponse::Done(producer) => Ok(producer),
+            TransactionResponse::Rejected(error) => Err(error),
+            TransactionResponse::NeedsProducerId => unreachable!(),
         };
-        match (sent, answer) {
+        match (sent, response) {
             (Sent::Init, Ok(producer)) => client.producer = Some(producer),
             (Sent::Add(partition), Ok(_)) => {
                 if client.open.is_none() {
@@ -254,7 +254,7 @@ impl History {
     }
 
     /// A partition gets a marker, and checks it as the log does.
-    fn end(&mut self, markers: &Order, partition: i32) {
+    fn end(&mut self, markers: &PendingMarkers, partition: i32) {
         let log = &mut self.partitions[partition as usize];
         let coordinator = log.coordinators.entry(markers.producer.id).or_insert(markers.coordinator_epoch);
         if *coordinator > markers.coordinator_epoch {

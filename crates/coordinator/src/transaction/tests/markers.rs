@@ -8,7 +8,7 @@ use crate::transaction::markers::{Markers, Route};
 fn two_markers_of_one_producer_are_sent_in_separate_requests() {
     let mut markers = Markers::default();
     for (number, id, epoch) in [(0, 7, 1), (1, 7, 2), (2, 8, 1)] {
-        let pending_markers = Order {
+        let pending_markers = PendingMarkers {
             id: "id".into(),
             producer: Producer { id, epoch },
             outcome: Outcome::Commit,

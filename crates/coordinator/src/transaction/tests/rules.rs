@@ -345,7 +345,7 @@ fn a_failed_write_changes_nothing() {
     assert_eq!(world.end("a", producer, 2, Commit), Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     world.log.fails.set(None);
     assert_eq!(world.end("a", producer, 2, Commit).unwrap().epoch, 1);
-    let markers = world.orders.try_recv().unwrap();
+    let markers = world.pending_markers.try_recv().unwrap();
     world.log.fails.set(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
     assert!(world.run(|shard, cx| shard.finish(&markers, cx)).is_err(), "the sender tries again");
     world.log.fails.set(None);

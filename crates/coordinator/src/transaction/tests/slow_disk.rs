@@ -43,12 +43,14 @@ async fn pending_markers_are_not_dropped_while_a_slow_append_blocks_the_coordina
     let load = coordinator.begin_load(0, 0).unwrap();
     coordinator.finish_load(load, 0);
     let init = |fresh_id| Init { timeout_ms: 60_000, expected: None, fresh_id: Some(fresh_id) };
-    let Answer::Done(producer) = coordinator.init("id", init(1)).await else { panic!("it was refused") };
+    let TransactionResponse::Done(producer) = coordinator.init("id", init(1)).await else {
+        panic!("it was refused")
+    };
     let version = TransactionVersion::V2;
     let by = Adding { producer, version, may_wait: true };
     assert_eq!(coordinator.add("id", by, &set(&[("t", 0)])).await, ErrorCode::NONE);
     let end = End { producer, outcome: Outcome::Commit, version, fresh_id: None };
-    assert!(matches!(coordinator.end("id", end).await, Answer::Done(_)));
+    assert!(matches!(coordinator.end("id", end).await, TransactionResponse::Done(_)));
     let mut markers = pending.recv().await.unwrap();
 
     log.is_slow.store(true, Ordering::SeqCst);
@@ -75,9 +77,11 @@ async fn resent_markers_carry_the_current_coordinator_epoch() {
     let load = coordinator.begin_load(0, 0).unwrap();
     coordinator.finish_load(load, 0);
     let init = Init { timeout_ms: 60_000, expected: None, fresh_id: Some(1) };
-    let Answer::Done(producer) = coordinator.init("id", init).await else { panic!("it was refused") };
+    let TransactionResponse::Done(producer) = coordinator.init("id", init).await else {
+        panic!("it was refused")
+    };
     let end = End { producer, outcome: Outcome::Abort, version: TransactionVersion::V2, fresh_id: None };
-    assert!(matches!(coordinator.end("id", end).await, Answer::Done(_)));
+    assert!(matches!(coordinator.end("id", end).await, TransactionResponse::Done(_)));
     let mut markers = pending.recv().await.unwrap();
 
     // This broker was too slow to see epoch 1, in which another one has written the markers.

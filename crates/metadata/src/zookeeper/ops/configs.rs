@@ -111,13 +111,13 @@ fn write_user(
 
     // Parent znodes are created before their children, and deleted after them.
     if remains && !existed && new.0.is_empty() {
-        ops.create_folder(path.as_str());
+        ops.create_parent(path.as_str());
     } else if remains && old != new {
         ops.put(path.clone(), new.encode(), existed);
         notify(&entity, ops);
     }
     if has_clients && !had_clients {
-        ops.create_folder(format!("{path}/clients"));
+        ops.create_parent(format!("{path}/clients"));
     }
     clients.iter().for_each(|client| put_or_delete(before, after, client, ops));
 

@@ -85,8 +85,8 @@ fn is_narrower(old: &TopicImage, new: &TopicImage) -> bool {
 /// The znode version must equal the partition epoch, so a state whose epoch has risen by three is written
 /// three times.
 fn states(delta: &MetadataDelta, topic: &TopicImage, old: Option<&TopicImage>, ops: &mut Ops<'_>) {
-    let folder = format!("{}/partitions", TopicZnode::path(&topic.name));
-    let mut has_folder = old.is_some_and(|old| old.partitions.values().any(|partition| has_state(partition)));
+    let parent = format!("{}/partitions", TopicZnode::path(&topic.name));
+    let mut has_parent = old.is_some_and(|old| old.partitions.values().any(|partition| has_state(partition)));
     for id in delta.changes.partitions.get(&topic.id).into_iter().flatten() {
         let Some(partition) = topic.partition(*id) else { continue };
         let path = PartitionStateZnode::path(&topic.name, *id);
@@ -101,11 +101,11 @@ fn states(delta: &MetadataDelta, topic: &TopicImage, old: Option<&TopicImage>, o
 
         let mut version = old.and_then(|old| old.partition(*id)).map_or(-1, |old| old.partition_epoch);
         if version < 0 && has_state(partition) {
-            if !has_folder {
-                ops.create_folder(folder.as_str());
-                has_folder = true;
+            if !has_parent {
+                ops.create_parent(parent.as_str());
+                has_parent = true;
             }
-            ops.create_folder(format!("{folder}/{id}"));
+            ops.create_parent(format!("{parent}/{id}"));
             ops.create(path.clone(), data.clone());
             version = 0;
         }

@@ -47,7 +47,7 @@ impl World {
 
     fn reserve(&mut self, at: usize, size: usize) -> bool {
         let connection = &mut self.connections[at];
-        let is_granted = self.ledger.ask(&mut connection.holding, size, &connection.woken.clone().into());
+        let is_granted = self.ledger.reserve(&mut connection.holding, size, &connection.woken.clone().into());
         connection.wants = (!is_granted).then_some(size);
         is_granted
     }

@@ -46,7 +46,9 @@ fn rules() -> Arc<SaslRules> {
         (ServerMechanism::Scram(ScramMechanism::Sha256), None),
         (ServerMechanism::OauthBearer(bearer), None),
     ];
-    Arc::new(SaslRules { offers: ways.map(|(way, max_session_ms)| Offer { way, max_session_ms }).into() })
+    Arc::new(SaslRules {
+        offers: ways.map(|(way, max_session_ms)| Offer { mechanism: way, max_session_ms }).into(),
+    })
 }
 
 fn bytes(hex: &str) -> Vec<u8> {
@@ -98,31 +100,31 @@ fn replay(case: &Value) {
             }
             if login.is_none() {
                 if ![ApiKey::METADATA, ApiKey::CREATE_DELEGATION_TOKEN].contains(&header.api_key) {
-                    assert_eq!(answer_out_of_place(&header).as_deref(), got.as_deref(), "{name}");
+                    assert_eq!(illegal_state_response(&header).as_deref(), got.as_deref(), "{name}");
                 }
                 continue;
             }
         }
-        let answer = match login.as_mut().unwrap().step(&sent, &at) {
-            Step::AskVersions => {
-                login.as_mut().unwrap().versions_answered(step["answer"]["ErrorCode"] == 0);
+        let response = match login.as_mut().unwrap().step(&sent, &at) {
+            Step::ServeApiVersions => {
+                login.as_mut().unwrap().api_versions_served(step["answer"]["ErrorCode"] == 0);
                 continue;
             }
-            Step::Answer(answer) => Some(answer),
-            Step::LoggedIn(answer, logged_in) => {
+            Step::Respond(response) => Some(response),
+            Step::LoggedIn(response, logged_in) => {
                 (login, session) = (None, Some(logged_in));
-                Some(answer)
+                Some(response)
             }
-            Step::Refused(answer, _) => {
+            Step::Rejected(response, _) => {
                 assert_eq!(case["closed_by_server"], true, "{name}");
-                answer
+                response
             }
             Step::Closed(_) => {
                 assert_eq!(case["closed_by_server"], true, "{name}");
                 None
             }
         };
-        assert_eq!(answer.as_deref(), got.as_deref(), "{name}: {}", step["what"]);
+        assert_eq!(response.as_deref(), got.as_deref(), "{name}: {}", step["what"]);
     }
 }
 
@@ -149,7 +151,7 @@ fn long_mechanism_name_is_truncated_in_the_log() {
     // SaslHandshake version 1 without a client id, and the length of the name.
     let frame = [bytes("0011000100000001ffff7000"), vec![b'x'; 0x7000]].concat();
     let at = LoginContext { now_ms: 0, nonce: "n", credentials: &Users { salt: Vec::new() } };
-    let Step::Refused(_, logged) = Login::new(rules()).step(&frame, &at) else { panic!("not refused") };
+    let Step::Rejected(_, logged) = Login::new(rules()).step(&frame, &at) else { panic!("not refused") };
     assert!(logged.len() < 100, "{} bytes", logged.len());
 }
 

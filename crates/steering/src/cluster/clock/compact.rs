@@ -29,7 +29,7 @@ pub(super) fn route() -> Route {
         "Roll a topic's active segments and compact it",
         |cluster, path: TopicInPath| async move { cluster.compact(&path.topic).await },
     )
-    .refusing(Narrowing::by_fields(
+    .rejecting(Narrowing::by_fields(
         &["partition", "offset", "key", "node"],
         "compacts all partitions of the topic",
     ))
@@ -64,7 +64,7 @@ impl Cluster {
                     .all(|(slot, broker)| slot.id() != node || broker.high_watermark(key) >= Some(end))
             };
             self.wait_until(HIGH_WATERMARK_TIMEOUT, knows_end).await;
-            let removed = self.ask_node(node, WRITE_TIMEOUT, |broker| broker.compact(key)).await?;
+            let removed = self.run_on_node(node, WRITE_TIMEOUT, |broker| broker.compact(key)).await?;
             records_removed += removed.map_err(|why| {
                 Problem::conflict(format!("node {node} cannot compact {name}-{index}: {why}"))
             })?;

@@ -24,7 +24,7 @@ struct Topics {
 
 impl Subscriptions {
     /// Records a change of a group's members. A join clears the former topics, because tests often reuse a group id for other topics.
-    pub(super) fn note(&mut self, group: &str, changes: &[GroupChange<'_>], current: Vec<String>) {
+    pub(super) fn record(&mut self, group: &str, changes: &[GroupChange<'_>], current: Vec<String>) {
         self.changes += 1;
         let topics = self.groups.entry(group.to_owned()).or_default();
         topics.last_change = self.changes;
@@ -38,8 +38,8 @@ impl Subscriptions {
         }
 
         if self.groups.len() > MAX_GROUPS {
-            let oldest_kept = self.changes - MAX_GROUPS as u64 / 2;
-            self.groups.retain(|_, topics| topics.last_change >= oldest_kept);
+            let oldest_retained = self.changes - MAX_GROUPS as u64 / 2;
+            self.groups.retain(|_, topics| topics.last_change >= oldest_retained);
         }
     }
 
@@ -66,7 +66,7 @@ mod tests {
             (LEFT, &[], &["b", "c"]),
             (JOINED, &["d"], &[]),
         ] {
-            subscriptions.note("g", &changes, current.iter().map(|topic| (*topic).to_owned()).collect());
+            subscriptions.record("g", &changes, current.iter().map(|topic| (*topic).to_owned()).collect());
             assert_eq!(Vec::from_iter(subscriptions.former("g")), former);
         }
     }

@@ -92,7 +92,7 @@ impl Cluster {
             }
 
             let write = |broker| write_offsets(broker, id.to_owned(), seen, offsets.clone());
-            let error = self.ask_node(coordinator, WRITE_TIMEOUT, write).await?;
+            let error = self.run_on_node(coordinator, WRITE_TIMEOUT, write).await?;
             let error = error.map_err(|error| Problem::conflict(error.to_string()))?;
             let has_new_member = matches!(error, ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::NON_EMPTY_GROUP);
             if !(has_new_member && changes.next().await) {
@@ -105,7 +105,7 @@ impl Cluster {
             offsets.iter().map(move |(partition, offset)| format!("{topic}-{partition} to {offset}"))
         });
         let text = format!("The offsets of group {id:.256} were set: {}", Vec::from_iter(each).join(", "));
-        self.note_group_event(id, "offsets", &text);
+        self.record_group_event(id, "offsets", &text);
         self.group(id).await
     }
 
@@ -155,7 +155,7 @@ impl Cluster {
     async fn existing_or_new_group(&self, id: &str) -> Result<(i32, SeenGroup), Problem> {
         let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {
-            let seen = self.ask_coordinator(GROUPS_TOPIC, id, |broker, id| async move {
+            let seen = self.query_coordinator(GROUPS_TOPIC, id, |broker, id| async move {
                 Ok(Some(broker.seen_group(&id).await?.unwrap_or_default()))
             });
             if let Some(seen) = seen.await? {

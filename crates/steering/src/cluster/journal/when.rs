@@ -134,7 +134,7 @@ pub(in crate::cluster) fn error_code(name: &str) -> Result<ErrorCode, String> {
 #[cfg(test)]
 mod tests {
     use broker::refusals::Subject;
-    use broker::selector::Asked;
+    use broker::selector::RequestInfo;
     use serde_json::json;
 
     use super::*;
@@ -148,7 +148,8 @@ mod tests {
             Subject::Topic("whole"),
         ];
         let subjects = |found: &mut dyn FnMut(Subject<'_>)| subjects.into_iter().for_each(found);
-        let asked = Asked { api: ApiKey::OFFSET_COMMIT, node: 2, client: "app-1", subjects: &subjects };
+        let request =
+            RequestInfo { api: ApiKey::OFFSET_COMMIT, node: 2, client: "app-1", subjects: &subjects };
         for (when, is_match) in [
             (json!({}), true),
             (json!({"api": "OffsetCommit", "node": 2, "client": "app-1", "group": "billing"}), true),
@@ -166,7 +167,7 @@ mod tests {
             (json!({"node": 1}), false),
         ] {
             let selector = serde_json::from_value::<When>(when.clone()).unwrap().selector().unwrap();
-            assert_eq!(selector.matches(asked), is_match, "{when}");
+            assert_eq!(selector.matches(request), is_match, "{when}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Injects an error into some partitions of an already encoded response.
 
-use broker::refusals::{Partitions, note_part};
+use broker::refusals::{Partitions, report_part};
 use bytes::Bytes;
 use metadata::MetadataImage;
 use protocol::messages::{OffsetCommitRequest, ProduceRequest};
@@ -22,7 +22,7 @@ pub(super) fn fail_partitions(
         let fails = is_selected(topic, index);
         if fails {
             let scope = Scope { topic: Some(topic), partition: Some(index), ..Scope::default() };
-            note_part(Part { scope, error: code, ..Part::default() });
+            report_part(Part { scope, error: code, ..Part::default() });
         }
         fails
     };

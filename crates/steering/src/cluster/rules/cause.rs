@@ -7,7 +7,7 @@ use std::time::Duration;
 use broker::journal::Query;
 use broker::reads::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of_id};
 use broker::refusals::{Subject, subject_kinds};
-use broker::selector::{Asked, Selector};
+use broker::selector::{RequestInfo, Selector};
 use protocol::versions::ApiKey;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -74,7 +74,7 @@ pub(super) struct Affected {
 }
 
 impl Affected {
-    pub(super) fn note(&mut self, subject: Subject<'_>, is_selected: impl Fn(&str, i32) -> bool) {
+    pub(super) fn record(&mut self, subject: Subject<'_>, is_selected: impl Fn(&str, i32) -> bool) {
         match subject {
             Subject::Partition(topic, index) if is_selected(topic, index) => {
                 self.partitions.insert((topic.to_owned(), index));
@@ -137,7 +137,7 @@ impl Cluster {
     }
 
     /// Whether a request is exempt from a simulated outage of a bootstrap server. It is exempt if its client has requested metadata from another node, or, for `FirstContactOutage`, if the client contacted another node first.
-    pub(super) fn escapes_outage(&self, cause: Cause, asked: Asked<'_>) -> bool {
+    pub(super) fn escapes_outage(&self, cause: Cause, request: RequestInfo<'_>) -> bool {
         if !matches!(cause, Cause::BootstrapOutage | Cause::FirstContactOutage) {
             return false;
         }
@@ -146,9 +146,9 @@ impl Cluster {
         let (entries, _) = self
             .journal
             .find(&Query { selector: Selector { apis, ..Selector::default() }, ..Query::default() });
-        let mut own = entries.iter().filter(|entry| entry.client() == asked.client).peekable();
-        let began_elsewhere = own.peek().is_some_and(|first| first.node != asked.node);
+        let mut own = entries.iter().filter(|entry| entry.client() == request.client).peekable();
+        let began_elsewhere = own.peek().is_some_and(|first| first.node != request.node);
         cause == Cause::FirstContactOutage && began_elsewhere
-            || own.any(|entry| entry.node != asked.node && entry.api == ApiKey::METADATA)
+            || own.any(|entry| entry.node != request.node && entry.api == ApiKey::METADATA)
     }
 }

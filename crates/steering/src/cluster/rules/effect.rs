@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use broker::journal::{Fired, Interceptor, Recorder, awaits_response, weak_acks};
-use broker::refusals::{self, LateRefusal, Partitions, observe};
-use broker::selector::Asked;
+use broker::refusals::{self, DeferredError, Partitions, observe};
+use broker::selector::RequestInfo;
 use broker::{BrokerService, ConnectionState};
 use metadata::MetadataImage;
-use net::{EarlyResponse, Kept, Outbox, PendingResponse, RequestOutcome, Service};
+use net::{EarlyResponse, Outbox, PendingResponse, RequestOutcome, RetainedMemory, Service};
 use protocol::ErrorCode;
 use protocol::request::HeaderView;
 use protocol::versions::ApiKey;
@@ -65,7 +65,7 @@ impl Requester {
 
         // Match each request only once, although a delayed request is passed in again. First finish with the previous request, whose rule may have muted the connection.
         let has_rules = self.last.is_some() || self.cluster.rules.has_any.load(Ordering::Relaxed);
-        if has_rules && !self.recorder.is_again(frame) {
+        if has_rules && !self.recorder.is_redispatch(frame) {
             if let Some(throttled) = self.last.as_ref().filter(|last| last.mutes()) {
                 return throttled.clone().early();
             }
@@ -95,12 +95,13 @@ impl Requester {
     }
 
     /// Wraps the wait handle of the parked request, so that its rule is notified when the peer disconnects.
-    pub(in crate::cluster) fn kept(&self, kept: Kept) -> Kept {
+    pub(in crate::cluster) fn retained(&self, retained: RetainedMemory) -> RetainedMemory {
         match &self.last {
-            Some(last) if last.ends_with_peer => {
-                Kept { wait: Some(Arc::new(Leaving { left: last.left.clone(), wait: kept.wait })), ..kept }
-            }
-            _ => kept,
+            Some(last) if last.ends_with_peer => RetainedMemory {
+                wait: Some(Arc::new(Leaving { left: last.left.clone(), wait: retained.wait })),
+                ..retained
+            },
+            _ => retained,
         }
     }
 
@@ -113,15 +114,16 @@ impl Requester {
             return Ok(None);
         }
 
-        let asked =
-            Asked { api, node, client: &client, subjects: &|found| self.broker.subjects(frame, found) };
+        let request =
+            RequestInfo { api, node, client: &client, subjects: &|found| self.broker.subjects(frame, found) };
         let all = self.cluster.rules.all();
         let live = all.iter().filter(|rule| rule.rule.between == self.is_node && !rule.is_used_up());
-        let mut rules: Vec<_> = live.filter(|rule| rule.selector.matches(asked)).collect();
+        let mut rules: Vec<_> = live.filter(|rule| rule.selector.matches(request)).collect();
         rules.retain(|rule| {
-            !rule.rule.then.cause.is_some_and(|cause| self.cluster.escapes_outage(cause, asked))
+            !rule.rule.then.cause.is_some_and(|cause| self.cluster.escapes_outage(cause, request))
         });
-        let matches = Matches::new(&rules, &Arrival { broker: &self.broker, header: &header, frame, asked })?;
+        let matches =
+            Matches::new(&rules, &Arrival { broker: &self.broker, header: &header, frame, request })?;
         if matches.rules().next().is_none() {
             return Ok(None);
         }
@@ -193,7 +195,7 @@ impl Interceptor for Intercepted {
                 Effect::Error(code) => {
                     self.fire(seq, taken);
                     let only: Partitions<'_> = &|topic, index| taken.has_partition(topic, index);
-                    return self.broker.refuse(
+                    return self.broker.inject_error(
                         connection,
                         frame,
                         out,
@@ -221,7 +223,7 @@ impl Interceptor for Intercepted {
                     }
                     // With acks=0 or acks=1, report success without appending the records, as if the lost leader had acknowledged but not replicated them.
                     let only: Partitions<'_> = &|topic, index| taken.has_partition(topic, index);
-                    return self.broker.refuse(connection, frame, out, ErrorCode::NONE, Some(only));
+                    return self.broker.inject_error(connection, frame, out, ErrorCode::NONE, Some(only));
                 }
                 Effect::Wait(_) | Effect::RemoveMember | Effect::Cause(_)
                     if self.matches.candidates.is_empty() =>
@@ -234,13 +236,16 @@ impl Interceptor for Intercepted {
 
         // A rule may act on the response. Save what it will need from the request now, because the frame is not available by then.
         let may_fail = self.matches.rules().any(|rule| matches!(rule.effect, Effect::Error(_)));
-        let error_response = may_fail.then(|| self.broker.refuse_later(connection, frame));
+        let error_response = may_fail.then(|| self.broker.deferred_error(connection, frame));
         let may_shorten = self.matches.rules().any(ActiveRule::shortens_fetches);
         let positions = if may_shorten { Positions::of(&self.broker, frame) } else { Positions::default() };
         match self.observe(|| into_pending(|out| self.broker.call(connection, frame, out))) {
-            Ok(response) => {
-                RequestOutcome::Exclusive(Box::pin(self.at_answer(seq, response, error_response, positions)))
-            }
+            Ok(response) => RequestOutcome::Exclusive(Box::pin(self.at_response(
+                seq,
+                response,
+                error_response,
+                positions,
+            ))),
             Err(outcome) => outcome,
         }
     }
@@ -252,11 +257,11 @@ impl Intercepted {
     }
 
     /// Waits for the broker's response, and applies the rule that fires for it. `None` closes the connection.
-    async fn at_answer(
+    async fn at_response(
         self: Arc<Self>,
         seq: u64,
         mut response: PendingResponse,
-        error_response: Option<LateRefusal>,
+        error_response: Option<DeferredError>,
         positions: Positions,
     ) -> Option<Outbox> {
         let mut out = poll_fn(|cx| self.observe(|| response.as_mut().poll(cx))).await?;
@@ -279,7 +284,7 @@ impl Intercepted {
         let throttle = self.matches.at_arrival.as_ref().filter(|taken| {
             matches!(taken.rule.effect, Effect::Throttle(_)) && !taken.rule.deleted.is_cancelled()
         });
-        let Some(taken) = self.matches.at_answer().or(throttle) else { return Some(out) };
+        let Some(taken) = self.matches.at_response().or(throttle) else { return Some(out) };
         // A rule that removes a member fires in `remove_member`, and only if the removal succeeds.
         if taken.member.is_none() {
             self.fire(seq, taken);
@@ -323,7 +328,7 @@ impl Intercepted {
     fn cause(self: Arc<Self>, seq: u64, cause: Cause, taken: Arc<Match>, frame: &[u8]) -> RequestOutcome {
         let mut affected = Affected::default();
         let is_selected = |topic: &str, index| taken.has_partition(topic, index);
-        self.broker.subjects(frame, &mut |subject| affected.note(subject, is_selected));
+        self.broker.subjects(frame, &mut |subject| affected.record(subject, is_selected));
         let incident = self.cluster.runtime.clone().spawn(async move {
             match Box::pin(self.cluster.cause(cause, self.node, affected, &taken.rule.deleted)).await {
                 Some(()) => self.fire(seq, &taken),
@@ -358,7 +363,7 @@ impl Intercepted {
         self.cluster.journal.set_fired(seq, Fired { rule: rule.number, error });
         let name = refusals::api_name(self.header.api_key).unwrap_or("a request");
         let (id, request) = (&rule.id, format!("{name} of {} at node {}", self.client, self.node));
-        self.cluster.note_hit(id, &self.client);
+        self.cluster.record_hit(id, &self.client);
         match taken.hit() {
             1 => self.cluster.note_event(format!("Rule {id} fired: {request}")),
             hits if Some(hits) == rule.rule.times => {
@@ -403,7 +408,7 @@ fn into_pending(
 ) -> Result<PendingResponse, RequestOutcome> {
     let mut out = Outbox::new();
     match serve(&mut out) {
-        RequestOutcome::Answered | RequestOutcome::Unanswered => Ok(Box::pin(ready(Some(out)))),
+        RequestOutcome::Responded | RequestOutcome::NoResponse => Ok(Box::pin(ready(Some(out)))),
         RequestOutcome::Pending(response) | RequestOutcome::Exclusive(response) => Ok(response),
         other => Err(other),
     }
@@ -416,8 +421,8 @@ struct Leaving {
 }
 
 impl EarlyResponse for Leaving {
-    fn answer_now(&self) {
-        self.wait.iter().for_each(|wait| wait.answer_now());
+    fn respond_now(&self) {
+        self.wait.iter().for_each(|wait| wait.respond_now());
     }
 
     fn peer_left(&self) {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use broker::BrokerService;
 use broker::refusals::{Observer, Subject};
-use broker::selector::Asked;
+use broker::selector::RequestInfo;
 use net::RequestOutcome;
 use parking_lot::Mutex;
 use protocol::request::HeaderView;
@@ -27,7 +27,7 @@ pub(super) struct Arrival<'a> {
     pub(super) broker: &'a BrokerService,
     pub(super) header: &'a HeaderView,
     pub(super) frame: &'a [u8],
-    pub(super) asked: Asked<'a>,
+    pub(super) request: RequestInfo<'a>,
 }
 
 /// A match's claim on one of the hits that its rule's `times` allows.
@@ -56,13 +56,13 @@ impl Match {
     /// Returns `None` if the rule removes a group member, but the request does not name one.
     fn new(rule: &Arc<ActiveRule>, request: &Arrival<'_>) -> Option<Self> {
         let member = match rule.effect {
-            Effect::RemoveMember => Some(sender(rule, request.asked)?),
+            Effect::RemoveMember => Some(sender(rule, request.request)?),
             _ => None,
         };
         let needs_success = match rule.effect {
             Effect::Error(_) | Effect::Close | Effect::RemoveMember => true,
             // Tests take a held response as proof that the write has happened.
-            Effect::Wait(None) => WRITES.contains(&request.asked.api),
+            Effect::Wait(None) => WRITES.contains(&request.request.api),
             Effect::Wait(Some(_)) | Effect::Throttle(_) | Effect::Cause(_) | Effect::HttpStatus(_) => false,
         };
         Some(Self {
@@ -104,7 +104,7 @@ impl Match {
             ApiKey::METADATA => self.names_partitions(),
             _ => false,
         };
-        !self.rule.is_at_answer() || (only_reads && matches!(self.rule.effect, Effect::Error(_)))
+        !self.rule.is_at_response() || (only_reads && matches!(self.rule.effect, Effect::Error(_)))
     }
 
     fn try_claim(&self, claim: Claim) -> bool {
@@ -144,9 +144,9 @@ impl Drop for Match {
     }
 }
 
-fn sender(rule: &ActiveRule, asked: Asked<'_>) -> Option<(String, String)> {
+fn sender(rule: &ActiveRule, request: RequestInfo<'_>) -> Option<(String, String)> {
     let (mut group, mut sender) = (String::new(), None);
-    (asked.subjects)(&mut |subject| match subject {
+    (request.subjects)(&mut |subject| match subject {
         Subject::Group(id) => id.clone_into(&mut group),
         Subject::Member(id) if rule.selector.group.as_ref().is_none_or(|pattern| pattern.matches(&group)) => {
             sender.get_or_insert_with(|| (group.clone(), id.to_owned()));
@@ -182,7 +182,7 @@ impl Matches {
         // Go through the rules in order. The first rule at `arrival` that takes the request ends the search, but it cannot take a request that an earlier candidate has reserved.
         let mut matches = Self::default();
         for found in all {
-            if !found.acts_at_arrival(request.asked.api) {
+            if !found.acts_at_arrival(request.request.api) {
                 if matches.reserved_by.is_none() && found.try_claim(Claim::Reserved) {
                     matches.reserved_by = Some(found.rule.number);
                 }
@@ -203,7 +203,7 @@ impl Matches {
     }
 
     /// Counts the completed request for the candidates, and returns the one that takes it, if any.
-    pub(super) fn at_answer(&self) -> Option<&Arc<Match>> {
+    pub(super) fn at_response(&self) -> Option<&Arc<Match>> {
         let mut taken = None;
         for found in &self.candidates {
             let counts = taken.is_none()

@@ -125,7 +125,7 @@ impl Cluster {
     }
 
     fn record_registry_hit(&self, rule: &ActiveRule, api: RegistryApi) {
-        self.note_hit(&rule.id, "");
+        self.record_hit(&rule.id, "");
         match rule.hit() {
             1 => self.note_event(format!("Rule {} fired: {}", rule.id, api.name())),
             _ => self.changed.notify_waiters(),

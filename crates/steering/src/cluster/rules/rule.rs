@@ -210,7 +210,7 @@ impl ActiveRule {
         Self { number, id, rule, selector, key, effect, recovery, deleted, counts }
     }
 
-    pub(super) fn is_at_answer(&self) -> bool {
+    pub(super) fn is_at_response(&self) -> bool {
         self.rule.at == At::Answer || self.shortens_fetches()
     }
 

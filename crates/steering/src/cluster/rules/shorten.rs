@@ -109,8 +109,8 @@ mod tests {
         }
         let records = batch.build();
 
-        let kept = up_to_first_record(&records, 11).unwrap();
-        let [Ok(batch)] = &batches(&kept).collect::<Vec<_>>()[..] else { panic!("expected one batch") };
+        let retained = up_to_first_record(&records, 11).unwrap();
+        let [Ok(batch)] = &batches(&retained).collect::<Vec<_>>()[..] else { panic!("expected one batch") };
         let (header, record) = (batch.header().unwrap(), batch.records().unwrap().next().unwrap().unwrap());
         assert_eq!((header.records_count, header.next_offset()), (1, 12));
         assert_eq!((record.value, header.timestamp_of(&record)), (Some(&b"b"[..]), 200));

@@ -29,7 +29,7 @@ impl Cluster {
                 groups = self.snapshots.members.wait_for_return() => return groups,
                 () = sleep(fetch_interval(began)) => {}
             }
-            self.journal.hurry(&fetches, &nodes, &[]);
+            self.journal.complete_parked_fetches(&fetches, &nodes, &[]);
         }
     }
 
@@ -52,7 +52,7 @@ impl Cluster {
                     _ => break,
                 }
                 // Complete the parked fetches, because a client can add a partition only to its next fetch.
-                self.journal.hurry(&selector, &nodes, &[]);
+                self.journal.complete_parked_fetches(&selector, &nodes, &[]);
                 sleep(fetch_interval(began)).await;
             }
         }

@@ -36,10 +36,10 @@ struct State {
 }
 
 #[derive(Default)]
-pub(in crate::cluster) struct Heard(Mutex<State>);
+pub(in crate::cluster) struct SeenEpochs(Mutex<State>);
 
-impl Heard {
-    pub(in crate::cluster) fn note(&self, delta: &MetadataDelta) {
+impl SeenEpochs {
+    pub(in crate::cluster) fn record(&self, delta: &MetadataDelta) {
         let (image, state) = (delta.after(), &mut *self.0.lock());
         let highest = &mut state.highest;
         highest.metadata_offset = highest.metadata_offset.max(image.next_offset());
@@ -66,8 +66,8 @@ impl Heard {
     }
 
     /// Bumps the leader epoch, and returns the values with which the cluster restarts from `image`. All nodes must be down, and must then start together.
-    pub(super) fn rise_above(&self, image: &MetadataImage, nodes: usize) -> Highest {
-        self.note(&MetadataDelta::between(MetadataImage::empty(), image.clone()));
+    pub(super) fn bump_epochs(&self, image: &MetadataImage, nodes: usize) -> Highest {
+        self.record(&MetadataDelta::between(MetadataImage::empty(), image.clone()));
         let mut state = self.0.lock();
         let leader_epoch = state.highest.leader_epoch.saturating_add(1);
         state.highest.leader_epoch = leader_epoch;

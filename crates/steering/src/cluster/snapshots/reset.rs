@@ -97,7 +97,7 @@ impl Cluster {
         if !self.setup.is_throw_away {
             return Err(Problem::conflict(HAS_PERSISTENT_DATA));
         }
-        let guard = self.turn.lock().await;
+        let guard = self.lifecycle_lock.lock().await;
         let snapshot = match to {
             Some(name) => self.snapshots.find("to", name)?,
             None => self
@@ -174,7 +174,7 @@ impl Cluster {
         let caught_up = frozen.map(|slot| {
             thaw(slot);
             // This is a timer of the node's own runtime, which polls its sockets before it fires a timer.
-            self.ask_node(slot.id(), READY_TIMEOUT, |_| async { sleep(CATCH_UP_TIME).await })
+            self.run_on_node(slot.id(), READY_TIMEOUT, |_| async { sleep(CATCH_UP_TIME).await })
         });
         !join_all(caught_up).await.is_empty()
     }
@@ -278,7 +278,7 @@ impl Cluster {
         let snapshot = Arc::new(snapshot);
 
         // Clients ignore metadata whose epochs have gone backwards, so continue above the highest values ever used.
-        let highest = self.snapshots.heard.rise_above(&snapshot.image, self.slots.len());
+        let highest = self.snapshots.heard.bump_epochs(&snapshot.image, self.slots.len());
         let metadata = match snapshot.znodes.clone().zip(znodes) {
             Some((saved, now)) => {
                 self.restore_zookeeper(&snapshot.renew_znodes(saved, &now, highest).encode()).await?;

@@ -89,10 +89,10 @@ impl SavedLog {
         self.files.iter_mut().filter(|(name, _)| name.ends_with(FileKind::Log.suffix())).map(|(_, file)| file)
     }
 
-    /// Passes the key and the value of each record that is not part of a transaction to `visit`.
+    /// Passes the key and the value of each record that is not part of a transaction to `connection`.
     pub(super) fn visit_records(
         &mut self,
-        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Box<dyn Error>>,
+        mut connection: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Box<dyn Error>>,
     ) -> Result<(), Box<dyn Error>> {
         let mut scratch = Vec::new();
         for segment in self.segments() {
@@ -105,7 +105,7 @@ impl SavedLog {
                     batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), &mut scratch)?
                 {
                     let record = record?;
-                    visit(record.key.unwrap_or_default(), record.value)?;
+                    connection(record.key.unwrap_or_default(), record.value)?;
                 }
             }
         }

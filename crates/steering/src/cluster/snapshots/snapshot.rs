@@ -88,7 +88,7 @@ impl Snapshot {
                 let is_replaced = states.any(|state| state.leader_epoch > partition.leader_epoch);
                 let leader = brokers.get(&partition.leader).filter(|_| !is_replaced);
                 let copied =
-                    leader.and_then(|leader| leader.with_still_log((&topic.name, *index), copy).ok());
+                    leader.and_then(|leader| leader.with_locked_log((&topic.name, *index), copy).ok());
                 let no_leader = || {
                     format!(
                         "{name} has no working leader. Start its replicas' nodes and clear any disk faults"

@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     /// Runs `work` on the runtime of a node.
-    pub(in crate::cluster) async fn ask_node<T, F>(
+    pub(in crate::cluster) async fn run_on_node<T, F>(
         &self,
         node: i32,
         timeout: Duration,
@@ -102,7 +102,9 @@ impl Cluster {
         Q: Request<Response: Send> + Encodable + Send + 'static,
     {
         let send = async move |broker: Arc<BrokerService>| broker.request(version, request).await;
-        self.ask_node(node, WRITE_TIMEOUT, send).await?.map_err(|error| Problem::conflict(error.to_string()))
+        self.run_on_node(node, WRITE_TIMEOUT, send)
+            .await?
+            .map_err(|error| Problem::conflict(error.to_string()))
     }
 
     async fn run_on(
@@ -150,7 +152,7 @@ impl Cluster {
 
         // Query the leaders concurrently. If a query fails, its partitions are left out.
         let queries = by_leader.into_iter().map(|(leader, partitions)| {
-            self.ask_node(leader, QUERY_TIMEOUT, |broker| async move {
+            self.run_on_node(leader, QUERY_TIMEOUT, |broker| async move {
                 let logs = broker.led_logs(&partitions).await;
                 partitions
                     .into_iter()

@@ -15,7 +15,7 @@ use crate::java::exception::{Exception, Thrown};
 use crate::znodes::{self, Znodes};
 
 /// The folders whose children are the types of resources.
-const FOLDERS: [&str; 2] = ["/kafka-acl", "/kafka-acl-extended/prefixed"];
+const PARENT_PATHS: [&str; 2] = ["/kafka-acl", "/kafka-acl-extended/prefixed"];
 /// The authorizers that keep their ACLs there.
 const AUTHORIZERS: [&str; 2] =
     ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
@@ -92,7 +92,7 @@ pub(super) async fn remove(znodes: &Znodes, filter: &Resource, entries: &BTreeSe
 
 /// The entries of the resources that fit one of the filters. Without a filter, all do.
 pub(super) async fn find(znodes: &Znodes, filters: &BTreeSet<Resource>) -> Thrown<Chosen> {
-    let mut paths = FOLDERS.map(str::to_owned).to_vec();
+    let mut paths = PARENT_PATHS.map(str::to_owned).to_vec();
     for _level in ["type", "name"] {
         for parent in std::mem::take(&mut paths) {
             paths.extend(znodes.children(&parent).await?.iter().map(|name| format!("{parent}/{name}")));

@@ -65,9 +65,9 @@ async fn quotas(admin: &Admin, entities: &Entities) -> Thrown<Vec<Found>> {
     });
     let request =
         DescribeClientQuotasRequest::default().with_components(components.collect()).with_strict(true);
-    let answer = admin.call(Target::Any, &request).await?;
-    Exception::check(answer.error_code, answer.error_message.as_deref())?;
-    Ok(answer.entries.unwrap_or_default())
+    let response = admin.call(Target::Any, &request).await?;
+    Exception::check(response.error_code, response.error_message.as_deref())?;
+    Ok(response.entries.unwrap_or_default())
 }
 
 /// Prints the quotas of these entities.

@@ -181,7 +181,7 @@ pub(super) async fn alter(admin: &Admin, kind: Kind, name: &str, changes: &Chang
 /// The names of the resources of this type that have a configuration.
 pub(crate) async fn resource_names(admin: &Admin, kind: i8) -> Thrown<Vec<String>> {
     let request = ListConfigResourcesRequest::default().with_resource_types(vec![kind]);
-    let answer = admin.call(Target::Any, &request).await?;
-    Exception::check(answer.error_code, None)?;
-    Ok(answer.config_resources.into_iter().map(|resource| resource.resource_name.to_string()).collect())
+    let response = admin.call(Target::Any, &request).await?;
+    Exception::check(response.error_code, None)?;
+    Ok(response.config_resources.into_iter().map(|resource| resource.resource_name.to_string()).collect())
 }

@@ -24,9 +24,9 @@ pub(super) fn mechanism(name: &str) -> Option<i8> {
 pub(super) async fn describe(admin: &Admin, users: &[String], listing: &mut Listing) -> Thrown<()> {
     let users = users.iter().map(|user| UserName::default().with_name(StrBytes::from_string(user.clone())));
     let request = DescribeUserScramCredentialsRequest::default().with_users(Some(users.collect()));
-    let answer = admin.call(Target::Any, &request).await?;
-    Exception::check(answer.error_code, answer.error_message.as_deref())?;
-    for user in answer.results {
+    let response = admin.call(Target::Any, &request).await?;
+    Exception::check(response.error_code, response.error_message.as_deref())?;
+    for user in response.results {
         // A user without credentials is nothing to report.
         if user.error_code == ErrorCode::RESOURCE_NOT_FOUND.code() {
             continue;
@@ -74,8 +74,8 @@ pub(super) async fn alter(admin: &Admin, user: &str, changes: &Changes) -> Throw
     let request = AlterUserScramCredentialsRequest::default()
         .with_deletions(deletions.collect())
         .with_upsertions(upsertions.collect::<Thrown<_>>()?);
-    let answer = admin.call(Target::Controller, &request).await?;
-    answer
+    let response = admin.call(Target::Controller, &request).await?;
+    response
         .results
         .iter()
         .try_for_each(|result| Exception::check(result.error_code, result.error_message.as_deref()))

@@ -96,7 +96,7 @@ pub(super) async fn cancel(admin: &Admin, assignment: &Assignment, timeout: Dura
         alter(admin, &moving.into_keys().map(|partition| (partition, None)).collect(), &failed).await?;
         screen::out(format!("Successfully cancelled partition reassignment{ending} for: {partitions}"));
     }
-    let replica_dirs = moves::places(admin, assignment.dirs.keys()).await?.into_iter();
+    let replica_dirs = moves::find_dirs(admin, assignment.dirs.keys()).await?.into_iter();
     let moving = replica_dirs.filter(|(_, dirs)| dirs.future.is_some());
     let back: BTreeMap<_, _> =
         moving.filter_map(|(replica, dirs)| Some((replica.clone(), dirs.current?))).collect();

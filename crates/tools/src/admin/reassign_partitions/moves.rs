@@ -25,7 +25,7 @@ pub(super) struct ReplicaDirs {
 
 impl ReplicaDirs {
     /// Whether no move is in progress. A replica that is missing can still be on its way.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(super) fn is_stationary(&self) -> bool {
         self.current.is_some() && self.future.is_none()
     }
 
@@ -58,7 +58,7 @@ impl ReplicaDirs {
 }
 
 /// Finds the directories of these replicas.
-pub(super) async fn places<'a>(
+pub(super) async fn find_dirs<'a>(
     admin: &Admin,
     replicas: impl Iterator<Item = &'a Replica>,
 ) -> Thrown<BTreeMap<&'a Replica, ReplicaDirs>> {
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn log_dir_move_is_not_finished_if_the_replica_is_missing() {
-        assert!(!ReplicaDirs::default().is_settled());
-        assert!(ReplicaDirs { current: Some("/old".to_owned()), future: None }.is_settled());
+        assert!(!ReplicaDirs::default().is_stationary());
+        assert!(ReplicaDirs { current: Some("/old".to_owned()), future: None }.is_stationary());
     }
 }

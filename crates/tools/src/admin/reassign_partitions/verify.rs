@@ -22,11 +22,11 @@ pub(super) async fn verify(admin: &Admin, assignment: &Assignment, keeps_throttl
         let current = current.get(partition).map(Vec::as_slice).unwrap_or_default();
         screen::out(state(partition, target, Some(current).filter(|_| !moving.contains_key(partition))));
     }
-    let replica_dirs = moves::places(admin, assignment.dirs.keys()).await?;
+    let replica_dirs = moves::find_dirs(admin, assignment.dirs.keys()).await?;
     let states =
         replica_dirs.iter().map(|(replica, dirs)| dirs.describe(replica, &assignment.dirs[*replica]));
     screen::out(states.collect::<Vec<_>>().join("\n"));
-    let is_moving = !moving.is_empty() || replica_dirs.values().any(|dirs| !dirs.is_settled());
+    let is_moving = !moving.is_empty() || replica_dirs.values().any(|dirs| !dirs.is_stationary());
     if is_moving || keeps_throttles { Ok(()) } else { throttles::clear(admin, assignment).await }
 }
 

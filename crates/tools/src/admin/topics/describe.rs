@@ -59,15 +59,15 @@ pub(super) async fn by_name(admin: &Admin, names: &[String], page_size: i32) -> 
         .with_topics(names.iter().map(|name| TopicRequest::default().with_name(topic_name(name))).collect())
         .with_response_partition_limit(page_size);
     while !request.topics.is_empty() {
-        let answer = match admin.call(Target::Any, &request).await {
-            Ok(answer) => answer,
+        let response = match admin.call(Target::Any, &request).await {
+            Ok(response) => response,
             // Brokers before Kafka 3.8 do not know this request.
             Err(error) if error.code().is_none() && !error.is_retriable() => {
                 return from_old_brokers(admin, names).await;
             }
             Err(error) => return Err(error.into()),
         };
-        for topic in answer.topics {
+        for topic in response.topics {
             Exception::check(topic.error_code, None)?;
             let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
             let id = topic.topic_id;
@@ -78,7 +78,7 @@ pub(super) async fn by_name(admin: &Admin, names: &[String], page_size: i32) -> 
             });
             described.partitions.extend(topic.partitions.iter().map(partition));
         }
-        let Some(next) = answer.next_cursor else { break };
+        let Some(next) = response.next_cursor else { break };
         request.topics.retain(|topic| topic.name >= next.topic_name);
         let cursor = Cursor::default().with_topic_name(next.topic_name);
         request.cursor = Some(cursor.with_partition_index(next.partition_index));

@@ -23,12 +23,12 @@ pub(super) async fn describe(client: &Client, groups: &[String], mut listing: Li
             include_topology_description: version >= 1,
             ..Default::default()
         };
-        let answer = client.call_as(Target::Group(id), request).await?;
-        if answer.version == 0 {
+        let response = client.call_as(Target::Group(id), request).await?;
+        if response.version == 0 {
             let message = "The broker cannot describe topologies. That needs Apache Kafka 4.4.";
             return Err(Exception::of_code(ErrorCode::UNSUPPORTED_VERSION, Some(message)));
         }
-        let group = answer.body.groups.into_iter().next().unwrap_or_default();
+        let group = response.body.groups.into_iter().next().unwrap_or_default();
         Exception::check(group.error_code, group.error_message.as_deref())?;
         has_all &= group.topology_description.is_some();
         match group.topology_description.as_ref().map(graph) {

@@ -174,11 +174,11 @@ impl<'a> Shell<'a> {
             "cat" => {
                 self.each(targets, "cat", ": No such file or directory.", |target, found| match found.node {
                     Node::File(text) => format!("{text}\n"),
-                    Node::Folder(_) => format!("cat: {target}: Is a directory\n"),
+                    Node::Dir(_) => format!("cat: {target}: Is a directory\n"),
                     Node::Nothing => String::new(),
                 })
             }
-            "cd" => self.change_folder(targets.first().map_or("/", String::as_str)),
+            "cd" => self.change_dir(targets.first().map_or("/", String::as_str)),
             "find" => self.each(or_here, "find", ": no such file or directory.", |target, found| {
                 let mut text = String::new();
                 list_all(target, &found.node, &mut text);
@@ -217,7 +217,7 @@ impl<'a> Shell<'a> {
         let mut found = vec![Found { path: Vec::new(), node: root(self.image) }];
         for part in parts.into_iter().map(Part::new) {
             let inside = found.into_iter().flat_map(|Found { path, node }| {
-                let children = if let Node::Folder(children) = node { children } else { Vec::new() };
+                let children = if let Node::Dir(children) = node { children } else { Vec::new() };
                 let fitting = children.into_iter().filter(|(name, _)| part.fits(name));
                 let below = fitting.map(|(name, node)| {
                     let path = path.iter().cloned().chain([name]).collect();
@@ -246,7 +246,7 @@ impl<'a> Shell<'a> {
         targets.iter().map(of_target).collect()
     }
 
-    fn change_folder(&mut self, target: &str) -> String {
+    fn change_dir(&mut self, target: &str) -> String {
         let mut text = String::new();
         let found = self.find(target);
         if found.is_empty() {
@@ -254,7 +254,7 @@ impl<'a> Shell<'a> {
         }
         for found in found {
             match found.node {
-                Node::Folder(_) => self.current = found.path,
+                Node::Dir(_) => self.current = found.path,
                 Node::File(_) | Node::Nothing => text.push_str(&format!("cd: {target}: not a directory.\n")),
             }
         }
@@ -279,7 +279,7 @@ impl<'a> Shell<'a> {
 
     /// Files first, and then what is in each folder.
     fn list(&self, targets: &[String]) -> String {
-        let (mut text, mut files, mut folders) = (String::new(), Vec::new(), Vec::new());
+        let (mut text, mut files, mut dirs) = (String::new(), Vec::new(), Vec::new());
         for target in targets {
             let found = self.find(target);
             if found.is_empty() {
@@ -290,17 +290,17 @@ impl<'a> Shell<'a> {
                 match found.node {
                     Node::File(_) => files.push(name),
                     Node::Nothing => {}
-                    Node::Folder(children) => {
-                        folders.push((name, children.into_iter().map(|(name, _)| name).collect::<Vec<_>>()));
+                    Node::Dir(children) => {
+                        dirs.push((name, children.into_iter().map(|(name, _)| name).collect::<Vec<_>>()));
                     }
                 }
             }
         }
         let lines = |names: &[String]| names.iter().map(|name| format!("{name}\n")).collect::<String>();
         text.push_str(&lines(&files));
-        let has_titles = !files.is_empty() || folders.len() > 1;
+        let has_titles = !files.is_empty() || dirs.len() > 1;
         let mut is_first = files.is_empty();
-        for (name, children) in folders {
+        for (name, children) in dirs {
             if has_titles && !children.is_empty() {
                 text.push_str(&format!("{}{name}:\n", if is_first { "" } else { "\n" }));
             }
@@ -314,7 +314,7 @@ impl<'a> Shell<'a> {
 /// Prints the path of a place, and those of everything below it.
 fn list_all(path: &str, node: &Node<'_>, text: &mut String) {
     text.push_str(&format!("{path}\n"));
-    if let Node::Folder(children) = node {
+    if let Node::Dir(children) = node {
         for (name, node) in children {
             let separator = if path == "/" { "" } else { "/" };
             list_all(&format!("{path}{separator}{name}"), &node(), text);
@@ -328,7 +328,7 @@ fn print(node: &Node<'_>, depth: usize, text: &mut String) {
     match node {
         Node::File(content) => text.push_str(&format!("{space}{content}\n")),
         Node::Nothing => {}
-        Node::Folder(children) => {
+        Node::Dir(children) => {
             for (name, node) in children {
                 text.push_str(&format!("{space}{name}:\n"));
                 print(&node(), depth + 1, text);

@@ -20,7 +20,7 @@ pub(super) enum Node<'a> {
     /// A file with its text.
     File(String),
     /// A folder. What is in it is made when somebody looks.
-    Folder(Vec<Child<'a>>),
+    Dir(Vec<Child<'a>>),
     /// Only a name. Apache Kafka's shell has some, too.
     Nothing,
 }
@@ -36,61 +36,56 @@ fn file<'a>(name: impl Into<String>, text: impl Fn() -> String + 'a) -> Child<'a
     child(name, move || Node::File(text()))
 }
 
-fn folder<'a>(children: impl IntoIterator<Item = Child<'a>>) -> Node<'a> {
+fn dir<'a>(children: impl IntoIterator<Item = Child<'a>>) -> Node<'a> {
     let mut children: Vec<Child<'a>> = children.into_iter().collect();
     children.sort_by(|(a, _), (b, _)| a.cmp(b));
-    Node::Folder(children)
+    Node::Dir(children)
 }
 
 /// The root of the tree.
 pub(super) fn root(image: &MetadataImage) -> Node<'_> {
     let local = || {
-        folder([
-            file("version", || crate::KAFKA_VERSION.to_owned()),
-            file("commitId", || COMMIT_ID.to_owned()),
-        ])
+        dir([file("version", || crate::KAFKA_VERSION.to_owned()), file("commitId", || COMMIT_ID.to_owned())])
     };
-    folder([child("local", local), child("image", || all(image))])
+    dir([child("local", local), child("image", || all(image))])
 }
 
 /// The commit of Apache Kafka 4.4.0, as its tools print it.
 const COMMIT_ID: &str = "1156b2752aaa28ea";
 
 fn all(image: &MetadataImage) -> Node<'_> {
-    folder([
+    dir([
         child("acls", || {
             let acls = || image.acls.iter().map(|(id, entry)| file(base64_id(*id), || acl(entry)));
-            folder([child("byId", move || folder(acls()))])
+            dir([child("byId", move || dir(acls()))])
         }),
         child("clientQuotas", || {
-            folder(image.quotas.iter().map(|(entity, quotas)| {
+            dir(image.quotas.iter().map(|(entity, quotas)| {
                 let quotas = || quotas.iter().map(|(key, value)| file(key, || double(*value)));
                 match quota_entity(entity) {
                     // The defaults of all users and clients have no name.
                     name if name.is_empty() => child(name, || Node::Nothing),
-                    name => child(name, move || folder(quotas())),
+                    name => child(name, move || dir(quotas())),
                 }
             }))
         }),
         child("cluster", || cluster(image)),
         child("configs", || {
-            folder(image.configs.resources.iter().map(|(resource, keys)| {
+            dir(image.configs.resources.iter().map(|(resource, keys)| {
                 let keys = || keys.iter().map(|(key, value)| file(key, || value.clone()));
-                child(config_resource(resource), move || folder(keys()))
+                child(config_resource(resource), move || dir(keys()))
             }))
         }),
-        child("delegationToken", || {
-            folder(image.tokens.iter().map(|(id, record)| file(id, || token(record))))
-        }),
+        child("delegationToken", || dir(image.tokens.iter().map(|(id, record)| file(id, || token(record))))),
         child("features", || features(image)),
-        child("producerIds", || folder([file("nextProducerId", || image.next_producer_id.to_string())])),
+        child("producerIds", || dir([file("nextProducerId", || image.next_producer_id.to_string())])),
         file("provenance", || provenance(image)),
-        child("scram", || folder([scram(image, 1, "SCRAM-SHA-256"), scram(image, 2, "SCRAM-SHA-512")])),
+        child("scram", || dir([scram(image, 1, "SCRAM-SHA-256"), scram(image, 2, "SCRAM-SHA-512")])),
         child("topics", || {
             let by = |name: fn(&TopicImage) -> String| {
-                folder(image.topics.iter().map(|one| child(name(one), || topic(one))))
+                dir(image.topics.iter().map(|one| child(name(one), || topic(one))))
             };
-            folder([
+            dir([
                 child("byId", move || by(|topic| base64_id(topic.id))),
                 child("byName", move || by(|topic| topic.name.to_string())),
             ])
@@ -99,13 +94,13 @@ fn all(image: &MetadataImage) -> Node<'_> {
 }
 
 fn cluster(image: &MetadataImage) -> Node<'_> {
-    folder([
+    dir([
         child("brokers", || {
-            folder(image.cluster.brokers.iter().map(|(id, found)| file(id.to_string(), || broker(found))))
+            dir(image.cluster.brokers.iter().map(|(id, found)| file(id.to_string(), || broker(found))))
         }),
         child("controllers", || {
             let all = image.cluster.controllers.iter();
-            folder(all.map(|(id, found)| file(id.to_string(), || controller(found))))
+            dir(all.map(|(id, found)| file(id.to_string(), || controller(found))))
         }),
     ])
 }
@@ -114,7 +109,7 @@ fn features(image: &MetadataImage) -> Node<'_> {
     let version = image.features.metadata_version();
     let finalized = image.features.levels.iter();
     let finalized = finalized.map(|(name, level)| file(format!("finalized_{name}"), || level.to_string()));
-    folder(finalized.chain([
+    dir(finalized.chain([
         file("metadataVersion", move || format!("Optional[{}]", version.name().unwrap_or("UNKNOWN"))),
         child("zkMigrationState", || Node::Nothing),
     ]))
@@ -132,12 +127,12 @@ fn scram<'a>(image: &'a MetadataImage, mechanism: i8, name: &str) -> Child<'a> {
         let own = image.scram.iter().filter(move |((of, _), _)| *of == mechanism);
         own.map(|((_, user), found)| file(user, || credential(found)))
     };
-    child(name, move || folder(users()))
+    child(name, move || dir(users()))
 }
 
 fn topic(topic: &Arc<TopicImage>) -> Node<'_> {
     let partitions = topic.partitions.iter().map(|(id, found)| file(id.to_string(), || partition(found)));
-    folder(partitions.chain([file("name", || topic.name.to_string()), file("id", || base64_id(topic.id))]))
+    dir(partitions.chain([file("name", || topic.name.to_string()), file("id", || base64_id(topic.id))]))
 }
 
 /// Something as Java prints a list.

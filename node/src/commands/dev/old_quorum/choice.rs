@@ -128,7 +128,7 @@ impl History {
 }
 
 /// Whether the first node is the only voter, and all others follow it.
-pub(super) fn is_settled(histories: &[History]) -> bool {
+pub(super) fn is_converged(histories: &[History]) -> bool {
     histories.iter().all(|history| {
         !has_several(history.state.as_ref())
             && history.epoch() <= histories[0].epoch()
@@ -197,7 +197,7 @@ mod tests {
 
     /// A log with one batch for each word: a digit for the epoch, and a letter for the content. `A` begins the epoch of a
     /// sole voter, `T` creates a topic, and `F` lets another broker serve.
-    fn history(words: &str) -> History {
+    fn history(args: &str) -> History {
         let entry = |(base_offset, word): (i64, &str)| Entry {
             base_offset,
             next_offset: base_offset + 1,
@@ -207,12 +207,11 @@ mod tests {
             has_change: word.ends_with('T'),
             has_follower: word.ends_with('F'),
         };
-        History::new((0..).zip(words.split_whitespace()).map(entry).collect(), None, None)
+        History::new((0..).zip(args.split_whitespace()).map(entry).collect(), None, None)
     }
 
     fn best(logs: &[&str]) -> Option<(usize, i64)> {
-        rival(&logs.iter().map(|words| history(words)).collect::<Vec<_>>())
-            .map(|rival| (rival.node, rival.end))
+        rival(&logs.iter().map(|args| history(args)).collect::<Vec<_>>()).map(|rival| (rival.node, rival.end))
     }
 
     #[test]
@@ -231,7 +230,7 @@ mod tests {
         assert_eq!(best(&["1a 1b 2A 2x", "1a 1b 2A", "1a"]), None);
         assert_eq!(best(&["1a 2e 3A 3x", "1a 1b 1c 1d 1f"]), None, "these were never committed");
         let mixed = [history("1a 2A 2x 2y 2F 3A"), history("1a 2e 2T 2y 2F")];
-        assert!(!is_settled(&mixed));
+        assert!(!is_converged(&mixed));
         let first_alone = Some(Alone { has_changes: false, has_followers: true });
         assert_eq!(
             rival(&mixed),
@@ -243,8 +242,8 @@ mod tests {
     #[test]
     fn metadata_log_comparison_takes_snapshots_into_account() {
         let snapshot = |offset, epoch| History::new(Vec::new(), Some(OffsetAndEpoch { offset, epoch }), None);
-        assert!(is_settled(&[history("1a 2A 2x"), snapshot(2, 2)]));
-        assert!(is_settled(&[snapshot(9, 2), history("1a 2A 2x")]));
+        assert!(is_converged(&[history("1a 2A 2x"), snapshot(2, 2)]));
+        assert!(is_converged(&[snapshot(9, 2), history("1a 2A 2x")]));
         let found = rival(&[history("1a 2A"), snapshot(9, 2)]).unwrap();
         assert!(found.end == 9 && found.has_changes && found.first_alone.is_some(), "{found:?}");
     }

@@ -11,8 +11,8 @@ use crate::runtime::timers::Timers;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum SimResponse {
-    Join(JoinReply),
-    Sync(SyncReply),
+    Join(JoinResponse),
+    Sync(SyncResponse),
 }
 
 /// A group with a clock, timers and a log. The log commits at once unless `hold` is set.
@@ -44,7 +44,7 @@ impl Sim {
     }
 
     pub(super) fn at(&self) -> Now {
-        Now { ticks_ms: self.now, wall_ms: 1_000_000 + self.now }
+        Now { monotonic_ms: self.now, wall_ms: 1_000_000 + self.now }
     }
 
     pub(super) fn token(&mut self) -> Token {
@@ -159,14 +159,14 @@ impl Sim {
         results[0].error
     }
 
-    pub(super) fn joined(&self, token: Token) -> &JoinReply {
+    pub(super) fn joined(&self, token: Token) -> &JoinResponse {
         match self.responses.get(&token) {
             Some(SimResponse::Join(reply)) => reply,
             other => panic!("{token:?}: {other:?}"),
         }
     }
 
-    pub(super) fn synced(&self, token: Token) -> &SyncReply {
+    pub(super) fn synced(&self, token: Token) -> &SyncResponse {
         match self.responses.get(&token) {
             Some(SimResponse::Sync(reply)) => reply,
             other => panic!("{token:?}: {other:?}"),

@@ -6,7 +6,7 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 use protocol::records::{PartitionRecord, Record, TopicRecord};
 
 use super::super::*;
-use crate::group::modern::{Alarm, MemberTimer, Refused, When};
+use crate::group::modern::{MemberTimer, Rejected, TimerUpdate, When};
 use crate::group::{ClientContext, Now};
 use crate::runtime::timers::Timers;
 
@@ -114,7 +114,7 @@ impl World {
     }
 
     fn now(&self) -> Now {
-        Now { ticks_ms: self.now_ms, wall_ms: 1_700_000_000_000 + self.now_ms }
+        Now { monotonic_ms: self.now_ms, wall_ms: 1_700_000_000_000 + self.now_ms }
     }
 
     fn with_view<R>(&self, event: impl FnOnce(&ConsumerGroup, &View<'_>) -> R) -> R {
@@ -131,23 +131,23 @@ impl World {
     pub(super) fn heartbeat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<ConsumerGroupHeartbeatResponse, Refused> {
+    ) -> Result<ConsumerGroupHeartbeatResponse, Rejected> {
         let client = ClientContext::local("c");
         let change = self.with_view(|group, view| group.heartbeat(request, client, view))?;
         Ok(self.carry_out(change))
     }
 
     fn carry_out<T>(&mut self, change: Change<T>) -> T {
-        let Change { records, alarms, soft, look_up, classic, answer } = change;
+        let Change { records, timer_updates, soft, look_up, classic, response } = change;
         assert!(classic.is_none());
         self.write(records);
-        self.group.note(soft);
+        self.group.record(soft);
         self.wanted.extend(look_up);
-        alarms.into_iter().for_each(|alarm| self.set(alarm));
-        answer
+        timer_updates.into_iter().for_each(|timer_update| self.set(timer_update));
+        response
     }
 
-    fn set(&mut self, Alarm { member, timer, when }: Alarm) {
+    fn set(&mut self, TimerUpdate { member, timer, when }: TimerUpdate) {
         let key = (member, timer);
         match when {
             When::In(ms) => self.timers.set(key, self.now_ms + i64::from(ms)),
@@ -196,13 +196,13 @@ impl World {
         for record in &self.log {
             group.apply(record.clone());
         }
-        group.note(self.group.soft);
+        group.record(self.group.soft);
         assert_eq!(group, self.group, "the log must tell everything");
-        group.note(SoftState::default());
+        group.record(SoftState::default());
         self.group = group;
         self.wanted.clear();
         self.timers = Timers::default();
-        let alarms = self.with_view(|group, view| group.loaded(view.settings));
-        alarms.into_iter().for_each(|alarm| self.set(alarm));
+        let timer_updates = self.with_view(|group, view| group.loaded(view.settings));
+        timer_updates.into_iter().for_each(|timer_update| self.set(timer_update));
     }
 }

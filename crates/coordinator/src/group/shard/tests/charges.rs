@@ -148,8 +148,8 @@ fn group_at_its_memory_limit_can_still_store_its_assignment() {
     let assignments = HashMap::from([("0".into(), vec![0; 40_000].into())]);
     let (request, token) = (SyncRequest { assignments, ..sync_of("0", 1) }, world.token());
     world.run(|shard, cx| shard.charge_and_sync(("g", client(0)), request, token, cx));
-    let answer = &world.responses[&token];
-    assert!(matches!(answer, ShardResponse::Sync(reply) if reply.error == ErrorCode::NONE), "{answer:?}");
+    let response = &world.responses[&token];
+    assert!(matches!(response, ShardResponse::Sync(reply) if reply.error == ErrorCode::NONE), "{response:?}");
 }
 
 #[test]

@@ -10,9 +10,9 @@ use uuid::Uuid;
 
 use super::*;
 use crate::group::ClientContext;
-use crate::group::classic::{JoinReply, SyncReply};
+use crate::group::classic::{JoinResponse, SyncResponse};
 use crate::group::consumer::look_up;
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 
 /// The id of the topic `t`.
 pub(super) const TOPIC: Uuid = Uuid::from_u128(7);
@@ -70,7 +70,7 @@ impl World {
     pub(super) fn beat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<(ConsumerGroupHeartbeatResponse, Wait), Refused> {
+    ) -> Result<(ConsumerGroupHeartbeatResponse, Wait), Rejected> {
         let token = self.token();
         let client = ClientContext::local("c");
         let beat = self.run(|shard, cx| shard.consumer_heartbeat(request, client, token, cx));
@@ -103,11 +103,11 @@ impl World {
     }
 
     /// A classic consumer joins. `owned` is what it reads.
-    fn join(&mut self, member_id: &str, owned: &[i32]) -> JoinReply {
+    fn join(&mut self, member_id: &str, owned: &[i32]) -> JoinResponse {
         self.join_as(member_id, None, owned)
     }
 
-    fn join_as(&mut self, member_id: &str, instance_id: Option<&str>, owned: &[i32]) -> JoinReply {
+    fn join_as(&mut self, member_id: &str, instance_id: Option<&str>, owned: &[i32]) -> JoinResponse {
         let mut metadata = vec![0, 1, 0, 0, 0, 1, 0, 1, b't', 255, 255, 255, 255, 0, 0, 0, 1, 0, 1, b't'];
         metadata.extend(i32::try_from(owned.len()).unwrap().to_be_bytes());
         metadata.extend(owned.iter().flat_map(|partition| partition.to_be_bytes()));
@@ -121,12 +121,12 @@ impl World {
         }
         match self.responses.remove(&token) {
             Some(ShardResponse::Join(reply)) => reply,
-            Some(ShardResponse::Done(Err(error))) => JoinReply::error(member_id.into(), error),
+            Some(ShardResponse::Done(Err(error))) => JoinResponse::error(member_id.into(), error),
             other => panic!("{other:?}"),
         }
     }
 
-    fn sync(&mut self, generation: i32, assignment: &Bytes) -> SyncReply {
+    fn sync(&mut self, generation: i32, assignment: &Bytes) -> SyncResponse {
         let assignments = HashMap::from([("m".into(), assignment.clone())]);
         let request = SyncRequest { assignments, ..sync_of("m", generation) };
         let token = self.token();

@@ -19,12 +19,12 @@ fn last_hash(world: &World) -> i64 {
 }
 
 /// Reports a metadata change to the groups without applying it to the image.
-fn note(world: &World, offset: i64, records: &[Record]) {
+fn record(world: &World, offset: i64, records: &[Record]) {
     let mut image = MetadataImage::clone(&world.shard.cluster.snapshot().metadata);
     image.provenance.last_offset = offset;
     let mut delta = MetadataDelta::new(image);
     records.iter().for_each(|record| delta.replay(record).unwrap());
-    world.shard.cluster.note(&delta);
+    world.shard.cluster.record(&delta);
 }
 
 #[test]
@@ -59,11 +59,15 @@ fn group_ignores_metadata_changes_to_topics_it_does_not_subscribe_to() {
     let partition =
         PartitionRecord { topic_id, replicas: ids.clone(), isr: ids, leader: 1, ..Default::default() };
     let topic = TopicRecord { name: "other".into(), topic_id };
-    note(&world, 5, &[Record::Topic(topic), Record::Partition(partition.clone())]);
+    record(&world, 5, &[Record::Topic(topic), Record::Partition(partition.clone())]);
     assert_eq!(topics_changed_at(&mut world), -1);
-    note(&world, 6, &[Record::Partition(PartitionRecord { topic_id: TOPIC, partition_id: 1, ..partition })]);
+    record(
+        &world,
+        6,
+        &[Record::Partition(PartitionRecord { topic_id: TOPIC, partition_id: 1, ..partition })],
+    );
     assert_eq!(topics_changed_at(&mut world), 6);
-    note(&world, 7, &[Record::RemoveTopic(RemoveTopicRecord { topic_id: TOPIC })]);
+    record(&world, 7, &[Record::RemoveTopic(RemoveTopicRecord { topic_id: TOPIC })]);
     assert_eq!(topics_changed_at(&mut world), 7);
 }
 

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::*;
 use crate::group::OFFSETS_TOPIC;
 use crate::runtime::marker::TransactionMarker;
-use crate::runtime::{Reply, TransactionWriter};
+use crate::runtime::{ResponseFuture, TransactionWriter};
 use crate::source_rules::{Absence, LogRules, SourceRules};
 
 /// The rules of ZooKeeper mode: images may lack topics, and offset records have no topic id.
@@ -26,7 +26,7 @@ impl SourceRules for ZooKeeperRules {
         Absence::Unconfirmed
     }
 
-    fn confirms_isr(&self, _: &TopicPartition, _: Vec<i32>) -> Reply<bool> {
+    fn confirms_isr(&self, _: &TopicPartition, _: Vec<i32>) -> ResponseFuture<bool> {
         unreachable!("a shard does not wait")
     }
 }
@@ -122,7 +122,7 @@ impl Broker {
     fn report_deletions(&mut self) -> Result<(), ErrorCode> {
         self.world
             .shard
-            .note_deleted(&DeletedTopics { names: std::mem::take(&mut self.unreported), ids: Vec::new() });
+            .record_deleted(&DeletedTopics { names: std::mem::take(&mut self.unreported), ids: Vec::new() });
         self.world.run(|shard, cx| shard.drop_deleted_topics(cx))
     }
 

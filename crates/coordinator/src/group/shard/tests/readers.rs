@@ -19,7 +19,7 @@ use raft::rng::Rng;
 use super::consumers::{TOPIC, world_with};
 use super::*;
 use crate::group::ClientContext;
-use crate::group::classic::{JoinMember, JoinReply, SyncReply};
+use crate::group::classic::{JoinMember, JoinResponse, SyncResponse};
 
 const PARTITIONS: i32 = 5;
 
@@ -76,9 +76,9 @@ impl Client {
                 }
             }
             Phase::Joining(token) | Phase::Syncing(token) => {
-                let Some(answer) = world.responses.remove(&token) else { return };
+                let Some(response) = world.responses.remove(&token) else { return };
                 self.phase = Phase::Idle;
-                match answer {
+                match response {
                     _ if !arrives => self.needs_update = true,
                     ShardResponse::Join(reply) => self.joined(world, &reply),
                     ShardResponse::Sync(reply) => self.synced(&reply),
@@ -104,7 +104,7 @@ impl Client {
         world.run(|shard, cx| shard.join("g", request, token, cx));
     }
 
-    fn joined(&mut self, world: &mut World, reply: &JoinReply) {
+    fn joined(&mut self, world: &mut World, reply: &JoinResponse) {
         match reply.error {
             ErrorCode::MEMBER_ID_REQUIRED => self.id = reply.member_id.clone(),
             ErrorCode::NONE => {
@@ -120,7 +120,7 @@ impl Client {
         }
     }
 
-    fn synced(&mut self, reply: &SyncReply) {
+    fn synced(&mut self, reply: &SyncResponse) {
         if reply.error != ErrorCode::NONE {
             return self.failed(reply.error);
         }

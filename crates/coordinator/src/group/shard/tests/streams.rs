@@ -5,7 +5,7 @@ use protocol::messages::streams_group_heartbeat::Topology;
 use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
 use super::*;
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 use crate::group::{ClientContext, IfMissing};
 
 fn heartbeat(member_id: &str, member_epoch: i32) -> StreamsGroupHeartbeatRequest {
@@ -25,7 +25,7 @@ impl World {
     fn stream(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
-    ) -> Result<StreamsGroupHeartbeatResponse, Refused> {
+    ) -> Result<StreamsGroupHeartbeatResponse, Rejected> {
         let token = self.token();
         let client = ClientContext::local("c");
         let beat =

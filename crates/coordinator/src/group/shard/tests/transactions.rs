@@ -71,7 +71,7 @@ fn transaction_marker_takes_effect_only_once_it_is_below_the_high_watermark() {
     assert_eq!((world.fetched(false), world.fetched(true)), (Ok(-1), Err(ErrorCode::UNSTABLE_OFFSET_COMMIT)));
     // The request times out, but the marker still takes effect once it is committed.
     world.pass(5_000);
-    assert!(world.responses.values().any(|answer| matches!(answer, ShardResponse::Done(Err(_)))));
+    assert!(world.responses.values().any(|response| matches!(response, ShardResponse::Done(Err(_)))));
     world.log.held_at.replace(None);
     world.run(|_, _| ());
     assert_eq!((world.fetched(false), world.fetched(true)), (Ok(5), Ok(5)));

@@ -8,7 +8,7 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 
 use super::*;
-use crate::group::modern::Refused;
+use crate::group::modern::Rejected;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 
@@ -80,7 +80,7 @@ impl History {
         }
     }
 
-    fn beat(&mut self, member: &str) -> Result<(Heartbeat, Vec<i16>), Refused> {
+    fn beat(&mut self, member: &str) -> Result<(Heartbeat, Vec<i16>), Rejected> {
         let epoch = self.epoch(member);
         self.world.beat_with(member, epoch, self.unanswered.remove(member) || epoch == 0)
     }
