@@ -200,7 +200,7 @@ bugs! {
     AckAtAppend = "ack-at-append" [
         instead(
             "broker/src/replica/acks.rs",
-            "self.ack.verdicts.lock().by_place[self.place]",
+            "self.ack.results.lock().by_index[self.index]",
             "Some(ErrorCode::NONE)",
         ),
     ]
@@ -228,7 +228,7 @@ bugs! {
     /// After a leader lost its leadership and got it back, a batch still waits for its commit. The log may have other
     /// records at its offsets by then.
     AckAfterResignation = "ack-after-resignation" [
-        before("broker/src/replica/acks.rs", "self.settle(i64::MAX, error);", "return;"),
+        before("broker/src/replica/acks.rs", "self.complete(i64::MAX, error);", "return;"),
     ]
 
     /// A follower that searches for its position in the log must wait for the high watermark. The high watermark may
@@ -284,10 +284,10 @@ bugs! {
 
     /// In ZooKeeper mode, a controller does not repeat a control request whose connection has ended.
     ControlRequestForgotten = "control-request-forgotten" [
-        instead(
+        insert(
             "controller/src/zookeeper/control_requests.rs",
-            "self.warn(&error)",
-            "self.warn(&error); self.queue.requests.pop_front();",
+            "Err(error) => self.warn(&error),",
+            "Err(error) if BUG => { self.warn(&error); self.queue.requests.pop_front(); }",
         ),
         insert("controller/src/zookeeper/control_requests/queue.rs", "requests: VecDeque<", "pub(crate)"),
     ]
@@ -356,7 +356,7 @@ bugs! {
         insert(
             "crates/coordinator/src/transaction/shard.rs",
             "self.await_commit(appended, Change::To(id.clone(), next)",
-            "let answer = if BUG { cx.responses.extend(answer); None } else { answer };",
+            "let response = if BUG { cx.responses.extend(response); None } else { response };",
         ),
     ]
 
@@ -364,7 +364,7 @@ bugs! {
     StaleOrderFinishes = "stale-order-finishes" [
         instead(
             "crates/coordinator/src/transaction/shard.rs",
-            "self.orders.get(&order.id) == Some(&order.number)",
+            "self.pending_markers.get(&markers.id) == Some(&markers.number)",
             "true",
         ),
     ]
