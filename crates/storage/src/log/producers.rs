@@ -357,9 +357,9 @@ impl Log {
     }
 
     /// First offset of the earliest transaction that is still open, or whose marker is not yet below the high
-    /// watermark.
+    /// watermark. If DeleteRecords has removed that offset, this is the log start offset, as in Kafka.
     pub fn first_unstable_offset(&self) -> Option<i64> {
-        self.producers.states.first_unstable_offset()
+        self.producers.states.first_unstable_offset().map(|first| first.max(self.log_start_offset))
     }
 
     /// The producer state, for DescribeProducers and transaction verification.

@@ -162,6 +162,21 @@ fn last_stable_offset_and_aborted_transactions_survive_recovery_and_truncation()
 }
 
 #[test]
+fn last_stable_offset_is_never_below_the_log_start() {
+    let temp = super::temp_dir();
+    let (mut log, _) = open(&temp.path().join("t-0"), &small(), OpenArgs::new_log(NOW));
+    for sequence in [0, 2] {
+        log.append_as_leader(&mut sequenced(sequence, true), LEADER).unwrap();
+    }
+    log.set_high_watermark(4);
+    assert_eq!(log.last_stable_offset(), 0);
+
+    log.advance_log_start(3);
+
+    assert_eq!(log.last_stable_offset(), 3);
+}
+
+#[test]
 fn aborted_transactions_are_rebuilt_from_the_log_after_all_index_files_are_deleted() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
