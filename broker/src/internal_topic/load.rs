@@ -112,18 +112,18 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
     let mut next = partition.lock_unless_offline().map_or(0, |state| state.log.log_start_offset());
     std::iter::from_fn(move || {
         let slice = {
-            // End the iteration if the log is blocked in a directory that has failed.
-            let state = partition.lock_unless_offline().ok()?;
+            // A failed directory must fail the load. Ending the iteration would pass off a part of the log as all of it.
+            let Ok(state) = partition.lock_unless_offline() else {
+                let error = std::io::Error::other("the log directory is offline");
+                return Some(Err(read_error(partition, error)));
+            };
             partition.read(&state, next, PIECE_BYTES, ReadBound::LogEnd, true)
         };
 
         // Read the bytes after the partition's lock has been released.
         let piece = match slice {
             Ok(slice) if slice.len == 0 => return None,
-            Ok(slice) => slice.read().map_err(|source| {
-                let path = TopicPartition::to_string(&partition.name).into();
-                ReadError::Io(storage::StorageError { operation: "read", path, source })
-            }),
+            Ok(slice) => slice.read().map_err(|source| read_error(partition, source)),
             Err(error) => return Some(Err(error)),
         };
 
@@ -141,6 +141,11 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
             Ok(bytes)
         }))
     })
+}
+
+fn read_error(partition: &Partition, source: std::io::Error) -> ReadError {
+    let path = TopicPartition::to_string(&partition.name).into();
+    ReadError::Io(storage::StorageError { operation: "read", path, source })
 }
 
 /// The length of the whole batches at the start of `bytes`. Sets `next` to the offset after them.
