@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Everything here is a pure function, or a state machine whose inputs are bytes and the current time. The `net` crate does
-//! the IO and the waiting. Passwords, tokens and private keys never appear in `Debug` output or in errors.
+//! the IO and the waiting. Secrets never appear in `Debug` output or in errors.
 
 pub mod certificate_name;
 mod der;

@@ -85,7 +85,6 @@ fn escaped(name: &str) -> String {
 }
 
 /// The server's state after the first round trip.
-#[derive(Debug)]
 pub(super) struct ServerExchange {
     mechanism: ScramMechanism,
     /// The identity that the client gets if it proves that it knows the password.
@@ -97,6 +96,13 @@ pub(super) struct ServerExchange {
     client_nonce: String,
     /// The first messages of the client and the server. The signatures cover them, followed by the client's final message.
     signed: String,
+}
+
+/// Leaves out the keys.
+impl std::fmt::Debug for ServerExchange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ServerExchange").field("mechanism", &self.mechanism).finish_non_exhaustive()
+    }
 }
 
 impl ServerExchange {
