@@ -573,6 +573,10 @@ impl<S: MetadataStore> Controller<S> {
         while let Some(pending) = active.pending.pop_front_if(|pending| pending.last_offset < high_watermark)
         {
             if let Some(last) = pending.deltas.last() {
+                debug_assert!(
+                    last.after().next_offset() <= high_watermark,
+                    "only committed metadata is published"
+                );
                 self.committed = Loader::new(last.after().clone());
             }
 

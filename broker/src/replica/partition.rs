@@ -8,7 +8,10 @@
 //! - Only a leader appends for clients.
 //! - A leader advances its high watermark only while the ISR has at least `min.insync.replicas` members
 //!   (KIP-966).
-//! - A leader's high watermark never passes records that are waiting for an fsync ([`syncing`]).
+//! - A leader never advances its high watermark past records that are waiting for an fsync ([`syncing`]).
+//!
+//! Debug builds, and so the simulation, check the offsets after each append, truncation and change of role
+//! ([`Partition::debug_check_offsets`]). A failed disk operation can break them, but also takes the replica offline.
 
 mod activity;
 mod following;
@@ -427,6 +430,7 @@ impl Partition {
 
         // A smaller ISR may allow the high watermark to advance.
         self.try_commit(state);
+        self.debug_check_offsets(state);
         if new_epoch != NewEpoch::None || applied != Applied::Unchanged {
             self.waiters.wake_all();
         }
@@ -560,6 +564,7 @@ impl Partition {
         by: impl Into<ProducerArgs>,
         now_ms: i64,
     ) -> Result<AppendInfo, AppendError> {
+        debug_assert!(state.is_leader(), "{}: only a leader appends for clients", self.name);
         let ProducerArgs { origin, guard } = by.into();
         let args = AppendArgs { leader_epoch: state.leader_epoch, now_ms, origin, guard };
         let is_marker = origin != AppendOrigin::Client
@@ -602,6 +607,8 @@ impl Partition {
         self.traffic.add_locked(Flow::BytesIn, info.bytes as u64);
         let messages = info.last_offset - info.first_offset + 1;
         self.traffic.add_locked(Flow::MessagesIn, messages.cast_unsigned());
+
+        self.debug_check_offsets(state);
         Ok(info)
     }
 
@@ -702,6 +709,19 @@ impl Partition {
             last_stable: state.log.first_unstable_offset().map_or(high_watermark, |o| o.min(high_watermark)),
             high_watermark,
             log_end: state.log.log_end_offset(),
+        }
+    }
+
+    /// Asserts the invariants of the offsets, in debug builds.
+    fn debug_check_offsets(&self, state: &PartitionState) {
+        if cfg!(debug_assertions) && !self.is_offline() {
+            let offsets @ Offsets { log_start, last_stable, high_watermark, log_end } = self.offsets(state);
+            debug_assert!(
+                [log_start, last_stable, high_watermark, log_end].is_sorted(),
+                "{}: {offsets:?}",
+                self.name
+            );
+            debug_assert_eq!(self.log_end_offset(), log_end, "{}: the copy of the log end", self.name);
         }
     }
 

@@ -159,6 +159,10 @@ impl<S: MetadataStore> Controller<S> {
         // Queue the records and the response until they are committed. Even a response without records of its own must
         // wait, because it may be based on earlier records that are not committed yet.
         if wrote || outgoing.is_some() {
+            debug_assert!(
+                active.pending.back().is_none_or(|previous| previous.last_offset <= last_offset),
+                "decisions must be committed in the order in which they were made"
+            );
             let deltas = active.tip.publish();
             active.pending.push_back(Pending {
                 last_offset,

@@ -241,6 +241,7 @@ impl<L: Log> Node<L> {
             return Vec::new();
         }
         self.now_ms = self.now_ms.max(now_ms);
+        let before = (self.epoch, self.voted, self.high_watermark);
 
         // Check the quorum before handling the input. If the process was suspended for too long, there may be a new
         // leader, and a stale message must not extend this node's leadership.
@@ -252,8 +253,24 @@ impl<L: Log> Node<L> {
         if let Err(fault) = done {
             self.stopped = true;
             self.effects.push(Effect::Fault(fault));
+        } else {
+            self.debug_check_step(before);
         }
         std::mem::take(&mut self.effects)
+    }
+
+    /// Asserts the invariants in debug builds. The arguments are the values from before the step.
+    fn debug_check_step(&self, (epoch, voted, high_watermark): (i32, Option<ReplicaKey>, Option<i64>)) {
+        debug_assert!(self.epoch >= epoch, "the epoch went back from {epoch} to {}", self.epoch);
+        debug_assert!(
+            self.epoch > epoch || voted.is_none() || self.voted == voted,
+            "two votes in epoch {epoch}"
+        );
+        debug_assert!(self.high_watermark >= high_watermark, "the high watermark went back");
+        debug_assert!(
+            self.high_watermark <= Some(self.log.log_end_offset()),
+            "committed records are missing"
+        );
     }
 
     /// The time when the next [`Input::Tick`] is due, on the clock of `now_ms`; `None` if no timer is set.

@@ -7,7 +7,10 @@
 //!
 //! Each feature is a module with its own types, [`Cluster`] methods and routes. The same types parse the requests and generate the OpenAPI document.
 //!
-//! Invariants: when a call returns, its change has taken effect on every running broker. Nothing in a request is ignored. The control API has its own runtime, so it keeps working while a node hangs or is frozen.
+//! Invariants:
+//! - When a call returns, its change has taken effect on every running broker that is connected and not fenced.
+//! - Nothing in a request is ignored silently. An unknown field is an error. A duplicate key, or a body on a route that takes none, logs a warning.
+//! - The control API has its own runtime, so it keeps working while a node hangs or is frozen.
 
 mod cluster;
 mod duration;

@@ -220,6 +220,14 @@ impl Log {
         self.segments.get(at + 1).map_or(self.log_end_offset, Segment::base_offset)
     }
 
+    /// Asserts the invariants of the offsets and segments, in debug builds.
+    fn debug_check(&self) {
+        let offsets = [self.log_start_offset, self.high_watermark, self.log_end_offset];
+        debug_assert!(offsets.is_sorted(), "log start, high watermark and log end: {offsets:?}");
+        debug_assert!(self.recovery_point <= self.log_end_offset, "only existing records can be synced");
+        debug_assert!(self.segments.is_sorted_by(|a, b| a.base_offset() < b.base_offset()));
+    }
+
     fn active(&self) -> &Segment {
         self.segments.last().expect("a log has a segment from open to close")
     }

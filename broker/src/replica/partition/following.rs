@@ -113,6 +113,8 @@ impl Partition {
             let forget = || state.log.forget_producers_below_start();
             self.shared.stall_detector.write_inside(self.log_dir(), forget)?;
         }
+
+        self.debug_check_offsets(state);
         Ok(appended)
     }
 
@@ -175,6 +177,7 @@ impl Partition {
         // Clamp the high watermark to the truncated log, and make the waiting fetches check their offsets again.
         self.high_watermark.store(state.log.set_high_watermark(self.high_watermark()), Ordering::Release);
         self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
+        self.debug_check_offsets(state);
         self.waiters.wake_all();
         Ok(deleted_files)
     }

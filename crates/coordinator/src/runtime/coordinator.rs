@@ -377,6 +377,10 @@ impl<S: Shard> Coordinator<S> {
         if let CellState::Active { shard, .. } = state {
             shard.unload(ErrorCode::NOT_COORDINATOR, &mut responses);
         }
+        debug_assert!(
+            inner.waiting.keys().all(|parked| responses.iter().any(|(token, _)| token == parked)),
+            "every parked request gets a response"
+        );
         self.release(&cell, inner, responses);
     }
 
@@ -473,7 +477,8 @@ impl<S: Shard> Coordinator<S> {
         // the response to it.
         let receiver = parked.map(|token| {
             let (sender, receiver) = oneshot::channel();
-            inner.waiting.insert(token, sender);
+            let previous = inner.waiting.insert(token, sender);
+            debug_assert!(previous.is_none(), "each parked request needs its own token");
             changes::notify();
             receiver
         });

@@ -226,6 +226,7 @@ impl Log {
         active.append(config, records, summary.max_timestamp)?;
         self.log_end_offset = summary.last_offset + 1;
         self.appended_ms = now_ms;
+        self.debug_check();
 
         Ok(AppendInfo {
             first_offset: summary.first_offset,

@@ -123,6 +123,7 @@ impl Log {
         self.high_watermark = self.high_watermark.clamp(self.log_start_offset, end);
         self.recovery_point = self.recovery_point.min(end);
         self.clean_offset = self.clean_offset.min(end);
+        self.debug_check();
 
         self.truncate_epochs_from(end)?;
         self.truncate_producers()?;
@@ -179,6 +180,7 @@ impl Log {
         let is_higher = offset > self.log_start_offset;
         if is_higher {
             self.log_start_offset = offset;
+            self.debug_check();
         }
         is_higher
     }
