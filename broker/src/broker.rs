@@ -295,7 +295,7 @@ impl Broker {
             tasks.serving.stop(STOP_GRACE).await;
             tasks.background.stop(STOP_GRACE).await;
             let epoch = tasks.lifecycle.get().map(|lifecycle| lifecycle.epoch());
-            tokio::task::block_in_place(|| match epoch {
+            net::tasks::run_blocking(|| match epoch {
                 Some(epoch) if metadata.applied_offset() >= 0 => close_logs(&replicas, epoch),
                 Some(epoch) => update_shutdown_markers(&replicas, epoch),
                 None => {}
@@ -365,11 +365,11 @@ impl Broker {
             bound.open()?;
             serve(&ctx, Some(bound), &serving);
             catch_up(&ctx, &mut *node.metadata, backlog, 0).await?;
-            tokio::task::block_in_place(|| ctx.replicas.mark_moved_as_strays(&ctx.metadata.image()));
+            net::tasks::run_blocking(|| ctx.replicas.mark_moved_as_strays(&ctx.metadata.image()));
             None
         } else {
             catch_up(&ctx, &mut *node.metadata, backlog, lifecycle.registered_at()).await?;
-            tokio::task::block_in_place(|| ctx.replicas.mark_strays());
+            net::tasks::run_blocking(|| ctx.replicas.mark_strays());
 
             // Open the ports now. The next heartbeat unfences this broker, and other nodes may learn of that and
             // connect before this broker has seen the change.
@@ -382,7 +382,7 @@ impl Broker {
         probe.enter(Stage::Unfencing);
         lifecycle.unfenced().await;
         if ctx.replicas.is_metadata_restored {
-            tokio::task::block_in_place(|| ctx.replicas.end_restore());
+            net::tasks::run_blocking(|| ctx.replicas.end_restore());
         }
 
         // In the background, make sure that producer ids which are already in use are not allocated again.
@@ -472,7 +472,7 @@ impl Broker {
         self.ctx.loader.stop(STOP_GRACE).await;
         self.background.stop(STOP_GRACE).await;
         let epoch = self.lifecycle.epoch();
-        tokio::task::block_in_place(|| close_logs(&self.ctx.replicas, epoch));
+        net::tasks::run_blocking(|| close_logs(&self.ctx.replicas, epoch));
         self.watching.stop(STOP_GRACE).await;
     }
 }
@@ -504,7 +504,7 @@ async fn open(
     node: &mut NodeServices,
 ) -> Result<OpenedLogs, StartError> {
     let zk_metadata = node.zk_metadata.as_ref();
-    let dirs: Vec<_> = tokio::task::block_in_place(|| {
+    let dirs: Vec<_> = net::tasks::run_blocking(|| {
         let reserved_space = config.log_dirs.reserved_space;
         dirs.into_iter()
             .map(|locked| DirState::new(locked.dir, locked.id).with_reserve(reserved_space))
@@ -513,7 +513,7 @@ async fn open(
 
     let settings_source = Arc::new(SettingsSource::new(config));
     let log_config = settings_source.default_topic().log;
-    let mut loaded = tokio::task::block_in_place(|| load_logs(&dirs, &log_config, zk_metadata.is_none()));
+    let mut loaded = net::tasks::run_blocking(|| load_logs(&dirs, &log_config, zk_metadata.is_none()));
 
     // With very many logs, `load_logs` leaves some unopened. Read the metadata to find out which of those
     // must be opened before the broker registers, such as the logs of replicated partitions, and open them.
@@ -522,7 +522,7 @@ async fn open(
         let reading = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
         backlog = reading.await.ok_or(StartError::Cancelled)?;
         let image = backlog.image().cloned().unwrap_or_else(MetadataImage::empty);
-        tokio::task::block_in_place(|| loaded.open_urgent(&dirs, &log_config, &image, config.node_id));
+        net::tasks::run_blocking(|| loaded.open_urgent(&dirs, &log_config, &image, config.node_id));
     }
 
     // Fail the startup if the logs cannot be used.
@@ -709,7 +709,7 @@ async fn catch_up(
 
 fn apply_backlog(ctx: &Arc<Context>, backlog: Backlog) {
     let Some(delta) = backlog.into_delta() else { return };
-    tokio::task::block_in_place(|| {
+    net::tasks::run_blocking(|| {
         // Applying metadata is the first thing that can modify the logs, so remove the clean shutdown markers
         // now.
         remove_shutdown_markers(&ctx.replicas);

@@ -235,7 +235,7 @@ impl TransactionVerifier {
         let queue = queues.entry(broker).or_insert_with(|| {
             let (queue, queued) = mpsc::unbounded_channel();
             let peer = Peer { broker, peers: self.peers.clone() };
-            tokio::spawn(peer.run(queued));
+            net::tasks::spawn(peer.run(queued));
             queue
         });
 

@@ -171,7 +171,7 @@ impl Client {
         });
 
         let open = CancellationToken::new();
-        tokio::spawn(Sender::new(shared.clone(), open.clone()).run());
+        net::tasks::spawn(Sender::new(shared.clone(), open.clone()).run());
         Ok(Producer { shared, _open: Arc::new(open.drop_guard()) })
     }
 }

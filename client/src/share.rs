@@ -157,7 +157,7 @@ impl Client {
             assigned,
             membership_failures,
             stop,
-            membership: tokio::spawn(member.run()),
+            membership: net::tasks::spawn(member.run()),
             leaders: BTreeMap::new(),
             busy: BTreeSet::new(),
             outbox,
@@ -298,7 +298,7 @@ impl ShareConsumer {
 
         if has_unknown_leader && !std::mem::replace(&mut self.is_refreshing_metadata, true) {
             let (client, topics, outbox) = (self.client.clone(), self.topics.clone(), self.outbox.clone());
-            tokio::spawn(async move {
+            net::tasks::spawn(async move {
                 if let Err(error) = client.find_leaders(&topics, Absent::Stays).await {
                     tracing::debug!("refreshing partition leaders: {error}");
                 }

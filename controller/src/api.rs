@@ -26,6 +26,7 @@ pub(crate) mod raft_voters;
 pub(crate) mod vote;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, Checked, Requester};
 use net::monotonic_ms;
@@ -148,16 +149,20 @@ macro_rules! apis {
         }
 
         /// Authorizes a request and passes it to its handler.
-        async fn answer(
-            $controller: &ControllerHandle,
-            Incoming { listener: $listener, access: $access, header: $header, body: $body }: Incoming<'_>,
-        ) -> Result<EncodedResponse, InvalidRequest> {
-            match $header.api_key {
-                $(ApiKey::$key => {
-                    apis!(@answer ($controller, $access, $header, $body) $needs($($right)*) $how($($who)+))
-                })+
-                _ => Err(invalid($header, "not served by a controller")),
-            }
+        ///
+        /// The future is boxed, so that the crates that await it do not compile all handlers again.
+        fn answer<'a>(
+            $controller: &'a ControllerHandle,
+            Incoming { listener: $listener, access: $access, header: $header, body: $body }: Incoming<'a>,
+        ) -> BoxFuture<'a, Result<EncodedResponse, InvalidRequest>> {
+            Box::pin(async move {
+                match $header.api_key {
+                    $(ApiKey::$key => {
+                        apis!(@answer ($controller, $access, $header, $body) $needs($($right)*) $how($($who)+))
+                    })+
+                    _ => Err(invalid($header, "not served by a controller")),
+                }
+            })
         }
 
         /// An error response for a request that no controller has handled.

@@ -589,7 +589,7 @@ fn announce(
         // Kafka logs this line after five seconds. Testcontainers for Rust uses that delay to change the advertised
         // address.
         let seconds = settings.leader_imbalance_check_interval_seconds;
-        tokio::spawn(async move {
+        net::tasks::spawn(async move {
             tokio::time::sleep(Duration::from_secs(5)).await;
             tracing::info!(
                 target: "kafka.controller.KafkaController",

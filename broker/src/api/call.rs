@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll, Waker};
 
@@ -273,7 +274,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         let Call { ctx, client, responder, .. } = self.call;
         match self.request {
             Ok((request, Checked::Allowed)) => {
-                responder.respond_when_ready(handler(&ctx, client, request), codes, out)
+                responder.respond_when_ready(Box::pin(handler(&ctx, client, request)), codes, out)
             }
             Ok((request, Checked::Partly(complete))) => {
                 let response = handler(&ctx, client, request);
@@ -282,7 +283,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
                     complete(&mut response);
                     response
                 };
-                responder.respond_when_ready(completed, codes, out)
+                responder.respond_when_ready(Box::pin(completed), codes, out)
             }
             Ok((_, Checked::Rejected(response))) => responder.respond(&response, codes, out),
             Err(reason) => RequestOutcome::Close(reason),
@@ -425,12 +426,12 @@ impl Responder {
 
     /// Polls the response future once, and writes the response if it is ready, as most are. Otherwise the
     /// request is parked.
-    fn respond_when_ready<R, F>(self, response: F, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome
-    where
-        R: Encodable + 'static,
-        F: Future<Output = R> + Send + 'static,
-    {
-        let mut response = Box::pin(response);
+    fn respond_when_ready<R: Encodable + 'static>(
+        self,
+        mut response: Pin<Box<dyn Future<Output = R> + Send>>,
+        codes: CodesOf<R>,
+        out: &mut Outbox,
+    ) -> RequestOutcome {
         // A no-op waker is enough: if the future is pending, the connection polls it again with a real waker.
         match response.as_mut().poll(&mut task::Context::from_waker(Waker::noop())) {
             Poll::Ready(response) => self.respond(&response, codes, out),

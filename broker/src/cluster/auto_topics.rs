@@ -184,7 +184,7 @@ impl AutoTopics {
                 Some((requester, client_id)) => (Origin::BrokerFor(requester.clone()), client_id.to_owned()),
                 None => (Origin::Broker, self.node_id.to_string()),
             };
-            tokio::spawn(async move { task.run(origin, &client_id).await });
+            net::tasks::spawn(async move { task.run(origin, &client_id).await });
             creations.push(creation);
         }
         creations

@@ -120,7 +120,7 @@ impl ProducerIds {
         let request_done = CancellationToken::new();
         block.request_done = Some(request_done.clone());
         let (ids, ended) = (self.clone(), request_done.clone().drop_guard());
-        tokio::spawn(async move {
+        net::tasks::spawn(async move {
             while let Some((next, end)) = ids.allocate().await {
                 let mut block = ids.block.lock();
                 (block.next, block.end) = (next, end);

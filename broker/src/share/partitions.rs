@@ -506,7 +506,7 @@ impl SharePartitions {
         }
 
         let (this, group) = (self.clone(), member.group.clone());
-        tokio::spawn(async move {
+        net::tasks::spawn(async move {
             for write in writes {
                 // If a write fails, its records are delivered again later.
                 let _ = write.await;
@@ -540,7 +540,7 @@ impl SharePartitions {
         write: Write,
     ) -> tokio::task::JoinHandle<Result<(), ErrorCode>> {
         let this = self.clone();
-        tokio::spawn(async move {
+        net::tasks::spawn(async move {
             // A request that only renews locks has no state change to persist.
             let written =
                 if write.batches.is_empty() { Ok(()) } else { this.persist(&partition, &write).await };
@@ -563,7 +563,7 @@ impl SharePartitions {
     fn archive_later(self: &Arc<Self>, partition: &Arc<SharePartition>, batches: &[StateBatch]) {
         if batches.iter().any(|batch| batch.delivery_state == ARCHIVING) {
             let (this, partition) = (self.clone(), partition.clone());
-            tokio::spawn(async move { this.archive(&partition).await });
+            net::tasks::spawn(async move { this.archive(&partition).await });
         }
     }
 
@@ -609,7 +609,7 @@ impl SharePartitions {
     /// Persists, in the background, a change that has already taken effect in memory.
     fn persist_later(self: &Arc<Self>, partition: Arc<SharePartition>, write: Write) {
         let this = self.clone();
-        tokio::spawn(async move { this.persist(&partition, &write).await });
+        net::tasks::spawn(async move { this.persist(&partition, &write).await });
     }
 
     /// Writes a state change to the share coordinator.

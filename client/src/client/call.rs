@@ -168,7 +168,7 @@ impl Exchange {
             // Await the response in a separate task, so that the request timeout fires even if the caller is
             // cancelled. Otherwise the connection to an unresponsive node would stay open, and every later call
             // would choose that node.
-            let body = match tokio::spawn(response).await.unwrap_or(Err(ClientError::Disconnected)) {
+            let body = match net::tasks::spawn(response).await.unwrap_or(Err(ClientError::Disconnected)) {
                 Ok(body) => body,
                 Err(error) => {
                     let error = failed(error);

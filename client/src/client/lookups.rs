@@ -135,7 +135,7 @@ impl Client {
                 if must_start {
                     let client =
                         Client { connections: self.shared.connections.clone(), pinned: None, ..self.clone() };
-                    tokio::spawn(Task { client, number }.run());
+                    net::tasks::spawn(Task { client, number }.run());
                 }
 
                 // Wait for as long as the task runs.

@@ -68,7 +68,7 @@ async fn start_fetchers(
     mut new: mpsc::UnboundedReceiver<mpsc::UnboundedReceiver<FetchJob>>,
 ) {
     while let Some(requests) = new.recv().await {
-        tokio::spawn(Fetcher::new(shared.clone()).run(requests, ended.clone()));
+        net::tasks::spawn(Fetcher::new(shared.clone()).run(requests, ended.clone()));
     }
 }
 

@@ -63,7 +63,7 @@ impl Leader {
             session: session.clone(),
             events: events.clone(),
         };
-        Self { session, node: sender, task: tokio::spawn(task.run(updates)) }
+        Self { session, node: sender, task: net::tasks::spawn(task.run(updates)) }
     }
 
     /// Asks the task to fetch these partitions. The task reports the result with one [`Event::Fetched`].

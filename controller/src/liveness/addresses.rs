@@ -126,7 +126,7 @@ impl AddressLearner {
 
         for process in registered {
             self.tasks.entry(process.id).or_insert_with(|| {
-                let task = tokio::spawn(keep_learning(known.clone(), process.clone()));
+                let task = net::tasks::spawn(keep_learning(known.clone(), process.clone()));
                 (process, AbortOnDropHandle::new(task))
             });
         }

@@ -210,7 +210,7 @@ impl ZooKeeperStore {
         let keeper =
             Keeper::new(candidate.broker_id, command_receiver, reporter, monotonic_ms().unsigned_abs());
         let store = Self::new(settings, entropy, commands, keeper_events);
-        tokio::spawn(keeper.run(candidate, store.stop.clone()));
+        net::tasks::spawn(keeper.run(candidate, store.stop.clone()));
         store
     }
 

@@ -328,7 +328,7 @@ impl ZkBroker {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.shared.tasks.lock().push(AbortOnDropHandle::new(tokio::spawn(task)));
+        self.shared.tasks.lock().push(AbortOnDropHandle::new(net::tasks::spawn(task)));
     }
 
     /// Tracks the connection state for metrics. When a client ends, replaces it with one that resumes the session or

@@ -122,7 +122,7 @@ async fn run_senders(brokers: &Arc<Brokers>, epoch: i32) {
                     link: None,
                     warned: LogPause::default(),
                 };
-                AbortOnDropHandle::new(tokio::spawn(sender.run()))
+                AbortOnDropHandle::new(net::tasks::spawn(sender.run()))
             });
         }
     }
@@ -273,7 +273,7 @@ impl BrokerSender {
         if backoff.is_zero() {
             return forward();
         }
-        tokio::spawn(async move {
+        net::tasks::spawn(async move {
             tokio::time::sleep(backoff).await;
             forward();
         });

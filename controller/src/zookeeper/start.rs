@@ -147,7 +147,7 @@ impl Joining {
         let broker_epoch = member.epoch();
         let entropy = entropy()?;
         let work = async move {
-            let _senders = AbortOnDropHandle::new(tokio::spawn(control_requests::run(brokers)));
+            let _senders = AbortOnDropHandle::new(net::tasks::spawn(control_requests::run(brokers)));
             setup.rules.reset_epochs.wait_for_all_brokers(broker_epoch).await;
             run(setup, ZooKeeperStore::start(settings, entropy)).await
         };

@@ -64,7 +64,7 @@ pub async fn serve(
                             tracing::debug!("The HTTP connection from {peer} failed: {error}")
                         });
                     });
-                tokio::spawn(net::tasks::contained(served));
+                net::tasks::spawn(net::tasks::contained(served));
             }
             Err(error) => {
                 tracing::warn!("Cannot accept a connection: {error}");
@@ -122,5 +122,5 @@ pub async fn read_body(
 
 /// Reads the body of a refused request. Many clients read the response only when they have sent everything.
 pub fn discard(mut body: Incoming) {
-    tokio::spawn(timeout(BODY_TIMEOUT, async move { while let Some(Ok(_)) = body.frame().await {} }));
+    net::tasks::spawn(timeout(BODY_TIMEOUT, async move { while let Some(Ok(_)) = body.frame().await {} }));
 }

@@ -87,7 +87,7 @@ pub(crate) async fn serve(cluster: Arc<Cluster>, mut connections: mpsc::Receiver
             continue;
         };
         let connection = Connection { cluster: cluster.clone(), is_local, entry };
-        tokio::spawn(net::tasks::contained(async move {
+        net::tasks::spawn(net::tasks::contained(async move {
             connection.entry.lost.run_until_cancelled(serve_connection(&connection)).await;
         }));
     }
@@ -135,7 +135,7 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
     // Discard any unread part of the body, so that a client that is still sending gets to read the response.
     if !body.is_end_stream() {
         let discard = async move { while let Some(Ok(_)) = body.frame().await {} };
-        tokio::spawn(tokio::time::timeout(DISCARD_TIMEOUT, discard));
+        net::tasks::spawn(tokio::time::timeout(DISCARD_TIMEOUT, discard));
     }
 
     response.map(|bytes| lease.attach(bytes))
@@ -318,7 +318,7 @@ async fn handle_control_api(
     let result;
     if is_write && !route.path.ends_with("/expect") {
         // A write runs in its own task, so that it completes even if the client disconnects.
-        let task = tokio::spawn(net::tasks::contained(async move {
+        let task = net::tasks::spawn(net::tasks::contained(async move {
             let _under_way = under_way;
             (work.await, [received, parsed])
         }));

@@ -123,7 +123,7 @@ impl Client {
         let session = connection.session.clone();
         let shares_zxids = Arc::default();
         let task = SessionTask::new(Arc::clone(&servers), receiver, sender, Arc::clone(&shares_zxids));
-        tokio::spawn(task.run(connection));
+        net::tasks::spawn(task.run(connection));
         Self { calls, state, servers, session, shares_zxids }
     }
 

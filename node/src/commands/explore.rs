@@ -12,7 +12,7 @@ static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 pub(crate) fn run(options: explore::Options) -> ExitCode {
     let explored = async {
         let mut signals = Signals::new()?;
-        tokio::spawn(async move {
+        net::tasks::spawn(async move {
             signals.next().await;
             IS_INTERRUPTED.store(true, Ordering::Relaxed);
         });

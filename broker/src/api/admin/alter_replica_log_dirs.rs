@@ -12,7 +12,7 @@ use protocol::messages::alter_replica_log_dirs_response::{
 };
 use protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
-use tokio::task::block_in_place;
+use net::tasks::run_blocking;
 
 use crate::replica::manager::ReplicaManager;
 
@@ -31,7 +31,7 @@ pub(crate) fn handle(
         for topic in &dir.topics {
             // Starting a move creates files, which must not block the other tasks of this worker.
             let partitions = topic.partitions.iter().map(|partition| {
-                let result = block_in_place(|| assign_dir(replicas, &dir.path, &topic.name, *partition));
+                let result = run_blocking(|| assign_dir(replicas, &dir.path, &topic.name, *partition));
                 AlterReplicaLogDirPartitionResult::default()
                     .with_partition_index(*partition)
                     .with_error_code(result.err().unwrap_or(ErrorCode::NONE).code())

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use net::tasks::run_blocking;
 use protocol::ErrorCode;
 use protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use tokio::task::block_in_place;
 use tokio::time::Instant;
 
 use crate::metadata_cache::{MetadataCache, is_internal};
@@ -53,7 +53,7 @@ pub(crate) async fn handle(
         Deletion::Done(_) => None,
     };
     let log_dirs = deletions.iter().filter_map(log_dir).collect();
-    let unpersisted_dirs = block_in_place(|| replicas.persist_log_starts(&log_dirs));
+    let unpersisted_dirs = run_blocking(|| replicas.persist_log_starts(&log_dirs));
     for deletion in &mut deletions {
         if log_dir(deletion).is_some_and(|at| unpersisted_dirs.contains(&at)) {
             // The offset is not on disk, so a crash could bring the records back. This error makes the client retry.

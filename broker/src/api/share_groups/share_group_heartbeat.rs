@@ -66,8 +66,14 @@ pub(crate) fn handle(
                 // New partitions cannot be assigned until they have state. Initialize it in a separate task, which
                 // continues after a timeout, so that a later heartbeat gets the partitions.
                 let group: Arc<str> = request.group_id.as_str().into();
-                let begun =
-                    tokio::spawn(initialize_states(groups.clone(), shares, group, epoch, initialize, added));
+                let begun = net::tasks::spawn(initialize_states(
+                    groups.clone(),
+                    shares,
+                    group,
+                    epoch,
+                    initialize,
+                    added,
+                ));
                 let max_wait = STATE_INIT_TIMEOUT.min(millis(response.heartbeat_interval_ms.into()) / 4);
                 if timeout(max_wait, begun).await.is_err() {
                     return response;

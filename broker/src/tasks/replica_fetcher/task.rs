@@ -8,13 +8,13 @@ use std::task::Poll;
 
 use net::client::{ClientError, ClientLimits, Connection};
 use net::monotonic_ms;
+use net::tasks::run_blocking;
 use protocol::ErrorCode;
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::{BrokerId, FetchResponse, ListOffsetsRequest, TopicName};
 use protocol::versions::ApiKey;
 use storage::TopicPartition;
 use tokio::sync::mpsc;
-use tokio::task::block_in_place;
 
 use super::fetcher::{Action, Fetcher, Input};
 use super::oversized;
@@ -74,7 +74,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
             }
             (Some(Action::Fetch(_) | Action::ListOffsets { .. }), None) => Err(ClientError::Disconnected),
             (Some(Action::PersistLogStarts(log_dirs)), _) => {
-                let mut unwritten = block_in_place(|| ctx.replicas.persist_log_starts(&log_dirs));
+                let mut unwritten = run_blocking(|| ctx.replicas.persist_log_starts(&log_dirs));
                 unwritten.retain(|at| !ctx.replicas.dirs()[*at].is_offline());
                 Ok(Input::LogStartsPersisted(unwritten))
             }

@@ -194,7 +194,7 @@ impl GroupCoordinator {
         let this = self.clone();
         let id = group_id.to_owned();
         let metadata = self.shared.cluster.topics.metadata();
-        tokio::spawn(async move {
+        net::tasks::spawn(async move {
             let may_describe =
                 move |topic: &str| access.may_also(Operation::Describe, Resource::topic(topic));
             let found = blocking(move || look_up(&patterns, &metadata, may_describe)).await;

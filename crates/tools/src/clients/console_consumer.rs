@@ -172,7 +172,7 @@ impl Task {
                 subscribe_matching(&self.client, &mut consumer, text, filter, self.with_internal).await?
             }
             Reads::From(partition, start) => {
-                tokio::spawn(warn_if_unavailable(self.client.clone(), partition.clone()));
+                net::tasks::spawn(warn_if_unavailable(self.client.clone(), partition.clone()));
                 consumer.assign([partition.clone()]);
                 match start {
                     StartOffset::At(at) => consumer.seek_to(partition.clone(), *at)?,

@@ -105,7 +105,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
         ));
     }
     let (sender, results) = mpsc::unbounded_channel();
-    let counting = tokio::spawn(count_results(results, Progress::new(count), warmup, interval));
+    let counting = net::tasks::spawn(count_results(results, Progress::new(count), warmup, interval));
     let start = Instant::now();
     for number in 0..count {
         let (key, payload) = (keys.next(number), payloads.next(number));

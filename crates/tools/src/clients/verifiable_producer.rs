@@ -61,7 +61,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let task = Task::new(arguments).map_err(Exit::failing_help)?;
     let start = Instant::now();
     let (results, sent) = mpsc::channel(MAX_PENDING_RECORDS);
-    let telling = tokio::spawn(print_results(sent));
+    let telling = net::tasks::spawn(print_results(sent));
     let mut count = 0;
     let code = tokio::select! {
         () = task.send(&results, &mut count) => 0,

@@ -84,7 +84,7 @@ impl Subscriber for Retries {
         let mut failure = Failure::default();
         event.record(&mut failure);
         if self.is_due(&failure, Instant::now()) {
-            tokio::spawn(failure.report());
+            net::tasks::spawn(failure.report());
         }
     }
 

@@ -191,7 +191,7 @@ impl Session {
     async fn watch(&mut self, path: &str, kind: Watch, print: impl Future<Output = ()> + Send + 'static) {
         // The watch that this one replaces may have an event to print.
         yield_now().await;
-        self.watches.insert((path.to_owned(), kind), AbortOnDropHandle::new(tokio::spawn(print)));
+        self.watches.insert((path.to_owned(), kind), AbortOnDropHandle::new(net::tasks::spawn(print)));
     }
 }
 

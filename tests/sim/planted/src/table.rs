@@ -167,7 +167,7 @@ bugs! {
     TruncateToHighWatermark = "truncate-to-high-watermark" [
         before(
             "broker/src/replica/partition.rs",
-            "self.try_commit(state); if new_epoch",
+            "self.try_commit(state); self.debug_check_offsets(state);",
             "if matches!(applied, Applied::Follows | Applied::Resigned) { self.truncate(state, \
              Truncation::To(self.high_watermark()))?.remove().ok(); }",
         ),
