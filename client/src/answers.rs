@@ -18,11 +18,11 @@ pub trait Ask: Request + Clone {
 }
 
 macro_rules! responses {
-    ($($request:ty, $(up to $max:expr,)? |$answer:ident| $codes:expr;)+) => {
+    ($($request:ty, $(up to $max:expr,)? |$response:ident| $codes:expr;)+) => {
         $(impl Ask for $request {
             $(const DEFAULT_MAX_VERSION: i16 = $max;)?
 
-            fn each_error($answer: &Self::Response, see: &mut dyn FnMut(i16)) {
+            fn each_error($response: &Self::Response, see: &mut dyn FnMut(i16)) {
                 $codes.for_each(see);
             }
         })+
@@ -33,10 +33,10 @@ macro_rules! responses {
 /// callers can pass either. By default, both are capped at the highest version that `kafka-protocol`
 /// supports.
 macro_rules! replaced {
-    ($($request:ident, |$answer:ident| $codes:expr;)+) => {
+    ($($request:ident, |$response:ident| $codes:expr;)+) => {
         responses! {$(
-            $request, up to upstream::$request::VERSIONS.max, |$answer| $codes;
-            upstream::$request, |$answer| $codes;
+            $request, up to upstream::$request::VERSIONS.max, |$response| $codes;
+            upstream::$request, |$response| $codes;
         )+}
     };
 }

@@ -99,34 +99,34 @@ macro_rules! apis {
             const NEEDS: Needs<Self> = Needs::Each($check);
         }
     };
-    (@needs $needs:ident($($right:tt)*) handler($($answer:tt)+)) => {};
+    (@needs $needs:ident($($right:tt)*) handler($($handler:tt)+)) => {};
     (@needs itself() tokens($request:ident)) => {};
-    (@answer ($controller:ident, $access:ident, $header:ident, $body:ident) $needs:ident($($right:tt)*)
+    (@respond ($controller:ident, $access:ident, $header:ident, $body:ident) $needs:ident($($right:tt)*)
         decided($request:ident)) => {
         decided::<$request>($controller, $access, $header, $body).await
     };
-    (@answer ($controller:ident, $access:ident, $header:ident, $body:ident) itself() tokens($request:ident)) => {
+    (@respond ($controller:ident, $access:ident, $header:ident, $body:ident) itself() tokens($request:ident)) => {
         delegation_tokens::change::<$request>($controller, $access, $header, $body).await
     };
-    (@answer ($controller:ident, $access:ident, $header:ident, $body:ident) cluster($right:ident)
-        handler($response:ident, $answer:expr)) => {
+    (@respond ($controller:ident, $access:ident, $header:ident, $body:ident) cluster($right:ident)
+        handler($response:ident, $handler:expr)) => {
         if authorize::may_with_cluster($access, Operation::$right) {
-            $answer
+            $handler
         } else {
             let mut response = <$response>::default();
             response.error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED.code();
             encode($header, &response)
         }
     };
-    (@answer $names:tt nothing() handler($answer:expr)) => { $answer };
-    (@answer $names:tt itself() handler($answer:expr)) => { $answer };
-    (@refuse ($header:ident, $body:ident, $error:ident) decided($request:ident)) => {
+    (@respond $names:tt nothing() handler($handler:expr)) => { $handler };
+    (@respond $names:tt itself() handler($handler:expr)) => { $handler };
+    (@reject ($header:ident, $body:ident, $error:ident) decided($request:ident)) => {
         rejection($header, $body, &$error, <$request>::into)
     };
-    (@refuse ($header:ident, $body:ident, $error:ident) tokens($request:ident)) => {
+    (@reject ($header:ident, $body:ident, $error:ident) tokens($request:ident)) => {
         rejection($header, $body, &$error, |request: $request| Attributed::by_nobody(request).into())
     };
-    (@refuse ($header:ident, $body:ident, $error:ident) handler($($answer:tt)+)) => {
+    (@reject ($header:ident, $body:ident, $error:ident) handler($($handler:tt)+)) => {
         Err(invalid($header, "no controller responded"))
     };
     (@is_enveloped enveloped) => { true };
@@ -151,14 +151,14 @@ macro_rules! apis {
         /// Authorizes a request and passes it to its handler.
         ///
         /// The future is boxed, so that the crates that await it do not compile all handlers again.
-        fn answer<'a>(
+        fn dispatch<'a>(
             $controller: &'a ControllerHandle,
             Incoming { listener: $listener, access: $access, header: $header, body: $body }: Incoming<'a>,
         ) -> BoxFuture<'a, Result<EncodedResponse, InvalidRequest>> {
             Box::pin(async move {
                 match $header.api_key {
                     $(ApiKey::$key => {
-                        apis!(@answer ($controller, $access, $header, $body) $needs($($right)*) $how($($who)+))
+                        apis!(@respond ($controller, $access, $header, $body) $needs($($right)*) $how($($who)+))
                     })+
                     _ => Err(invalid($header, "not served by a controller")),
                 }
@@ -176,7 +176,7 @@ macro_rules! apis {
         ) -> Result<EncodedResponse, InvalidRequest> {
             let error = ApiError::of(code);
             match header.api_key {
-                $(ApiKey::$key => apis!(@refuse (header, body, error) $how($($who)+)),)+
+                $(ApiKey::$key => apis!(@reject (header, body, error) $how($($who)+)),)+
                 _ => Err(invalid(header, "no controller responded")),
             }
         }
@@ -215,10 +215,10 @@ apis! {
     BEGIN_QUORUM_EPOCH, direct, cluster(ClusterAction),
         handler(
             BeginQuorumEpochResponse,
-            begin_quorum_epoch::answer(controller, listener, header, body).await
+            begin_quorum_epoch::handle(controller, listener, header, body).await
         );
     END_QUORUM_EPOCH, direct, cluster(ClusterAction),
-        handler(EndQuorumEpochResponse, end_quorum_epoch::answer(controller, listener, header, body).await);
+        handler(EndQuorumEpochResponse, end_quorum_epoch::handle(controller, listener, header, body).await);
     DESCRIBE_QUORUM, enveloped, cluster(Describe),
         handler(DescribeQuorumResponse, describe_quorum::handle(controller, header, body).await);
     ALTER_PARTITION, direct, cluster(ClusterAction), decided(AlterPartitionRequest);
@@ -264,7 +264,7 @@ impl ControllerHandle {
         // ApiVersions skips the version check. A client that sends an unsupported version still needs a response, which
         // tells it the supported versions.
         if key == ApiKey::API_VERSIONS {
-            return answer(self, Incoming { listener, access, header, body }).await;
+            return dispatch(self, Incoming { listener, access, header, body }).await;
         }
 
         if !is_taken(Listener::Controller, key, version) {
@@ -328,7 +328,7 @@ async fn checked(
         return encode(header, &response);
     }
 
-    answer(controller, incoming).await
+    dispatch(controller, incoming).await
 }
 
 fn rejection<Q>(

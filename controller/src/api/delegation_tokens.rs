@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use metadata::authorizer::Access;
 use metadata::tokens::{
-    TokenLogins, TokenRequest, describe as answer, may_create, may_use_token_apis, owner,
+    TokenLogins, TokenRequest, describe as describe_tokens, may_create, may_use_token_apis, owner,
 };
 use net::wall_ms;
 use protocol::messages::{
@@ -91,5 +91,5 @@ pub(super) fn describe(
 ) -> Result<EncodedResponse, InvalidRequest> {
     let request: DescribeDelegationTokenRequest = decode(header, body)?;
     let settings = controller.shared().tokens.as_ref().map(TokenLogins::settings);
-    encode(header, &answer((settings, &controller.image()), access, header.api_version, &request))
+    encode(header, &describe_tokens((settings, &controller.image()), access, header.api_version, &request))
 }

@@ -61,7 +61,7 @@ pub(super) async fn handle(
     let client = Requester { principal: Arc::new(principal), host };
     let access = &controller.access(client, key);
     let incoming = Incoming { listener, access, header: &inner, body: inner_body };
-    let outcome = super::answer(controller, incoming).await;
+    let outcome = super::dispatch(controller, incoming).await;
     let Ok(outcome) = outcome else { return reject(ErrorCode::UNSUPPORTED_VERSION) };
     if outcome.is_rejected {
         return reject(ErrorCode::NOT_CONTROLLER);

@@ -176,9 +176,9 @@ impl Cluster {
     pub async fn call(&self, method: &str, path: &str, body: Value) -> Result<Value> {
         // The call may delete rules, and their hits with them.
         self.ledger.refresh().await?;
-        let answer = self.api.call(method, path, body).await?;
+        let response = self.api.call(method, path, body).await?;
         self.ledger.refresh().await?;
-        Ok(answer)
+        Ok(response)
     }
 
     /// Returns the failure report: the rules and the last 50 events and requests.

@@ -50,13 +50,13 @@ impl Api {
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, method: &str, path: &str, body: Value) -> Result<T> {
-        let answer = self.bytes(method, path, body, Duration::ZERO).await?;
-        serde_json::from_slice(&answer).map_err(|why| self.unreadable(why))
+        let response = self.bytes(method, path, body, Duration::ZERO).await?;
+        serde_json::from_slice(&response).map_err(|why| self.unreadable(why))
     }
 
     /// One field of an answer.
-    pub(crate) fn field<T: DeserializeOwned>(&self, mut answer: Value, name: &str) -> Result<T> {
-        let field = answer.get_mut(name).map(Value::take).unwrap_or_default();
+    pub(crate) fn field<T: DeserializeOwned>(&self, mut response: Value, name: &str) -> Result<T> {
+        let field = response.get_mut(name).map(Value::take).unwrap_or_default();
         serde_json::from_value(field).map_err(|why| self.unreadable(why))
     }
 
@@ -66,16 +66,16 @@ impl Api {
 
     pub(crate) async fn bytes(&self, method: &str, path: &str, body: Value, wait: Duration) -> Result<Bytes> {
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
-        let answer =
+        let response =
             tokio::time::timeout(CALL_TIMEOUT.saturating_add(wait), self.ask_any(method, path, body));
-        let answer = answer.await.unwrap_or_else(|late| Err(late.into()));
-        let answer =
-            answer.map_err(|why| self.error(ErrorKind::Io, format!("{method} /v1/{path}: {why}")))?;
-        if answer.status().is_success() {
-            return Ok(answer.into_body());
+        let response = response.await.unwrap_or_else(|late| Err(late.into()));
+        let response =
+            response.map_err(|why| self.error(ErrorKind::Io, format!("{method} /v1/{path}: {why}")))?;
+        if response.status().is_success() {
+            return Ok(response.into_body());
         }
-        let problem: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
-        let (status, detail) = (answer.status(), problem["detail"].as_str().unwrap_or("no reason given"));
+        let problem: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let (status, detail) = (response.status(), problem["detail"].as_str().unwrap_or("no reason given"));
         let context = problem.get("context").filter(|context| !context.is_null()).cloned().map(Box::new);
         if path == "expect" && problem["context"]["failed"].is_array() {
             let message = format!("the expectation is not met: {detail}");
@@ -96,7 +96,7 @@ impl Api {
             last = match TcpStream::connect(address).await {
                 Ok(stream) => match exchange(stream, request).await {
                     Err(why) if matches!(method, "GET" | "PUT") => format!("{address}: {why}"),
-                    answer => return answer,
+                    response => return response,
                 },
                 Err(why) => format!("{address}: {why}"),
             };
@@ -109,11 +109,11 @@ async fn exchange(stream: TcpStream, request: Request<Full<Bytes>>) -> Result<Re
     stream.set_nodelay(true)?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     // The connection ends when `sender` is dropped.
-    let answer = async move {
+    let response = async move {
         let (head, body) = sender.send_request(request).await?.into_parts();
         Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
     };
-    tokio::join!(answer, connection).0
+    tokio::join!(response, connection).0
 }
 
 /// A name as a part of a path or of a query.

@@ -129,8 +129,8 @@ impl Cluster {
         records: impl IntoIterator<Item = R>,
     ) -> Result<Vec<Position>> {
         let body = records.into_iter().map(|record| record.into().fields).collect();
-        let answer = self.api.call("POST", &format!("topics/{}/records", escaped(topic)), body).await?;
-        self.api.field(answer, "records")
+        let response = self.api.call("POST", &format!("topics/{}/records", escaped(topic)), body).await?;
+        self.api.field(response, "records")
     }
 
     /// Returns all records of a topic, excluding aborted and open transactions. Partitions are merged by timestamp.

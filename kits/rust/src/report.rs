@@ -11,7 +11,7 @@ pub(crate) async fn report(api: &Api) -> String {
     let mut lines = Vec::new();
     for (route, shown) in [("rules", usize::MAX), ("events", SHOWN), ("requests", SHOWN)] {
         lines.push(format!("---- minikafka: {route} ----"));
-        match api.get(route).await.and_then(|answer| api.field::<Vec<Value>>(answer, route)) {
+        match api.get(route).await.and_then(|response| api.field::<Vec<Value>>(response, route)) {
             Ok(all) => lines.extend(all[all.len().saturating_sub(shown)..].iter().map(line)),
             Err(error) => {
                 lines.push(error.to_string());
