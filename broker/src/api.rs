@@ -520,8 +520,8 @@ fn dispatch_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let serve = |request: Request<'_>, out: &mut Outbox| {
         api.handle(request.ctx, request.connection, request.header, request.frame, out)
     };
-    // Produce, ListOffsets and Fetch handle their old versions themselves. Any other request is translated to a
-    // newer version first.
+    // Produce, ListOffsets and Fetch handle their old versions themselves. Any other request is translated to
+    // a newer version first.
     let handle = || match key {
         ApiKey::PRODUCE | ApiKey::LIST_OFFSETS => serve(request, out),
         ApiKey::FETCH => fetch::handle_old_request(request, out),
@@ -542,7 +542,8 @@ impl Api {
         let key = header.api_key;
         let version = header.api_version;
 
-        // Validate the bytes before decoding them, and estimate how much memory the request needs while it waits.
+        // Validate the bytes before decoding them, and estimate how much memory the request needs while it
+        // waits.
         let checked = match self.handler {
             Handler::InPlace(_) => Ok(0),
             _ => guard::check(key, version, &frame[header.body_start..])

@@ -1,8 +1,9 @@
 //! Starts and stops the components of a broker.
 //!
-//! - Startup: reserve the ports, open the logs, register, apply the metadata, open the ports, wait to be unfenced,
-//!   wait briefly for the groups to load, and serve.
-//! - Shutdown: leave the cluster, stop serving, flush and close the logs, and write the clean shutdown markers.
+//! - Startup: reserve the ports, open the logs, register, apply the metadata, open the ports, wait to be
+//!   unfenced, wait briefly for the groups to load, and serve.
+//! - Shutdown: leave the cluster, stop serving, flush and close the logs, and write the clean shutdown
+//!   markers.
 //!
 //! A broker with very many logs may open most of them while it serves (`replica/manager/unopened.rs`).
 //!
@@ -108,8 +109,8 @@ pub enum StartError {
     /// A log has an intact batch that this version cannot read.
     #[error("{0}")]
     UnknownFormat(String),
-    /// A partition has a log in two directories. This occurs only in ZooKeeper mode, where the metadata does not
-    /// say which of the logs is valid.
+    /// A partition has a log in two directories. This occurs only in ZooKeeper mode, where the metadata does
+    /// not say which of the logs is valid.
     #[error(
         "Duplicate log directories for {name} are found in both {} and {}. Either one of the directories was missing \
          at an earlier start, or a failure interrupted a move between them. Delete one of the two: the newer one, \
@@ -158,8 +159,8 @@ pub struct Broker {
 }
 
 impl BoundListeners {
-    /// Reserves the port of every listener. If a port is 0, the operating system chooses one, which is written back
-    /// to `config`.
+    /// Reserves the port of every listener. If a port is 0, the operating system chooses one, which is
+    /// written back to `config`.
     pub async fn bind(config: &mut BrokerConfig) -> Result<Self, BindError> {
         let mut listeners = Vec::new();
         for listener in &config.listeners {
@@ -277,8 +278,8 @@ impl Broker {
             opened.replicas.stall_detector().faults.get_or_init(|| faults);
         }
 
-        // Run the rest of the startup, which can be cancelled at any point. It adds its tasks to `tasks`, so that they
-        // can be stopped below.
+        // Run the rest of the startup, which can be cancelled at any point. It adds its tasks to `tasks`, so
+        // that they can be stopped below.
         let metadata = opened.metadata.clone();
         let replicas = opened.replicas.clone();
         let tasks = StartedTasks::default();
@@ -328,7 +329,8 @@ impl Broker {
             &node.control,
         );
 
-        // Register with the controller. No metadata has been applied yet, so only the static configuration is used.
+        // Register with the controller. No metadata has been applied yet, so only the static configuration is
+        // used.
         let settings = settings_source.broker(&MetadataImage::empty());
         probe.enter(Stage::Registering);
         let channel = node.channel.clone();
@@ -371,8 +373,8 @@ impl Broker {
             catch_up(&ctx, &mut *node.metadata, backlog, lifecycle.registered_at()).await?;
             net::tasks::run_blocking(|| ctx.replicas.mark_strays());
 
-            // Open the ports now. The next heartbeat unfences this broker, and other nodes may learn of that and
-            // connect before this broker has seen the change.
+            // Open the ports now. The next heartbeat unfences this broker, and other nodes may learn of that
+            // and connect before this broker has seen the change.
             bound.open()?;
             Some(bound)
         };
@@ -532,8 +534,8 @@ async fn open(
     if dirs.iter().all(DirState::is_offline) {
         return Err(StartError::NoLogDir);
     }
-    // A ZooKeeper controller does not assign directories, so there is no way to determine which of two duplicate
-    // logs is valid.
+    // A ZooKeeper controller does not assign directories, so there is no way to determine which of two
+    // duplicate logs is valid.
     if let Some((name, paths)) = zk_metadata.and_then(|_| loaded.duplicate()) {
         return Err(StartError::DuplicateLogs { name, paths });
     }
@@ -827,8 +829,8 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
     let partitions = replicas.all();
     partitions.iter().for_each(|partition| partition.resign());
 
-    // Sync and close the logs, and then the copies that are being moved between directories. A directory in which
-    // this fails goes offline, so it gets no clean shutdown marker.
+    // Sync and close the logs, and then the copies that are being moved between directories. A directory in
+    // which this fails goes offline, so it gets no clean shutdown marker.
     for (dir_index, dir) in replicas.dirs().iter().enumerate() {
         let dir_partitions: Vec<_> =
             partitions.iter().filter(|p| p.log_dir() == dir_index && !p.is_offline()).collect();

@@ -1,4 +1,5 @@
-//! The broker as a member of the cluster: its registration and heartbeats, its requests to the controller, and its connections to other brokers.
+//! The broker as a member of the cluster: its registration and heartbeats, its requests to the controller,
+//! and its connections to other brokers.
 
 pub(crate) mod auto_topics;
 pub(crate) mod controller_channel;

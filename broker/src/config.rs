@@ -1,6 +1,7 @@
 //! The configuration of a broker: values that are fixed at startup, and settings that can change at run time.
 //!
-//! `metadata::config` defines the properties, their defaults and their precedence. The broker computes typed values once for each configuration change, never for each request.
+//! `metadata::config` defines the properties, their defaults and their precedence. The broker computes typed
+//! values once for each configuration change, never for each request.
 
 pub(crate) mod advertised;
 pub(crate) mod certificates;
@@ -40,7 +41,8 @@ pub struct ListenerConfig {
     pub port: u16,
     /// The advertised host and port. Port 0 means the bound port. `None` if this listener is not advertised.
     pub advertised: Option<(String, u16)>,
-    /// Whether to advertise the address that the client connected to, instead of `advertised` ([`crate::connection_state::address`]).
+    /// Whether to advertise the address that the client connected to, instead of `advertised`
+    /// ([`crate::connection_state::address`]).
     pub advertises_reached: bool,
     /// PLAINTEXT 0, SSL 1, SASL_PLAINTEXT 2, SASL_SSL 3.
     pub security_protocol: i16,
@@ -81,7 +83,8 @@ pub struct BrokerConfig {
     pub waits_for_auto_created_topics: bool,
 }
 
-/// Information about the log directories, in addition to the opened directories that the node passes to the broker.
+/// Information about the log directories, in addition to the opened directories that the node passes to the
+/// broker.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct LogDirOptions {
@@ -195,7 +198,8 @@ impl SettingsSource {
             TopicSettings::new(TopicConfig::of(&overrides, layers), &BrokerSettings::of(layers))
         });
 
-        // Suspend retention and compaction if any layer is missing or invalid. Falling back to defaults could delete records that should be kept.
+        // Suspend retention and compaction if any layer is missing or invalid. Falling back to defaults could
+        // delete records that should be kept.
         let is_unknown =
             |layer| image.gaps.configs.contains(layer) || self.validate_cleanup(image, layer).is_err();
         let layers = [own, ConfigResource::broker(self.node_id), ConfigResource::cluster_default()];

@@ -89,8 +89,8 @@ impl Context {
     /// The metadata to use for authentication and authorization.
     ///
     /// In ZooKeeper mode, the controller must be authenticated and authorized before it can send the first
-    /// UpdateMetadata request. Until that request arrives, this returns the credentials and ACLs that the broker
-    /// has read from ZooKeeper itself.
+    /// UpdateMetadata request. Until that request arrives, this returns the credentials and ACLs that the
+    /// broker has read from ZooKeeper itself.
     pub(crate) fn security_image(&self) -> Arc<MetadataImage> {
         let image = self.metadata.image();
         let has_no_metadata = image.provenance.last_offset < 0;
@@ -98,8 +98,8 @@ impl Context {
         observed.map_or(image, Arc::new)
     }
 
-    /// The permissions of a connection's client, for a request of this API. In-process requests, which are the
-    /// only ones without a listener name, are not restricted.
+    /// The permissions of a connection's client, for a request of this API. In-process requests, which are
+    /// the only ones without a listener name, are not restricted.
     pub(crate) fn access(&self, connection: &ConnectionState, api_key: i16) -> Access {
         if connection.listener.is_empty() {
             return Access::unlimited(api_key);

@@ -1,15 +1,15 @@
-//! Incremental fetch sessions (KIP-227). The broker remembers which partitions a client is fetching, so requests
-//! and responses need to list only the partitions that have changed.
+//! Incremental fetch sessions (KIP-227). The broker remembers which partitions a client is fetching, so
+//! requests and responses need to list only the partitions that have changed.
 //!
 //! Invariants:
 //! - A session's epoch is the epoch of its next incremental request.
 //!   It runs from 1 to `i32::MAX`, and then starts at 1 again.
 //! - A session uses either topic ids or topic names, never both.
-//! - A partition that has returned records moves to the end of the read order, so that no partition is starved
-//!   when responses reach their size limit.
-//! - A partition is either *due* or *idle*. A request reads only the due partitions, so idle ones cost nothing.
-//!   An idle partition becomes due again when a request lists it, when it changes, or when the session's
-//!   [`SessionReader`] changes.
+//! - A partition that has returned records moves to the end of the read order, so that no partition is
+//!   starved when responses reach their size limit.
+//! - A partition is either *due* or *idle*. A request reads only the due partitions, so idle ones cost
+//!   nothing. An idle partition becomes due again when a request lists it, when it changes, or when the
+//!   session's [`SessionReader`] changes.
 
 mod eviction;
 
@@ -54,8 +54,8 @@ struct CachedPartition {
     /// The topic's name, if the request identifies it by id. It is kept after the topic is deleted.
     topic_name: Option<StrBytes>,
     order: u64,
-    /// The high watermark and the log start offset that were last sent to the client. If this is `None`, the next
-    /// response must include the partition.
+    /// The high watermark and the log start offset that were last sent to the client. If this is `None`, the
+    /// next response must include the partition.
     sent_offsets: Option<(i64, i64)>,
     /// `None` while the partition is due.
     idle: Option<IdleRegistration>,
@@ -80,20 +80,21 @@ pub(crate) struct FoundInPartition {
     pub(crate) has_records: bool,
     /// Whether there are records, an error, a diverging epoch or a preferred replica.
     pub(crate) is_noteworthy: bool,
-    /// Whether there is an error or a diverging epoch. In that case the offsets do not count as sent: a follower
-    /// ignores the high watermark, and must first truncate its log.
+    /// Whether there is an error or a diverging epoch. In that case the offsets do not count as sent: a
+    /// follower ignores the high watermark, and must first truncate its log.
     pub(crate) invalidates_offsets: bool,
 }
 
-/// A partition that was omitted from a response because nothing had changed. It is a candidate for becoming idle.
+/// A partition that was omitted from a response because nothing had changed. It is a candidate for becoming
+/// idle.
 pub(crate) struct UnchangedPartition {
     pub(crate) request: PartitionRequest,
     /// The high watermark and the log start that the client knows.
     pub(crate) sent_offsets: (i64, i64),
 }
 
-/// The properties of the client that affect its fetch results. If any of them changes, even unchanged partitions
-/// must be read again.
+/// The properties of the client that affect its fetch results. If any of them changes, even unchanged
+/// partitions must be read again.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct SessionReader {
     /// The id of a follower, and the epoch of its broker.
@@ -108,8 +109,8 @@ pub(crate) struct SessionReader {
 pub(crate) struct FetchSession {
     state: Mutex<SessionState>,
     pub(crate) idle: Arc<IdlePartitions>,
-    /// The time of the session's last fetch. The leader of an idle partition reads it to see that the follower is
-    /// still fetching.
+    /// The time of the session's last fetch. The leader of an idle partition reads it to see that the
+    /// follower is still fetching.
     pub(crate) last_fetch_ms: Arc<AtomicI64>,
 }
 
@@ -130,11 +131,11 @@ pub(crate) struct SessionState {
     /// The partitions that are not idle, keyed by their position in the read order.
     due: BTreeMap<u64, PartitionKey>,
     next_order: u64,
-    /// The wait of the session's parked request. The next request in the session ends this wait. A follower sends
-    /// such a request early if it has a partition that must be fetched without delay.
+    /// The wait of the session's parked request. The next request in the session ends this wait. A follower
+    /// sends such a request early if it has a partition that must be fetched without delay.
     parked: Option<Arc<Wait>>,
-    /// The timer of the previous wait, kept for reuse. Resetting a timer to a later time is cheap, whereas creating
-    /// one wakes the runtime's timer thread.
+    /// The timer of the previous wait, kept for reuse. Resetting a timer to a later time is cheap, whereas
+    /// creating one wakes the runtime's timer thread.
     pub(crate) timer: Option<Pin<Box<Sleep>>>,
     /// The number of partitions in all sessions.
     total: Arc<AtomicUsize>,
@@ -182,7 +183,8 @@ impl SessionState {
         self.partitions.values().map(|cached| &cached.request)
     }
 
-    /// Registers the wait of a request that is being parked. Returns the session's reusable timer, if it has one.
+    /// Registers the wait of a request that is being parked. Returns the session's reusable timer, if it has
+    /// one.
     pub(crate) fn park(&mut self, wait: &Arc<Wait>) -> Option<Pin<Box<Sleep>>> {
         self.parked = Some(wait.clone());
         self.timer.take()
@@ -195,7 +197,8 @@ impl SessionState {
         }
     }
 
-    /// The partitions that a request must read, in order. `changed` lists the idle partitions that have changed.
+    /// The partitions that a request must read, in order. `changed` lists the idle partitions that have
+    /// changed.
     fn due_for(&mut self, reader: SessionReader, changed: &[PartitionKey]) -> Vec<PartitionRequest> {
         if reader != self.reader {
             self.reader = reader;
@@ -211,7 +214,8 @@ impl SessionState {
         cached.make_due(&mut self.due).then_some(&cached.request)
     }
 
-    /// The client's position in an unchanged partition. `None` if the client does not know the partition's offsets.
+    /// The client's position in an unchanged partition. `None` if the client does not know the partition's
+    /// offsets.
     pub(crate) fn quiet(&self, key: &PartitionKey) -> Option<UnchangedPartition> {
         let cached = self.partitions.get(key)?;
         Some(UnchangedPartition { request: cached.request.clone(), sent_offsets: cached.sent_offsets? })
@@ -284,8 +288,8 @@ impl FetchContext {
         Some(self.session.as_ref()?.lock()).filter(|state| state.epoch == self.epoch)
     }
 
-    /// Resolves and stores the topic names of the partitions that are new in the session. Unknown topic ids are
-    /// looked up again in the next request.
+    /// Resolves and stores the topic names of the partitions that are new in the session. Unknown topic ids
+    /// are looked up again in the next request.
     pub(crate) fn name_topics(&self, name_of: impl Fn(Uuid) -> Option<StrBytes>) {
         let Some(mut state) = self.lock_if_last().filter(|state| state.has_unnamed) else { return };
         let mut has_unnamed = false;
@@ -305,8 +309,8 @@ impl FetchContext {
         self.session.as_ref()?.lock().partitions.get(key)?.topic_name.clone()
     }
 
-    /// Adds the session's idle partitions that have changed to this fetch, and arranges for the next change to wake
-    /// `wait`.
+    /// Adds the session's idle partitions that have changed to this fetch, and arranges for the next change
+    /// to wake `wait`.
     pub(crate) fn add_changed(&mut self, wait: &Arc<Wait>) {
         let Some(session) = self.session.as_ref().filter(|_| self.has_idle) else { return };
         let mut state = session.lock();
@@ -365,8 +369,8 @@ impl SessionRequest {
 }
 
 impl FetchSessions {
-    /// `slots` is `max.incremental.fetch.session.cache.slots`. Unlike Kafka, this cache also limits the total number
-    /// of partitions, and evicts sessions to stay within `max_partitions`.
+    /// `slots` is `max.incremental.fetch.session.cache.slots`. Unlike Kafka, this cache also limits the total
+    /// number of partitions, and evicts sessions to stay within `max_partitions`.
     pub(crate) fn new(slots: usize, max_partitions: usize) -> Self {
         let (total, evictions, rejections, rejection_warnings, cache) = Default::default();
         Self { slots, max_partitions, total, evictions, rejections, rejection_warnings, cache }
@@ -374,7 +378,8 @@ impl FetchSessions {
 
     /// The number of sessions, and the number of partitions in all of them.
     pub(crate) fn size(&self) -> (usize, usize) {
-        // Copy the sessions first, so that the cache, which every fetch needs, is not locked while waiting for them.
+        // Copy the sessions first, so that the cache, which every fetch needs, is not locked while waiting
+        // for them.
         let sessions: Vec<_> = self.cache.lock().values().cloned().collect();
         (sessions.len(), sessions.iter().map(|session| session.lock().partitions.len()).sum())
     }
@@ -428,8 +433,8 @@ impl FetchSessions {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
 
-        // Close the session if its new partitions would exceed the limit. The first check avoids counting them when
-        // there is plenty of room.
+        // Close the session if its new partitions would exceed the limit. The first check avoids counting
+        // them when there is plenty of room.
         let is_new = |partition: &&PartitionRequest| !locked.partitions.contains_key(&partition.key);
         if !self.has_room(request.partitions.len())
             && !self.has_room(request.partitions.iter().filter(is_new).count())
@@ -454,8 +459,8 @@ impl FetchSessions {
             locked.remove(key);
         }
         if locked.partitions.is_empty() {
-            // The session is empty, so close it. Unlock it first to avoid a deadlock with eviction, which locks
-            // sessions while it holds the cache's lock.
+            // The session is empty, so close it. Unlock it first to avoid a deadlock with eviction, which
+            // locks sessions while it holds the cache's lock.
             drop(locked);
             self.cache.lock().remove(&request.id);
             return Ok(sessionless(Vec::new()));

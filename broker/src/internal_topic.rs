@@ -1,5 +1,5 @@
-//! The coordinators' internal topics. A coordinator appends to the partitions that this broker leads, and loads a
-//! partition when this broker becomes its leader.
+//! The coordinators' internal topics. A coordinator appends to the partitions that this broker leads, and
+//! loads a partition when this broker becomes its leader.
 
 pub(crate) mod load;
 
@@ -62,7 +62,8 @@ impl TopicLog for InternalTopic {
         let appended = partition.append_as_leader(&mut state, &mut batch, by, clock::now_ms());
         drop(state);
 
-        // Wake the waiting fetches, and sync the finished segment in the background if the append rolled a new one.
+        // Wake the waiting fetches, and sync the finished segment in the background if the append rolled a
+        // new one.
         match appended {
             Ok(info) => {
                 partition.waiters.appended();

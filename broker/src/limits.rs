@@ -1,7 +1,8 @@
-//! Limits on connections, memory and CPU time, and client quotas. They keep one client from starving the others.
+//! Limits on connections, memory and CPU time, and client quotas. They keep one client from starving the
+//! others.
 //!
-//! The table lists the limits of a node, including those that other crates enforce. [`memory`] derives the defaults
-//! from the memory of the node.
+//! The table lists the limits of a node, including those that other crates enforce. [`memory`] derives the
+//! defaults from the memory of the node.
 //!
 //! | Resource | Limit | Module |
 //! |---|---|---|

@@ -1,7 +1,7 @@
 //! The broker's view of the cluster: the newest metadata image that it has applied.
 //!
-//! Each request works with one snapshot of the image. The metadata applier publishes a new image only after it
-//! has updated the replicas, so a client that sees a topic here can produce to it.
+//! Each request works with one snapshot of the image. The metadata applier publishes a new image only after
+//! it has updated the replicas, so a client that sees a topic here can produce to it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,8 @@ pub(crate) fn is_internal(topic: &str) -> bool {
     [GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_STATE_TOPIC].contains(&topic)
 }
 
-/// How long a response may be delayed while this broker applies the metadata change that the response reports.
+/// How long a response may be delayed while this broker applies the metadata change that the response
+/// reports.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The applied image, and the identity of this broker.
@@ -81,13 +82,14 @@ impl MetadataCache {
         self.image.load_full()
     }
 
-    /// Records the image that is about to be applied. Replicas and coordinators act on it before it is published.
+    /// Records the image that is about to be applied. Replicas and coordinators act on it before it is
+    /// published.
     pub(crate) fn announce(&self, image: Arc<MetadataImage>) {
         self.next_image.store(image);
     }
 
-    /// Whether a partition that is known to have existed has been deleted. Checking only the published image is not
-    /// enough, because it also lacks the partitions that are just being created.
+    /// Whether a partition that is known to have existed has been deleted. Checking only the published image
+    /// is not enough, because it also lacks the partitions that are just being created.
     pub(crate) fn is_deleted(&self, topic: &str, partition: i32) -> bool {
         let lacks = |image: &MetadataImage| {
             image.topics.by_name(topic).is_none_or(|topic| topic.partition(partition).is_none())
@@ -112,9 +114,9 @@ impl MetadataCache {
         *self.applied.borrow()
     }
 
-    /// Waits until this broker has applied the metadata up to `offset`, so that a client can use a change as soon
-    /// as it gets the response. The wait has a timeout, because the change is already committed, and the client
-    /// should get its response even if a disk hangs or the metadata does not arrive.
+    /// Waits until this broker has applied the metadata up to `offset`, so that a client can use a change as
+    /// soon as it gets the response. The wait has a timeout, because the change is already committed, and the
+    /// client should get its response even if a disk hangs or the metadata does not arrive.
     pub(crate) async fn wait_for(&self, offset: i64) {
         let mut applied = self.applied.subscribe();
         let reached = applied.wait_for(|applied| *applied >= offset);
@@ -134,8 +136,9 @@ impl MetadataCache {
 
     /// Waits until the controller has fenced or unregistered a broker.
     ///
-    /// A dead broker may keep its connections open, for example if its process is frozen. A caller that waits for
-    /// that broker's response should wait for this as well, and then retry with the broker that has taken over.
+    /// A dead broker may keep its connections open, for example if its process is frozen. A caller that waits
+    /// for that broker's response should wait for this as well, and then retry with the broker that has taken
+    /// over.
     pub(crate) async fn wait_until_fenced(&self, id: i32) {
         self.wait_until(|image| image.cluster.broker(id).is_none_or(|broker| broker.fenced)).await;
     }
@@ -147,7 +150,8 @@ impl MetadataCache {
     }
 
     /// The controller id to put in a response, or -1 if there is none. In KRaft mode any live broker will do,
-    /// because all brokers forward requests to the controller (KIP-590). This broker reports itself if it is live.
+    /// because all brokers forward requests to the controller (KIP-590). This broker reports itself if it is
+    /// live.
     pub(crate) fn controller_id(&self, image: &MetadataImage) -> i32 {
         if let Some(controller) = &self.controller {
             return controller.borrow().as_ref().map_or(-1, |controller| controller.id);
@@ -156,8 +160,9 @@ impl MetadataCache {
         own_id.or_else(|| Self::alive(image).map(|b| b.id).next()).unwrap_or(-1)
     }
 
-    /// Whether a replica on broker `id` may join an ISR. The broker must be registered with this epoch, unfenced
-    /// and not shutting down (KIP-841, KIP-903). The epochs are not compared if either is unknown (-1).
+    /// Whether a replica on broker `id` may join an ISR. The broker must be registered with this epoch,
+    /// unfenced and not shutting down (KIP-841, KIP-903). The epochs are not compared if either is unknown
+    /// (-1).
     pub(crate) fn may_join_isr(&self, id: i32, epoch: i64) -> bool {
         let image = self.image.load();
         image.cluster.broker(id).is_some_and(|broker| {
@@ -167,15 +172,15 @@ impl MetadataCache {
 
     /// Whether a leader that has lost records can hand its leadership to another replica.
     ///
-    /// In KRaft mode it does so by reporting its log directory as lost, which requires a metadata version that
-    /// supports directory assignment. In ZooKeeper mode its broker registers again.
+    /// In KRaft mode it does so by reporting its log directory as lost, which requires a metadata version
+    /// that supports directory assignment. In ZooKeeper mode its broker registers again.
     pub(crate) fn can_hand_over(&self) -> bool {
         let version = self.image.load().features.metadata_version();
         self.is_zookeeper_mode() || version.is_directory_assignment_supported()
     }
 
-    /// Whether the controller tracks eligible leader replicas (KIP-966). Only then does the controller remove the
-    /// last member of an ISR after a crash.
+    /// Whether the controller tracks eligible leader replicas (KIP-966). Only then does the controller remove
+    /// the last member of an ISR after a crash.
     pub(crate) fn has_elr(&self) -> bool {
         self.image.load().features.level(protocol::features::ELR_VERSION) > 0
     }

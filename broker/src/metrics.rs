@@ -1,9 +1,12 @@
 //! The metrics of a broker: requests by API, connections by listener, bytes and messages by partition.
 //!
-//! This module only counts. Names, rates and formatting are added by the users of [`crate::Probe`]. Requests are *watched* (counted and timed) only if the metrics can be scraped or request logging is on. An unwatched request costs one extra branch. A watched request costs two clock reads, and relaxed atomic additions in the worker's own shard.
+//! This module only counts. Names, rates and formatting are added by the users of [`crate::Probe`]. Requests
+//! are *watched* (counted and timed) only if the metrics can be scraped or request logging is on. An
+//! unwatched request costs one extra branch. A watched request costs two clock reads, and relaxed atomic
+//! additions in the worker's own shard.
 //!
-//! Bytes and messages are counted under the partition's lock. A scrape takes its snapshot on a separate thread, so it
-//! works even while the workers are blocked.
+//! Bytes and messages are counted under the partition's lock. A scrape takes its snapshot on a separate
+//! thread, so it works even while the workers are blocked.
 
 mod cleaning;
 mod coordination;

@@ -26,7 +26,8 @@ pub struct BrokerService {
 }
 
 impl BrokerService {
-    /// The host that a listener is configured to advertise. `None` if the advertised host depends on the client.
+    /// The host that a listener is configured to advertise. `None` if the advertised host depends on the
+    /// client.
     pub fn configured_host(&self, listener: &str) -> Option<&str> {
         let listener = self.ctx.config.listeners.iter().find(|known| known.name == listener)?;
         listener.advertised.as_ref().filter(|_| !listener.advertises_reached).map(|(host, _)| host.as_str())
@@ -83,8 +84,8 @@ impl Service for BrokerService {
     }
 
     // Only Produce and Fetch may overtake a waiting request. All others wait, as in Apache Kafka. Otherwise a
-    // ListOffsets sent after a waiting Fetch could report an older log end than that Fetch. The Java consumer would
-    // then compute a negative lag, which stops Kafka Streams.
+    // ListOffsets sent after a waiting Fetch could report an older log end than that Fetch. The Java consumer
+    // would then compute a negative lag, which stops Kafka Streams.
     fn may_overtake(&self, frame: &[u8]) -> bool {
         let api_key = frame.first_chunk().copied().map(i16::from_be_bytes);
         matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
@@ -103,8 +104,8 @@ impl Service for BrokerService {
         if quotas.is_on() { quotas.muted_until(&connection.muting) } else { None }
     }
 
-    /// Wakes the fetches that are waiting for the records appended in this turn. Doing this only at the end of the
-    /// turn lets a fetch wake once and read all new batches.
+    /// Wakes the fetches that are waiting for the records appended in this turn. Doing this only at the end
+    /// of the turn lets a fetch wake once and read all new batches.
     fn turn_ended(&self, connection: &mut ConnectionState) {
         let Produced { appended_partitions: grown, decompression: unpacking, .. } = &mut connection.produced;
         unpacking.turn_ended();

@@ -1,5 +1,5 @@
-//! Share groups (KIP-932): several members consume the same partition, and each record is delivered to one member
-//! at a time.
+//! Share groups (KIP-932): several members consume the same partition, and each record is delivered to one
+//! member at a time.
 //!
 //! ```text
 //!   ShareFetch, ShareAcknowledge ──► partitions (of all groups that read here)         leader of the partition

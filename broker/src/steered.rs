@@ -50,7 +50,8 @@ impl BrokerService {
         self.ctx.metadata.image()
     }
 
-    /// Waits until the metadata that this broker's clients see satisfies `predicate`. The returned future does not keep the broker alive.
+    /// Waits until the metadata that this broker's clients see satisfies `predicate`. The returned future
+    /// does not keep the broker alive.
     pub fn wait_for_image<F: Fn(&MetadataImage) -> bool>(
         self: Arc<Self>,
         predicate: F,

@@ -1,15 +1,16 @@
 //! Verifies with the transaction coordinator that partitions belong to a transaction (KIP-890).
 //!
-//! A leader does this before it appends a transaction's first batch to a partition. Otherwise a delayed batch could
-//! open a transaction in the log that is never completed. With transactions v2, the same request also adds the
-//! partitions to the transaction.
+//! A leader does this before it appends a transaction's first batch to a partition. Otherwise a delayed batch
+//! could open a transaction in the log that is never completed. With transactions v2, the same request also
+//! adds the partitions to the transaction.
 //!
-//! If the coordinator is on this broker, it is called directly, and usually responds immediately. For each other
-//! broker there is at most one request in flight. Further verifications are queued and sent together in the next
-//! request, so that many producers cause only a few requests.
+//! If the coordinator is on this broker, it is called directly, and usually responds immediately. For each
+//! other broker there is at most one request in flight. Further verifications are queued and sent together in
+//! the next request, so that many producers cause only a few requests.
 //!
-//! The partition issues a token for each verification (Kafka's *verification guard*), which the append must present. A
-//! transaction marker invalidates the token, so a batch is rejected if its transaction ended in the meantime.
+//! The partition issues a token for each verification (Kafka's *verification guard*), which the append must
+//! present. A transaction marker invalidates the token, so a batch is rejected if its transaction ended in
+//! the meantime.
 
 pub(crate) mod permits;
 
@@ -51,8 +52,8 @@ pub(crate) struct OpenTransaction {
     pub(crate) producer_epoch: i16,
 }
 
-/// The transaction protocol of a client, derived from its request version. It determines whether the client or the
-/// broker adds partitions to a transaction, and which errors the client understands.
+/// The transaction protocol of a client, derived from its request version. It determines whether the client
+/// or the broker adds partitions to a transaction, and which errors the client understands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// The client adds partitions, and does not understand TRANSACTION_ABORTABLE.
@@ -84,9 +85,9 @@ impl Protocol {
 
     /// The guard that the append must present after the coordinator has accepted a partition.
     ///
-    /// Transactions v2 need no guard, because the transaction's marker has a higher epoch, which makes the log reject
-    /// a delayed batch. The guard could even be wrongly invalidated, if the previous transaction's marker has
-    /// arrived in the meantime.
+    /// Transactions v2 need no guard, because the transaction's marker has a higher epoch, which makes the
+    /// log reject a delayed batch. The guard could even be wrongly invalidated, if the previous transaction's
+    /// marker has arrived in the meantime.
     pub(crate) fn guard_after_verification(
         self,
         guard: Option<VerificationGuard>,
@@ -107,7 +108,8 @@ impl Protocol {
 /// The schedule for retrying a verification that fails with CONCURRENT_TRANSACTIONS.
 ///
 /// With transactions v2, a producer starts its next transaction while the coordinator is still completing the
-/// previous one. That takes only a few milliseconds, so a retry in the broker is faster than a retry by the client.
+/// previous one. That takes only a few milliseconds, so a retry in the broker is faster than a retry by the
+/// client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retries {
     pause: Duration,
@@ -163,10 +165,10 @@ impl TransactionVerifier {
 
     /// Starts a verification in the partition's log, and returns the guard that the append must present.
     ///
-    /// - [`VerificationGuard::NONE`] means that the transaction is already open in the log, so the coordinator does
-    ///   not have to be contacted.
-    /// - `None` means that `transaction.partition.verification.enable` is off. Transactions v2 ignore that property,
-    ///   and are always verified.
+    /// - [`VerificationGuard::NONE`] means that the transaction is already open in the log, so the
+    ///   coordinator does not have to be contacted.
+    /// - `None` means that `transaction.partition.verification.enable` is off. Transactions v2 ignore that
+    ///   property, and are always verified.
     pub(crate) fn begin(
         &self,
         partition: &Partition,
@@ -189,8 +191,9 @@ impl TransactionVerifier {
         Ok(Some(producers.start_verification(*producer_id, sequence, *producer_epoch, is_implicit, now_ms)))
     }
 
-    /// Verifies partitions with the coordinator. The reply has an error code for each partition, which is NONE if the
-    /// partition belongs to the transaction. The verification proceeds even if the reply is not polled.
+    /// Verifies partitions with the coordinator. The reply has an error code for each partition, which is
+    /// NONE if the partition belongs to the transaction. The verification proceeds even if the reply is not
+    /// polled.
     pub(crate) fn verify(
         &self,
         transaction: OpenTransaction,
@@ -298,8 +301,8 @@ impl Verification {
             .with_topics(topics)
     }
 
-    /// Extracts each partition's error code from a response. As in Kafka, a partition that is missing from the
-    /// response is accepted, because a coordinator that cannot verify transactions returns no partitions.
+    /// Extracts each partition's error code from a response. As in Kafka, a partition that is missing from
+    /// the response is accepted, because a coordinator that cannot verify transactions returns no partitions.
     fn codes(&self, topic_results: &[AddPartitionsToTxnTopicResult]) -> Vec<ErrorCode> {
         let code = |requested: &TopicPartition| {
             let topic = topic_results.iter().find(|topic| *topic.name.0 == *requested.topic);
@@ -327,7 +330,8 @@ impl Peer {
                     waiting.push(more);
                 }
 
-                // A request may contain each transactional id only once, so further ones wait for the next request.
+                // A request may contain each transactional id only once, so further ones wait for the next
+                // request.
                 let mut ids = HashSet::new();
                 let is_first =
                     |sent: &Pending| ids.insert(sent.verification.transaction.transactional_id.clone());
@@ -344,7 +348,8 @@ impl Peer {
         let queued = sent.iter().map(|sent| sent.verification.for_broker()).collect();
         let request = |_| AddPartitionsToTxnRequest::default().with_transactions(queued);
 
-        // The connection is reused only after a successful exchange. Stop waiting if the broker is declared dead.
+        // The connection is reused only after a successful exchange. Stop waiting if the broker is declared
+        // dead.
         let exchange = async {
             let peer = self.peers.acquire(broker).await?;
             let (_, response) = peer.connection.request(VERSIONS, request).await?;
@@ -359,7 +364,8 @@ impl Peer {
         let results = match outcome {
             Ok(response) if response.error_code == 0 => Ok(response.results_by_transaction),
             Ok(response) => Err(match ErrorCode(response.error_code) {
-                // This broker lacks the permission. The client must not mistake that for its own authorization failure.
+                // This broker lacks the permission. The client must not mistake that for its own
+                // authorization failure.
                 ErrorCode::CLUSTER_AUTHORIZATION_FAILED => ErrorCode::INVALID_TXN_STATE,
                 error => error,
             }),

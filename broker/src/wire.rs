@@ -50,8 +50,8 @@ pub(crate) fn begin_response(out: &mut Outbox, correlation_id: i32, flexible: bo
     mark
 }
 
-/// Writes the tagged fields that end a Produce or Fetch response. They hold the addresses of the leaders that the
-/// response's leader hints refer to.
+/// Writes the tagged fields that end a Produce or Fetch response. They hold the addresses of the leaders that
+/// the response's leader hints refer to.
 pub(crate) fn put_node_endpoints(w: &mut FieldWriter<'_>, endpoints: &[NodeEndpoint]) {
     if endpoints.is_empty() {
         w.no_tags();

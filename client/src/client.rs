@@ -1,7 +1,7 @@
 //! Routes a request to its node: a partition leader, a coordinator, the controller or any broker.
 //!
-//! Nodes and partition leaders are cached in [`Metadata`]. This module asks [`lookups`] for missing entries, and
-//! invalidates stale ones.
+//! Nodes and partition leaders are cached in [`Metadata`]. This module asks [`lookups`] for missing entries,
+//! and invalidates stale ones.
 
 mod call;
 mod lookups;
@@ -208,8 +208,8 @@ impl Client {
         Client { retries, ..self.clone() }
     }
 
-    /// Returns a clone that sends every request to this address, to compare what different brokers say. This method is
-    /// intended only for minikafka's own crates.
+    /// Returns a clone that sends every request to this address, to compare what different brokers say. This
+    /// method is intended only for minikafka's own crates.
     #[doc(hidden)]
     pub fn pinned_to(&self, node: Arc<Node>) -> Client {
         Client { pinned: Some(node), ..self.clone() }
@@ -418,8 +418,8 @@ impl Client {
         }
     }
 
-    /// Picks a node for [`Target::Any`], other than those that were `tried`. The bootstrap addresses remain candidates,
-    /// because all discovered nodes may be gone.
+    /// Picks a node for [`Target::Any`], other than those that were `tried`. The bootstrap addresses remain
+    /// candidates, because all discovered nodes may be gone.
     fn any(&self, tried: &[Arc<Node>]) -> Option<Arc<Node>> {
         let mut nodes: Vec<Arc<Node>> =
             self.metadata().nodes().chain(&self.shared.bootstrap).cloned().collect();
@@ -512,8 +512,8 @@ impl Client {
         }
     }
 
-    /// Fetches a topic's metadata, bypassing the cache and allowing auto-creation. Waits for the topic to exist until
-    /// `max.block.ms` has passed.
+    /// Fetches a topic's metadata, bypassing the cache and allowing auto-creation. Waits for the topic to
+    /// exist until `max.block.ms` has passed.
     pub(crate) async fn topic_to_write(&self, name: &str) -> Result<Arc<Topic>> {
         let attempts =
             Attempts::new(self.config(), self.config().max_block, Instant::now()).awaiting_topics();
@@ -556,7 +556,8 @@ impl Client {
                 return Ok(node.clone());
             }
 
-            // Discover the other brokers even if only coordinators are used: the bootstrap broker may go away.
+            // Discover the other brokers even if only coordinators are used: the bootstrap broker may go
+            // away.
             if !self.metadata().has_nodes(Instant::now()) {
                 self.learn(&[], Absent::Stays).await?;
             }

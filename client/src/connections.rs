@@ -1,8 +1,8 @@
 //! One connection to each node, opened when it is first needed.
 //!
-//! Concurrent callers share one connection attempt, which continues if they are cancelled. A broken connection is
-//! replaced by the next call. Brokers respond in request order, so a request that may block for long needs its own
-//! connections.
+//! Concurrent callers share one connection attempt, which continues if they are cancelled. A broken
+//! connection is replaced by the next call. Brokers respond in request order, so a request that may block for
+//! long needs its own connections.
 
 pub(crate) mod health;
 pub(crate) mod mismatch;

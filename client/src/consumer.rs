@@ -5,9 +5,9 @@
 //!                          └── State ────┤
 //!                                        └─ the task: membership, commits, lookups ─▶ coordinator
 //! ```
-//! [`state`] has the rules, and [`shared`] carries out their effects. The application takes one chunk at a time out of
-//! the state, and reads its records without a lock. It sends no request itself, which makes [`Consumer::recv`]
-//! cancellation safe.
+//! [`state`] has the rules, and [`shared`] carries out their effects. The application takes one chunk at a
+//! time out of the state, and reads its records without a lock. It sends no request itself, which makes
+//! [`Consumer::recv`] cancellation safe.
 
 mod buffer;
 mod commit;
@@ -261,9 +261,9 @@ impl Consumer {
 
     /// Sets the offset of the next record to read from a partition, and discards its prefetched records.
     ///
-    /// If the consumer is used with transactions, and the offset is that of an uncommitted record of an earlier
-    /// assignment, it goes no further back than what the group has committed since, because another member may have
-    /// processed that record.
+    /// If the consumer is used with transactions, and the offset is that of an uncommitted record of an
+    /// earlier assignment, it goes no further back than what the group has committed since, because another
+    /// member may have processed that record.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
@@ -398,11 +398,13 @@ impl Consumer {
         Ok([first?].into_iter().chain(std::iter::from_fn(|| self.next_buffered()).take(more)).collect())
     }
 
-    /// Returns a stream of the results of [`Consumer::recv`]. It goes on after an error, and ends only after a
+    /// Returns a stream of the results of [`Consumer::recv`]. It goes on after an error, and ends only after
+    /// a
     /// [fatal](crate#errors) one.
     ///
-    /// Asking the stream for a record marks the earlier ones as processed. If you process several at once, as with
-    /// `buffer_unordered`, auto-commit can therefore skip records. Use [`Consumer::commit_offsets`] instead.
+    /// Asking the stream for a record marks the earlier ones as processed. If you process several at once, as
+    /// with `buffer_unordered`, auto-commit can therefore skip records. Use [`Consumer::commit_offsets`]
+    /// instead.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
@@ -543,7 +545,8 @@ impl Consumer {
         }
     }
 
-    /// A further record for the same call. The earlier ones are not processed yet, so nothing is committed or revoked.
+    /// A further record for the same call. The earlier ones are not processed yet, so nothing is committed or
+    /// revoked.
     fn next_buffered(&mut self) -> Option<Received> {
         loop {
             if let Some(record) = self.chunk.as_mut()?.next() {

@@ -1,7 +1,7 @@
 //! Lets other tasks run while an application works through buffered records, which needs no waiting.
 //!
-//! On a single thread, heartbeats would otherwise stop. Tokio's own budget counts calls, and so is too slow for an
-//! application that computes for long on each record.
+//! On a single thread, heartbeats would otherwise stop. Tokio's own budget counts calls, and so is too slow
+//! for an application that computes for long on each record.
 
 use std::time::{Duration, Instant};
 
@@ -18,8 +18,8 @@ impl Fairness {
         Self { since: Some(now) }
     }
 
-    /// Whether this call should yield. It never says so twice in a row, because the caller may drop every call that is
-    /// not ready at once.
+    /// Whether this call should yield. It never says so twice in a row, because the caller may drop every
+    /// call that is not ready at once.
     pub(crate) fn must_yield(&mut self, now: Instant) -> bool {
         let is_over = now >= *self.since.get_or_insert(now) + TIME_SLICE;
         self.since.take_if(|_| is_over).is_some()

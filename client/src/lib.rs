@@ -46,22 +46,25 @@
 //!
 //! **For exactly-once processing**, set a `transactional.id`, disable auto-commit, and add the consumer's
 //! offsets to each transaction with [`Producer::send_offsets`]. Consumers need
-//! `isolation.level=read_committed` to skip aborted records. After [`Producer::abort`], seek the consumer back,
-//! or the next commit skips the input of the aborted transaction.
+//! `isolation.level=read_committed` to skip aborted records. After [`Producer::abort`], seek the consumer
+//! back, or the next commit skips the input of the aborted transaction.
 //!
-//! **A record belongs to the assignment that delivered it.** Once its partition has been revoked or lost, commits and
-//! transactions for it fail with [`Error::NotAssigned`], even if the consumer has that partition again. Abort and seek
-//! back as usual: the consumer does not go back further than what the group has committed since.
+//! **A record belongs to the assignment that delivered it.** Once its partition has been revoked or lost,
+//! commits and transactions for it fail with [`Error::NotAssigned`], even if the consumer has that partition
+//! again. Abort and seek back as usual: the consumer does not go back further than what the group has
+//! committed since.
 //!
 //! # Errors
 //!
-//! The client retries unreachable brokers, moved leaders and moved coordinators by itself. A consumer returns other errors,
-//! such as a denied permission or a failed login, and then backs off and tries again, so you can log them and go on.
+//! The client retries unreachable brokers, moved leaders and moved coordinators by itself. A consumer returns
+//! other errors, such as a denied permission or a failed login, and then backs off and tries again, so you
+//! can log them and go on.
 //!
-//! Only these end a consumer's or share consumer's membership for good: `FENCED_INSTANCE_ID`, `UNRELEASED_INSTANCE_ID`,
-//! `INVALID_GROUP_ID`, `INVALID_SESSION_TIMEOUT`, `INVALID_REGULAR_EXPRESSION`, `INVALID_REQUEST`,
-//! `UNSUPPORTED_ASSIGNOR`, and a group protocol that the brokers do not support. [`Consumer::recv`] returns such an
-//! error once and [`Error::Closed`] after it, and [`Consumer::stream`] ends.
+//! Only these end a consumer's or share consumer's membership for good: `FENCED_INSTANCE_ID`,
+//! `UNRELEASED_INSTANCE_ID`, `INVALID_GROUP_ID`, `INVALID_SESSION_TIMEOUT`, `INVALID_REGULAR_EXPRESSION`,
+//! `INVALID_REQUEST`, `UNSUPPORTED_ASSIGNOR`, and a group protocol that the brokers do not support.
+//! [`Consumer::recv`] returns such an error once and [`Error::Closed`] after it, and [`Consumer::stream`]
+//! ends.
 //!
 //! # Cancellation
 //!
@@ -103,8 +106,9 @@
 //! `replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector`. The client does not
 //! report which replica served a record.
 //!
-//! The client logs through `tracing`: joins, assignments and offset resets at INFO, and truncation, failed auto-commits
-//! and unreachable brokers at WARN. It mentions each unreachable address at most every 30 seconds.
+//! The client logs through `tracing`: joins, assignments and offset resets at INFO, and truncation, failed
+//! auto-commits and unreachable brokers at WARN. It mentions each unreachable address at most every 30
+//! seconds.
 //!
 //! If a broker throttles the client, its next requests to that broker wait, and their timeouts are extended.
 //!

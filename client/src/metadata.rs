@@ -153,8 +153,8 @@ impl Metadata {
         known.map(|known| known.topic.clone())
     }
 
-    /// A topic as it was last known, and whether it must be refreshed. One unreachable leader makes its whole topic
-    /// stale, and the other partitions must go on meanwhile.
+    /// A topic as it was last known, and whether it must be refreshed. One unreachable leader makes its whole
+    /// topic stale, and the other partitions must go on meanwhile.
     pub(crate) fn last_known(&self, name: &str, now: Instant) -> Option<(&Topic, bool)> {
         self.topics.get(name).map(|known| (&*known.topic, !self.is_recent(known.read_at, now)))
     }

@@ -226,14 +226,14 @@ impl Producer {
     /// Appends a record to a batch, which is sent in the background. Await the returned [`Delivery`] to learn
     /// whether the record was written, and at which offset.
     ///
-    /// This call waits only if `buffer.memory` is full, or if it has to fetch the topic's metadata. Overlapping calls
-    /// for a topic keep the order in which they were first polled.
+    /// This call waits only if `buffer.memory` is full, or if it has to fetch the topic's metadata.
+    /// Overlapping calls for a topic keep the order in which they were first polled.
     ///
     /// # Cancellation safety
     ///
-    /// If the future is dropped before it completes, the record is not sent, unless a later call for the same topic has
-    /// completed first, and has taken the record along to keep the order. A metadata lookup continues, so a later call
-    /// can succeed at once.
+    /// If the future is dropped before it completes, the record is not sent, unless a later call for the same
+    /// topic has completed first, and has taken the record along to keep the order. A metadata lookup
+    /// continues, so a later call can succeed at once.
     ///
     /// # Errors
     ///
@@ -262,7 +262,8 @@ impl Producer {
         Box::pin(self.send_queued(&record, size)).await
     }
 
-    /// Appends a record behind those that wait for the same topic. `None` if its topic or partition is not known.
+    /// Appends a record behind those that wait for the same topic. `None` if its topic or partition is not
+    /// known.
     fn append(&self, record: &Addressed<'_>) -> Result<Option<Delivery>> {
         let (mut accumulator, now) = (self.lock_if_open()?, Instant::now());
         let mut wake = !accumulator.waiting_sends.is_empty()
@@ -347,7 +348,8 @@ impl Producer {
     }
 }
 
-/// A waiting send's place in its topic's queue. Dropping it withdraws the record, unless it has been appended.
+/// A waiting send's place in its topic's queue. Dropping it withdraws the record, unless it has been
+/// appended.
 struct QueuedSend<'a> {
     producer: &'a Producer,
     topic: &'a str,

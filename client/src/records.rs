@@ -19,8 +19,8 @@ use crate::partition::TopicPartition;
 
 /// A consumed record, as returned by [`Consumer::recv`](crate::Consumer::recv).
 ///
-/// Its key, value and headers share the memory of the whole response or decompressed batch that they came from. If you
-/// keep only a few records for long, copy their bytes.
+/// Its key, value and headers share the memory of the whole response or decompressed batch that they came
+/// from. If you keep only a few records for long, copy their bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Received {
     /// The topic. Where a method expects a topic partition, pass `(&*record.topic, record.partition)`.

@@ -1,8 +1,8 @@
-//! The APIs of the controller listener. This module has the table that maps each API key to its handler, and the code
-//! that all handlers share.
+//! The APIs of the controller listener. This module has the table that maps each API key to its handler, and
+//! the code that all handlers share.
 //!
-//! [`protocol::guard`] validates the bytes of a request before they are decoded. For APIs that change metadata, this
-//! module only decodes, authorizes and encodes. [`crate::decide`] decides what changes.
+//! [`protocol::guard`] validates the bytes of a request before they are decoded. For APIs that change
+//! metadata, this module only decodes, authorizes and encodes. [`crate::decide`] decides what changes.
 
 mod acls;
 mod api_versions;
@@ -73,7 +73,8 @@ pub(crate) enum Needs<Q: protocol::Request> {
     Each(fn(&Check<'_>, &mut Q) -> Checked<Q::Response>),
 }
 
-/// A request that [`crate::decide`] handles. The `apis!` macro implements this trait for each such request type.
+/// A request that [`crate::decide`] handles. The `apis!` macro implements this trait for each such request
+/// type.
 pub(crate) trait Guarded: protocol::Request + Into<Request> {
     /// The required permissions.
     const NEEDS: Needs<Self>;
@@ -82,12 +83,13 @@ pub(crate) trait Guarded: protocol::Request + Into<Request> {
 /// Generates the request dispatch from a table with one row for each API. The columns of the table are:
 ///
 /// - the API key;
-/// - `direct` if the request comes to this listener only, `enveloped` if brokers also forward it for their clients;
-/// - the required permission: `cluster` with an operation on the cluster, `each` with a function of [`authorize`],
-///   `itself` if the handler authorizes the request, or `nothing`;
-/// - how the request is handled: `decided` passes it to [`crate::decide`], `tokens` does the same for a delegation
-///   token request, and `handler` calls the given handler. The first two name the request type, and `handler` names the
-///   response type if the macro has to build an authorization error.
+/// - `direct` if the request comes to this listener only, `enveloped` if brokers also forward it for their
+///   clients;
+/// - the required permission: `cluster` with an operation on the cluster, `each` with a function of
+///   [`authorize`], `itself` if the handler authorizes the request, or `nothing`;
+/// - how the request is handled: `decided` passes it to [`crate::decide`], `tokens` does the same for a
+///   delegation token request, and `handler` calls the given handler. The first two name the request type,
+///   and `handler` names the response type if the macro has to build an authorization error.
 macro_rules! apis {
     (@needs cluster($right:ident) decided($request:ident)) => {
         impl Guarded for $request {
@@ -245,12 +247,12 @@ apis! {
 }
 
 impl ControllerHandle {
-    /// Handles one request that arrived on the controller listener `listener`. `body` is the part after the request
-    /// header.
+    /// Handles one request that arrived on the controller listener `listener`. `body` is the part after the
+    /// request header.
     ///
     /// # Errors
-    /// The API is unknown, the version is not served, or the bytes are malformed. No response can be sent in these
-    /// cases.
+    /// The API is unknown, the version is not served, or the bytes are malformed. No response can be sent in
+    /// these cases.
     pub async fn handle(
         &self,
         (listener, requester): (&str, Requester),
@@ -261,8 +263,8 @@ impl ControllerHandle {
         let version = header.api_version;
         let access = &self.access(requester, key);
 
-        // ApiVersions skips the version check. A client that sends an unsupported version still needs a response, which
-        // tells it the supported versions.
+        // ApiVersions skips the version check. A client that sends an unsupported version still needs a
+        // response, which tells it the supported versions.
         if key == ApiKey::API_VERSIONS {
             return dispatch(self, Incoming { listener, access, header, body }).await;
         }
@@ -275,8 +277,8 @@ impl ControllerHandle {
 
     /// Handles a request from the broker in the same process.
     ///
-    /// `client` is `None` for the broker's own requests, which need no permissions. Otherwise the broker is forwarding
-    /// a request of that client, and has already checked the request's version.
+    /// `client` is `None` for the broker's own requests, which need no permissions. Otherwise the broker is
+    /// forwarding a request of that client, and has already checked the request's version.
     ///
     /// # Errors
     /// See [`ControllerHandle::handle`].
@@ -295,8 +297,8 @@ impl ControllerHandle {
 
     /// The permissions of a request's sender.
     ///
-    /// While the metadata log is being replayed at startup, only super users have permissions. The ACLs replayed so far
-    /// may be outdated, and could allow something that is now forbidden.
+    /// While the metadata log is being replayed at startup, only super users have permissions. The ACLs
+    /// replayed so far may be outdated, and could allow something that is now forbidden.
     pub(crate) fn access(&self, requester: Requester, api_key: i16) -> Access {
         let shared = self.shared();
         let authorizer = shared.authorizer.as_ref().map(|authorizer| match shared.publisher.is_caught_up() {
@@ -320,7 +322,8 @@ async fn checked(
     let checked = protocol::guard::check(header.api_key, header.api_version, &incoming.body);
     checked.map_err(|error| invalid(header, error))?;
 
-    // Log levels are local to this process and are not metadata, so a change to them bypasses the controller's loop.
+    // Log levels are local to this process and are not metadata, so a change to them bypasses the
+    // controller's loop.
     if header.api_key == ApiKey::INCREMENTAL_ALTER_CONFIGS
         && let Some(response) =
             loggers::alter(controller.node_id(), incoming.access, &decode(header, incoming.body.clone())?)

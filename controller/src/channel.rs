@@ -6,8 +6,9 @@
 //!                 └── NOT_CONTROLLER, connection lost, new leader: retry until the deadline
 //! ```
 //!
-//! This corresponds to Kafka's `NodeToControllerChannelManager` and `ForwardingManager` (KIP-590). As in Kafka, a
-//! request is retried after a lost connection, even though the controller may have applied the first attempt.
+//! This corresponds to Kafka's `NodeToControllerChannelManager` and `ForwardingManager` (KIP-590). As in
+//! Kafka, a request is retried after a lost connection, even though the controller may have applied the first
+//! attempt.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,8 +37,9 @@ use crate::store::LeaderAndEpoch;
 /// The range of the retry backoff. Kafka's channel uses 50 ms (`reconnect.backoff.ms`).
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_millis(50);
-/// The least time that a heartbeat waits on its connection, which is two of Kafka's default intervals. A response can
-/// be that late on a link that replication keeps full, and a new connection would wait in the same queue.
+/// The least time that a heartbeat waits on its connection, which is two of Kafka's default intervals. A
+/// response can be that late on a link that replication keeps full, and a new connection would wait in the
+/// same queue.
 const HEARTBEAT_TIMEOUT_MIN: Duration = Duration::from_secs(4);
 /// The maximum size of a controller's response.
 const RESPONSE_BYTES: usize = 100 * 1024 * 1024;
@@ -57,8 +59,8 @@ pub enum Unavailable {
 }
 
 impl Unavailable {
-    /// The error code for the client whose request was forwarded. `None` means that the client's connection must be
-    /// closed instead, which makes the client negotiate the API versions again.
+    /// The error code for the client whose request was forwarded. `None` means that the client's connection
+    /// must be closed instead, which makes the client negotiate the API versions again.
     fn code(self) -> Option<ErrorCode> {
         match self {
             Self::TimedOut => Some(ErrorCode::REQUEST_TIMED_OUT),
@@ -73,8 +75,8 @@ impl Unavailable {
 pub struct ActiveController {
     handle: ControllerHandle,
     runtime: Handle,
-    /// The connection for this node's own requests. It is separate from `forwarded`, so that heartbeats do not wait
-    /// behind client requests.
+    /// The connection for this node's own requests. It is separate from `forwarded`, so that heartbeats do
+    /// not wait behind client requests.
     own: Arc<Connector>,
     forwarded: Arc<Connector>,
     forwarding: Forwarding,
@@ -137,15 +139,15 @@ impl ActiveController {
         }
     }
 
-    /// Makes the channel forward requests without an Envelope. In ZooKeeper mode, the controller does not accept
-    /// Envelope requests.
+    /// Makes the channel forward requests without an Envelope. In ZooKeeper mode, the controller does not
+    /// accept Envelope requests.
     pub(crate) fn without_envelopes(self) -> Self {
         Self { forwarding: Forwarding::Plain, ..self }
     }
 
-    /// Completes when a heartbeat should be sent immediately, because the active controller may suspect that this node
-    /// is dead. That is the case if, since the last heartbeat, the quorum's leader has changed or the connection to the
-    /// leader has closed.
+    /// Completes when a heartbeat should be sent immediately, because the active controller may suspect that
+    /// this node is dead. That is the case if, since the last heartbeat, the quorum's leader has changed or
+    /// the connection to the leader has closed.
     pub async fn connection_lost(&self) {
         let mut leader = self.handle.leader();
         let last_heartbeat_to = *self.last_heartbeat_to.lock();
@@ -174,8 +176,8 @@ impl ActiveController {
         }
     }
 
-    /// Sends one of this node's own requests. Both the request and the response include their header. Dropping the
-    /// future stops the retries.
+    /// Sends one of this node's own requests. Both the request and the response include their header.
+    /// Dropping the future stops the retries.
     ///
     /// # Errors
     /// No controller responded within `timeout`, or its response cannot be decoded.
@@ -202,9 +204,9 @@ impl ActiveController {
         guard::decode_response::<Q>(version, response.slice(start..)).map_err(|_| Unavailable::Rejected)
     }
 
-    /// Forwards a client's request to the active controller. Everything that the request changed is at or below the
-    /// response's `committed_offset`. If the controller does not respond, this returns an error response for the
-    /// client.
+    /// Forwards a client's request to the active controller. Everything that the request changed is at or
+    /// below the response's `committed_offset`. If the controller does not respond, this returns an error
+    /// response for the client.
     ///
     /// # Errors
     /// The controller does not support the version, or this API's response cannot carry an error.
@@ -315,8 +317,8 @@ impl ActiveController {
         let header = RequestHeader::parse(request).map_err(|_| Failed::Final(Unavailable::Rejected))?;
         match self.handle.handle_local(client, &header, request.slice(header.body_start..)).await {
             Ok(response) if response.is_rejected => Err(Failed::Retry),
-            // In ZooKeeper mode, the controller's metadata offsets are unrelated to the broker's. Remove the offset
-            // from the response, so that the broker does not wait to reach it.
+            // In ZooKeeper mode, the controller's metadata offsets are unrelated to the broker's. Remove the
+            // offset from the response, so that the broker does not wait to reach it.
             Ok(response) if self.forwarding == Forwarding::Plain => {
                 Ok(EncodedResponse { committed_offset: -1, ..response })
             }
@@ -335,9 +337,9 @@ impl ActiveController {
         timeout: Duration,
     ) -> Result<Result<EncodedResponse, Failed>, ClientError> {
         let link = match message {
-            // Send this node's own CreateTopics requests on the connection for forwarded requests. The controller
-            // delays a CreateTopics response until it gets this node's next heartbeat. On the same connection, that
-            // heartbeat would be stuck behind the request.
+            // Send this node's own CreateTopics requests on the connection for forwarded requests. The
+            // controller delays a CreateTopics response until it gets this node's next heartbeat. On the same
+            // connection, that heartbeat would be stuck behind the request.
             Message::Own(_) if !message.is_own(ApiKey::CREATE_TOPICS) => &self.own,
             Message::Own(_) | Message::Forwarded(..) => &self.forwarded,
         };
@@ -364,16 +366,16 @@ impl ActiveController {
     }
 }
 
-/// How long a heartbeat waits on a silent connection before it is sent on a new one. That must leave enough of the
-/// session for the new connection.
+/// How long a heartbeat waits on a silent connection before it is sent on a new one. That must leave enough
+/// of the session for the new connection.
 fn heartbeat_timeout(interval: Duration, session_timeout: Duration) -> Duration {
     (interval * 2).max(HEARTBEAT_TIMEOUT_MIN).min(session_timeout / 2)
 }
 
 /// Completes when the leader or its address differs from `known`.
 ///
-/// A new epoch with the same leader does not count. That node may already have been leading in the new epoch when it
-/// received the request, so there is no reason to retry.
+/// A new epoch with the same leader does not count. That node may already have been leading in the new epoch
+/// when it received the request, so there is no reason to retry.
 async fn is_replaced(leader: &mut watch::Receiver<LeaderAndEpoch>, known: &LeaderAndEpoch) {
     let is_other = |leader: &LeaderAndEpoch| {
         leader.leader_id.is_some()
@@ -387,8 +389,8 @@ async fn is_replaced(leader: &mut watch::Receiver<LeaderAndEpoch>, known: &Leade
 
 /// Sends a request without an envelope, and checks the response for NOT_CONTROLLER.
 ///
-/// The check reads the top-level error code, which directly follows the throttle time. CreateTopics has no top-level
-/// error code, so the error of its first topic is checked instead.
+/// The check reads the top-level error code, which directly follows the throttle time. CreateTopics has no
+/// top-level error code, so the error of its first topic is checked instead.
 async fn send_own(
     connection: &Connection,
     request: &Bytes,
@@ -424,9 +426,9 @@ async fn send_own(
     Ok(Ok(EncodedResponse { bytes: bytes.freeze(), committed_offset, is_rejected: false }))
 }
 
-/// Sends DescribeQuorum to learn the last committed offset. The controller handles the requests of a connection in
-/// order, so this offset includes the changes of the request that was sent just before. Returns -1 if `may_write` is
-/// false, or if the offset is not available.
+/// Sends DescribeQuorum to learn the last committed offset. The controller handles the requests of a
+/// connection in order, so this offset includes the changes of the request that was sent just before. Returns
+/// -1 if `may_write` is false, or if the offset is not available.
 async fn committed_offset(connection: &Connection, may_write: bool) -> i64 {
     let version = connection.versions().best(DescribeQuorumRequest::KEY, 0..=2);
     let Some(version) = version.filter(|_| may_write) else { return -1 };
@@ -439,8 +441,8 @@ async fn committed_offset(connection: &Connection, may_write: bool) -> i64 {
     partition.map_or(-1, |partition| partition.high_watermark - 1).max(-1)
 }
 
-/// Sends a client's request in an envelope. The Envelope response has no offset, so a DescribeQuorum request follows on
-/// the same connection, to learn an offset that covers the client's changes.
+/// Sends a client's request in an envelope. The Envelope response has no offset, so a DescribeQuorum request
+/// follows on the same connection, to learn an offset that covers the client's changes.
 async fn send_envelope(
     connection: &Connection,
     request: &Bytes,
@@ -465,8 +467,8 @@ async fn send_envelope(
         ErrorCode::NONE => {}
         ErrorCode::NOT_CONTROLLER => return Ok(Err(Failed::Retry)),
         ErrorCode::UNSUPPORTED_VERSION => return Ok(Err(Failed::Final(Unavailable::UnsupportedVersion))),
-        // Any other error is about this broker and not about the client, for example because the broker lacks a
-        // permission. It is logged, and is not passed on to the client.
+        // Any other error is about this broker and not about the client, for example because the broker lacks
+        // a permission. It is logged, and is not passed on to the client.
         code => {
             tracing::warn!("the controller refused a forwarded request: {}", code.name());
             return Ok(Err(Failed::Final(Unavailable::Rejected)));
@@ -529,7 +531,8 @@ mod tests {
         }
     }
 
-    /// UNSUPPORTED_VERSION closes the client's connection. An authorization error becomes UNKNOWN_SERVER_ERROR.
+    /// UNSUPPORTED_VERSION closes the client's connection. An authorization error becomes
+    /// UNKNOWN_SERVER_ERROR.
     #[tokio::test]
     async fn envelope_errors_are_not_passed_on_to_the_client() {
         let mut request = BytesMut::new();

@@ -1,7 +1,7 @@
 //! The controller's event loop: one task that makes the decisions and publishes committed metadata.
 //!
-//! The active controller keeps two metadata images. The committed image has only committed records. The "tip" is the
-//! latest image, which also has the records that are appended but not committed yet.
+//! The active controller keeps two metadata images. The committed image has only committed records. The "tip"
+//! is the latest image, which also has the records that are appended but not committed yet.
 //!
 //! ```text
 //!   requests ─┐                                     ┌─▶ tip image (decide here)
@@ -13,10 +13,10 @@
 //!
 //! 1. The API handler authorizes the request. `ControllerHandle::decide` then queues it as a [`Command`], and
 //!    waits for the response.
-//! 2. The loop in `Controller::run` wakes up and calls `on_commands`. If this node is not the active controller,
-//!    the response is NOT_CONTROLLER.
-//! 3. `Controller::decide` passes the tip and the request to the pure function [`crate::decide::decide`]. There,
-//!    `topics::create` validates the topics, and returns their records together with the response.
+//! 2. The loop in `Controller::run` wakes up and calls `on_commands`. If this node is not the active
+//!    controller, the response is NOT_CONTROLLER.
+//! 3. `Controller::decide` passes the tip and the request to the pure function [`crate::decide::decide`].
+//!    There, `topics::create` validates the topics, and returns their records together with the response.
 //! 4. `append` queues the records in the store. `apply_decision` replays them on the tip, so a second request
 //!    for the same name already sees the topic. It holds the response back in a [`Pending`] entry.
 //! 5. The loop decides the other requests that have arrived in the same way, and then flushes the store once
@@ -29,9 +29,10 @@
 //!
 //! Invariants:
 //!
-//! - Decisions are based on the tip, which includes uncommitted records. Only committed metadata is published.
-//! - The response of a decision is sent only after all records that it depends on are committed and published.
-//!   If the decision cannot be written, an error is sent at once instead.
+//! - Decisions are based on the tip, which includes uncommitted records. Only committed metadata is
+//!   published.
+//! - The response of a decision is sent only after all records that it depends on are committed and
+//!   published. If the decision cannot be written, an error is sent at once instead.
 //! - A controller that loses leadership discards the tip, and its pending requests fail with NOT_CONTROLLER
 //!   (`drop_active`). Responses that were waiting only for brokers are still sent.
 
@@ -148,8 +149,8 @@ pub(crate) struct Senders {
 }
 
 impl Setup {
-    /// Creates a setup without bootstrap records and without a controller registration. KRaft mode fills them in
-    /// afterwards.
+    /// Creates a setup without bootstrap records and without a controller registration. KRaft mode fills them
+    /// in afterwards.
     pub(crate) fn new(rules: Rules, periods: Periods, entropy: Entropy) -> (Self, Senders) {
         let (command_sender, commands) = mpsc::channel(COMMANDS_MAX);
         let (ping_sender, pings) = mpsc::channel(PINGS_MAX);
@@ -182,13 +183,14 @@ impl Setup {
     }
 }
 
-/// A decision that is waiting for the high watermark to pass `last_offset`. Its deltas are then published, and its
-/// response is sent. A decision without records of its own waits for the records before it.
+/// A decision that is waiting for the high watermark to pass `last_offset`. Its deltas are then published,
+/// and its response is sent. A decision without records of its own waits for the records before it.
 struct Pending {
     last_offset: i64,
     deltas: Vec<MetadataDelta>,
     response: Option<(oneshot::Sender<DecidedResponse>, Response)>,
-    /// When the records were appended, for the commit latency metric. `None` if this controller has appended none.
+    /// When the records were appended, for the commit latency metric. `None` if this controller has appended
+    /// none.
     appended_at: Option<Instant>,
 }
 
@@ -198,11 +200,11 @@ struct Active {
     tip: Loader,
     liveness: Liveness,
     pending: VecDeque<Pending>,
-    /// The changes in progress that affect too many partitions to be written at once. Such a change is made in steps.
-    /// Each entry has the event that triggers the next step, and the channel for the response.
+    /// The changes in progress that affect too many partitions to be written at once. Such a change is made
+    /// in steps. Each entry has the event that triggers the next step, and the channel for the response.
     ///
-    /// The changes are completed one at a time. If their steps were interleaved, one change could elect a broker as
-    /// leader while another change is removing that broker's leaderships.
+    /// The changes are completed one at a time. If their steps were interleaved, one change could elect a
+    /// broker as leader while another change is removing that broker's leaderships.
     unfinished: VecDeque<(Event, Option<oneshot::Sender<DecidedResponse>>)>,
     /// See [`crate::decide::View::resume_at`].
     resume_at: Option<(uuid::Uuid, i32)>,
@@ -274,7 +276,8 @@ impl<S: MetadataStore> Controller<S> {
         let mut commands_open = true;
 
         loop {
-            // Wait for the next input. The branches are polled in order, so store events come before new requests.
+            // Wait for the next input. The branches are polled in order, so store events come before new
+            // requests.
             let deadline = self.next_deadline();
             let now_ms = monotonic_ms();
             let wake = tokio::select! {
@@ -292,8 +295,8 @@ impl<S: MetadataStore> Controller<S> {
 
             self.detect_process_pause(now_ms, deadline);
 
-            // Check the deadline after every input, and not only when the timer fires. The timer is the last branch of
-            // the `select!`, so under constant load it would never be chosen.
+            // Check the deadline after every input, and not only when the timer fires. The timer is the last
+            // branch of the `select!`, so under constant load it would never be chosen.
             let is_due = matches!(wake, Wake::Timer) || deadline.is_some_and(|at| at <= now_ms);
             let woken = Instant::now();
 
@@ -314,7 +317,8 @@ impl<S: MetadataStore> Controller<S> {
             }
 
             if is_due {
-                // Handle queued requests first: one of them may be the heartbeat that keeps a session from expiring.
+                // Handle queued requests first: one of them may be the heartbeat that keeps a session from
+                // expiring.
                 if let Ok(command) = self.setup.commands.try_recv() {
                     self.on_commands(command)?;
                 }
@@ -329,9 +333,9 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    /// Extends all broker sessions if the loop woke up long after `deadline`. That indicates that this process was
-    /// paused and could not receive heartbeats, which must not count against the brokers.
-    /// The pause may have begun at any time since `waiting_since_ms`.
+    /// Extends all broker sessions if the loop woke up long after `deadline`. That indicates that this
+    /// process was paused and could not receive heartbeats, which must not count against the brokers. The
+    /// pause may have begun at any time since `waiting_since_ms`.
     fn detect_process_pause(&mut self, waiting_since_ms: i64, deadline: Option<i64>) {
         let now_ms = monotonic_ms();
         let late_ms = deadline.map_or(0, |at| now_ms - at.max(waiting_since_ms));
@@ -362,8 +366,8 @@ impl<S: MetadataStore> Controller<S> {
                     self.committed
                         .replay_batch(batch.base_offset, batch.epoch, batch.timestamp_ms, &batch.records)
                         .map_err(|error| format!("metadata log: {error}"))?;
-                    // A control batch has no metadata records to replay, but the image must still advance past its
-                    // offsets.
+                    // A control batch has no metadata records to replay, but the image must still advance
+                    // past its offsets.
                     if batch.records.is_empty() {
                         self.committed.skip(batch.last_offset, batch.epoch, batch.timestamp_ms);
                     }
@@ -401,8 +405,9 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Applies records that a tool or a broker wrote directly to the store, while this node is the active controller.
-    /// The records are already durable, but they are published only after the records of all earlier decisions.
+    /// Applies records that a tool or a broker wrote directly to the store, while this node is the active
+    /// controller. The records are already durable, but they are published only after the records of all
+    /// earlier decisions.
     fn on_external_records(&mut self, batches: Vec<CommittedBatch>) -> Result<(), String> {
         let now_ms = monotonic_ms();
         let Some(active) = &mut self.active else { return Ok(()) };
@@ -414,13 +419,13 @@ impl<S: MetadataStore> Controller<S> {
                 replayed.map_err(|error| format!("external metadata change: {error}"))?;
 
                 if let Record::RegisterBroker(record) = record {
-                    // Give the newly registered broker a fresh session. Otherwise it would inherit the shortened
-                    // session of a previous process that was suspected dead.
+                    // Give the newly registered broker a fresh session. Otherwise it would inherit the
+                    // shortened session of a previous process that was suspected dead.
                     active.liveness.update(LivenessUpdate::Register(record.broker_id), now_ms, offset);
                 }
 
-                // A change to `unclean.leader.election.enable` triggers an election immediately, as in Apache Kafka's
-                // ZooKeeper mode. (In KRaft mode, Kafka waits for its next periodic check.)
+                // A change to `unclean.leader.election.enable` triggers an election immediately, as in Apache
+                // Kafka's ZooKeeper mode. (In KRaft mode, Kafka waits for its next periodic check.)
                 needs_election |= matches!(record, Record::Config(config) if config.name == UNCLEAN_ELECTION);
             }
 
@@ -447,8 +452,8 @@ impl<S: MetadataStore> Controller<S> {
 
     /// Makes this node the active controller for `epoch`.
     fn activate(&mut self, epoch: i32) -> Result<(), String> {
-        // The tip, which is the image that decisions are based on, starts as a copy of the committed image. The store
-        // has already reported all committed records.
+        // The tip, which is the image that decisions are based on, starts as a copy of the committed image.
+        // The store has already reported all committed records.
         let now_ms = monotonic_ms();
         let mut tip = self.committed.clone();
         let quorum = self.quorum();
@@ -483,16 +488,16 @@ impl<S: MetadataStore> Controller<S> {
         // Probe the brokers, because some of them may have died together with the previous controller.
         self.start_probe(|_| true);
 
-        // Handle the requests that arrived during startup, such as the registration of this node's broker. Their
-        // records then share one flush with the activation records.
+        // Handle the requests that arrived during startup, such as the registration of this node's broker.
+        // Their records then share one flush with the activation records.
         match self.setup.commands.try_recv() {
             Ok(command) => self.on_commands(command),
             Err(_) => Ok(()),
         }
     }
 
-    /// Writes this controller's own registration, unless the metadata already has it. Controllers that are not active
-    /// register by sending a request instead.
+    /// Writes this controller's own registration, unless the metadata already has it. Controllers that are
+    /// not active register by sending a request instead.
     fn register_itself(&mut self) -> Result<(), String> {
         let registration = self.setup.registration.clone();
         let Some(active) = &self.active else { return Ok(()) };
@@ -506,16 +511,16 @@ impl<S: MetadataStore> Controller<S> {
         self.decide(&Event::Request { version: 0, request: registration.into() }, None)
     }
 
-    /// Handles `command` and the other queued requests, up to [`GROUP_MAX`] in total. The caller then flushes the
-    /// records of all of them at once.
+    /// Handles `command` and the other queued requests, up to [`GROUP_MAX`] in total. The caller then flushes
+    /// the records of all of them at once.
     fn on_commands(&mut self, command: Command) -> Result<(), String> {
         let mut next = Some(command);
         for left in (0..GROUP_MAX).rev() {
             let Some(Command { version, request, reply }) = next.take() else { break };
             if let Some(active) = &mut self.active {
                 if matches!(request, Request::SteerPartition(_)) {
-                    // A test is setting a leader through the control API. Postpone the next preferred leader election,
-                    // which would move the leadership back.
+                    // A test is setting a leader through the control API. Postpone the next preferred leader
+                    // election, which would move the leadership back.
                     let now_ms = monotonic_ms();
                     active.rebalance_at = self.setup.periods.rebalance_ms.map(|period| now_ms + period);
                 }
@@ -527,8 +532,8 @@ impl<S: MetadataStore> Controller<S> {
                 }
                 self.decide(&Event::Request { version, request }, Some(reply))?;
             } else {
-                // This node is not the active controller, so respond with NOT_CONTROLLER. The caller may have stopped
-                // waiting.
+                // This node is not the active controller, so respond with NOT_CONTROLLER. The caller may have
+                // stopped waiting.
                 let _ = reply.send(rejection(version, &request));
             }
 
@@ -539,9 +544,9 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Advances the latest image (the tip) past control records that the store wrote itself, such as a voter change.
-    /// They contain no metadata, but they take up offsets, and the next decision must know the offset of its first
-    /// record.
+    /// Advances the latest image (the tip) past control records that the store wrote itself, such as a voter
+    /// change. They contain no metadata, but they take up offsets, and the next decision must know the offset
+    /// of its first record.
     fn skip_control_records(&mut self) {
         let (now_ms, quorum) = (monotonic_ms(), self.quorum());
         let Some(active) = &mut self.active else { return };
@@ -592,8 +597,8 @@ impl<S: MetadataStore> Controller<S> {
                 self.setup.metrics.commits.add(appended_at.elapsed());
             }
 
-            // Delay the response to a topic change until the brokers have the new metadata too, because the client may
-            // contact any broker next. Other responses are sent now.
+            // Delay the response to a topic change until the brokers have the new metadata too, because the
+            // client may contact any broker next. Other responses are sent now.
             match pending.response {
                 Some((reply, response)) if DelayedResponses::concerns(&response) => {
                     let grace_ms = dead_brokers::grace_ms(&self.setup.leniency);
@@ -610,8 +615,9 @@ impl<S: MetadataStore> Controller<S> {
 
     /// Sends the delayed responses whose metadata has reached every live broker.
     ///
-    /// In KRaft mode, no response is delayed if this node's own broker is the only live one. That broker learns of
-    /// commits without fetching, and applies the records before it passes a response on to its client.
+    /// In KRaft mode, no response is delayed if this node's own broker is the only live one. That broker
+    /// learns of commits without fetching, and applies the records before it passes a response on to its
+    /// client.
     fn release_delayed_responses(&mut self) {
         let now_ms = monotonic_ms();
         let Some(active) = self.active.as_mut().filter(|active| !active.delayed.is_empty()) else { return };
@@ -624,9 +630,9 @@ impl<S: MetadataStore> Controller<S> {
             live.clear();
         }
 
-        // A broker that was too slow to apply metadata is marked as late, and responses stop waiting for it. In
-        // ZooKeeper mode, clear that mark as soon as the broker has caught up, because all brokers report their
-        // progress promptly in this mode.
+        // A broker that was too slow to apply metadata is marked as late, and responses stop waiting for it.
+        // In ZooKeeper mode, clear that mark as soon as the broker has caught up, because all brokers report
+        // their progress promptly in this mode.
         let liveness = &active.liveness;
         if store.kraft().is_none() {
             active.delayed.forget_lateness(|broker| liveness.metadata_offset(broker));
@@ -649,7 +655,8 @@ impl<S: MetadataStore> Controller<S> {
     fn drop_active(&mut self) {
         let Some(mut active) = self.active.take() else { return };
 
-        // Send the responses that were waiting only for brokers. Their records are committed, so they are still valid.
+        // Send the responses that were waiting only for brokers. Their records are committed, so they are
+        // still valid.
         active.delayed.release_all();
         self.setup.metrics.set_active(false);
         tracing::info!(epoch = active.epoch, "No longer the active controller");
@@ -662,7 +669,8 @@ impl<S: MetadataStore> Controller<S> {
     /// When [`Controller::on_timer`] is due.
     fn next_deadline(&self) -> Option<i64> {
         let active = self.active.as_ref()?;
-        // If a change to many partitions is in progress, wake up immediately to process its next batch of partitions.
+        // If a change to many partitions is in progress, wake up immediately to process its next batch of
+        // partitions.
         if !active.unfinished.is_empty() {
             return Some(monotonic_ms());
         }
@@ -685,7 +693,8 @@ impl<S: MetadataStore> Controller<S> {
         all.flatten().min()
     }
 
-    /// A pause of this process shows only in a late timer, so one must be due well before any session expires.
+    /// A pause of this process shows only in a late timer, so one must be due well before any session
+    /// expires.
     fn pause_check_at(&self) -> Option<i64> {
         let can_expire = !self.setup.leniency.waits_for_slow_nodes();
         can_expire.then(|| monotonic_ms() + (self.setup.rules.session_timeout_ms / 4).max(PAUSE_CHECK_MIN_MS))
@@ -701,8 +710,8 @@ impl<S: MetadataStore> Controller<S> {
         self.release_delayed_responses();
         self.renew_connected_sessions();
 
-        // If a change to many partitions is in progress, process its next batch of partitions. Otherwise check for
-        // expired broker sessions.
+        // If a change to many partitions is in progress, process its next batch of partitions. Otherwise
+        // check for expired broker sessions.
         let now_ms = monotonic_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());
         match unfinished {
@@ -737,8 +746,8 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Whether a change that moves leaderships is due, in progress or not committed yet, typically because a broker is
-    /// joining or leaving. Clients may be waiting for the new leaders.
+    /// Whether a change that moves leaderships is due, in progress or not committed yet, typically because a
+    /// broker is joining or leaving. Clients may be waiting for the new leaders.
     fn is_moving_leaders(&self, now_ms: i64) -> bool {
         let Some(active) = &self.active else { return false };
         let expiry = active.liveness.next_expiry(active.tip.image(), self.setup.rules.session_timeout_ms);
@@ -748,8 +757,8 @@ impl<S: MetadataStore> Controller<S> {
             || uncommitted.any(|delta| !delta.changes.brokers.is_empty())
     }
 
-    /// Writes a snapshot of the committed image, if enough bytes have been written or enough time has passed since the
-    /// previous snapshot.
+    /// Writes a snapshot of the committed image, if enough bytes have been written or enough time has passed
+    /// since the previous snapshot.
     fn maybe_snapshot(&mut self) {
         let image = self.committed.image();
         let has_new_records = image.next_offset() > self.snapshot_offset;
@@ -764,8 +773,8 @@ impl<S: MetadataStore> Controller<S> {
             self.snapshot_due_at = self.setup.periods.snapshot_ms.map(|period| now_ms + period);
         }
 
-        // Writing a snapshot blocks the loop. If it is due only because of the number of new bytes, postpone it while
-        // leaderships are moving, so that it does not delay a failover.
+        // Writing a snapshot blocks the loop. If it is due only because of the number of new bytes, postpone
+        // it while leaderships are moving, so that it does not delay a failover.
         let new_bytes = self.store.bytes_written().saturating_sub(self.snapshot_bytes);
         let too_old = self.snapshot_due_at.is_some_and(|at| at <= now_ms);
         if !too_old && (new_bytes < self.setup.periods.snapshot_bytes || self.is_moving_leaders(now_ms)) {

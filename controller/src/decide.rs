@@ -4,13 +4,13 @@
 //!   image (tip) + liveness + rules + event ──decide──▶ records + response
 //! ```
 //!
-//! `decide` never fails, waits, reads the clock or does IO. It does not change the image either: the caller replays the
-//! records. The records are ordered so that the metadata is valid after each one. For example, a topic's record comes
-//! first, then its configs, and then its partitions.
+//! `decide` never fails, waits, reads the clock or does IO. It does not change the image either: the caller
+//! replays the records. The records are ordered so that the metadata is valid after each one. For example, a
+//! topic's record comes first, then its configs, and then its partitions.
 //!
 //! A change to many partitions, such as fencing a broker, is split into several decisions, called steps
-//! ([`Decision::rest`]). Each step finds the remaining work in the image, so the change can continue after other
-//! events, and even under another controller.
+//! ([`Decision::rest`]). Each step finds the remaining work in the image, so the change can continue after
+//! other events, and even under another controller.
 
 mod acls;
 mod activation;
@@ -62,8 +62,8 @@ pub struct View<'a> {
     pub rules: &'a Rules,
     /// The current time in ms.
     pub now_ms: i64,
-    /// If a change to many partitions is in progress: the topic id and index of the last partition that was changed.
-    /// The change continues after that partition.
+    /// If a change to many partitions is in progress: the topic id and index of the last partition that was
+    /// changed. The change continues after that partition.
     pub resume_at: Option<(uuid::Uuid, i32)>,
 }
 

@@ -36,15 +36,16 @@ impl Entropy {
         if bound == 0 { 0 } else { (self.next_u64() % bound as u64) as usize }
     }
 
-    /// A random id like those of Kafka: version 4, not reserved, and without a leading `-` in its base64 form.
+    /// A random id like those of Kafka: version 4, not reserved, and without a leading `-` in its base64
+    /// form.
     pub fn id(&mut self) -> Uuid {
         loop {
             let id = uuid::Builder::from_random_bytes(
                 (u128::from(self.next_u64()) << 64 | u128::from(self.next_u64())).to_be_bytes(),
             )
             .into_uuid();
-            // Retry if the base64 form would start with `-`. The first character encodes the upper six bits, and `-`
-            // stands for 62.
+            // Retry if the base64 form would start with `-`. The first character encodes the upper six bits,
+            // and `-` stands for 62.
             if id.as_bytes()[0] >> 2 != 62 {
                 return id;
             }

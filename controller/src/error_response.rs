@@ -1,4 +1,5 @@
-//! Error responses for requests that get no decision, for example because this controller is not the active one.
+//! Error responses for requests that get no decision, for example because this controller is not the active
+//! one.
 
 use std::collections::BTreeSet;
 

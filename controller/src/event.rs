@@ -43,8 +43,8 @@ pub enum Event {
     },
     /// A broker's session may have expired.
     SessionsDue,
-    /// Continues to fence a broker whose session has expired. This is the follow-up event for a broker with too many
-    /// partitions to change at once.
+    /// Continues to fence a broker whose session has expired. This is the follow-up event for a broker with
+    /// too many partitions to change at once.
     SessionExpired {
         /// Broker id.
         broker: i32,
@@ -80,7 +80,8 @@ pub enum Event {
     },
     /// In ZooKeeper mode, a tool has written these targets to `/admin/reassign_partitions`.
     ReassignmentPlanned(protocol::messages::AlterPartitionReassignmentsRequest),
-    /// In ZooKeeper mode, a broker restarted while there was no active controller. It may have lost its newest records.
+    /// In ZooKeeper mode, a broker restarted while there was no active controller. It may have lost its
+    /// newest records.
     RestartedUnnoticed {
         /// Broker id.
         broker: i32,
@@ -91,7 +92,8 @@ pub enum Event {
     RebalanceDue,
     /// It is time to elect leaders for leaderless partitions that allow unclean elections.
     UncleanElectionDue,
-    /// It is time to elect leaders from the ISR or ELR, for partitions whose leader is missing or not registered.
+    /// It is time to elect leaders from the ISR or ELR, for partitions whose leader is missing or not
+    /// registered.
     ElectionDue,
     /// It is time to remove delegation tokens that have expired.
     TokensDue,
@@ -139,22 +141,23 @@ pub struct SteerPartitionResponse(pub Result<PartitionRegistration, ApiError>);
 /// The result of a decision: records to write and a response to send.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Decision {
-    /// The records to append, in order. The metadata is valid after each of them, so it stays valid if only the first
-    /// few are committed.
+    /// The records to append, in order. The metadata is valid after each of them, so it stays valid if only
+    /// the first few are committed.
     pub records: Vec<Record>,
     /// True if all records must be in one batch.
     pub atomic: bool,
     /// Updates to the broker sessions, which are not stored in the metadata log.
     pub liveness: Vec<LivenessUpdate>,
-    /// Set if the request upgrades `kraft.version`. The fields are the new level and the request's `validate_only`
-    /// flag. The store performs the upgrade before `records` are appended.
+    /// Set if the request upgrades `kraft.version`. The fields are the new level and the request's
+    /// `validate_only` flag. The store performs the upgrade before `records` are appended.
     pub kraft_version: Option<(i16, bool)>,
-    /// The response, which the loop sends once the records are committed. `None` if no caller is waiting for a
-    /// response, or if the change is not complete yet and the follow-up event in `rest` will produce the response.
+    /// The response, which the loop sends once the records are committed. `None` if no caller is waiting for
+    /// a response, or if the change is not complete yet and the follow-up event in `rest` will produce the
+    /// response.
     pub response: Option<Response>,
-    /// The follow-up event, if the change affects too many partitions to be written at once. `records` then covers only
-    /// some of the partitions. The loop handles other waiting events first, and then the follow-up event, which
-    /// produces the records for the next partitions.
+    /// The follow-up event, if the change affects too many partitions to be written at once. `records` then
+    /// covers only some of the partitions. The loop handles other waiting events first, and then the
+    /// follow-up event, which produces the records for the next partitions.
     pub rest: Option<Event>,
 }
 
@@ -169,8 +172,9 @@ impl Decision {
         Self { records, atomic: true, response: Some(reply.into()), ..Self::default() }
     }
 
-    /// Creates the decision for one step of a change that affects too many partitions to be written at once. `again` is
-    /// the follow-up event, which the loop handles later to produce the next step. Only the last step has a response.
+    /// Creates the decision for one step of a change that affects too many partitions to be written at once.
+    /// `again` is the follow-up event, which the loop handles later to produce the next step. Only the last
+    /// step has a response.
     pub fn step(records: Vec<Record>, again: Event) -> Self {
         Self { records, rest: Some(again), ..Self::default() }
     }

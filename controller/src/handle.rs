@@ -36,8 +36,8 @@ pub struct EncodedResponse {
     pub bytes: Bytes,
     /// The offset of the last metadata record that the response depends on; -1 if there is none.
     ///
-    /// A broker applies the metadata up to this offset before it passes the response on to its client. The client then
-    /// sees the change in all later responses from that broker.
+    /// A broker applies the metadata up to this offset before it passes the response on to its client. The
+    /// client then sees the change in all later responses from that broker.
     pub committed_offset: i64,
     /// True if the request was rejected because this controller is not the active one.
     pub is_rejected: bool,
@@ -86,8 +86,8 @@ pub(crate) struct Shared {
     pub(crate) listener_name: String,
     /// `None` if all requests are allowed.
     pub(crate) authorizer: Option<NodeAuthorizer>,
-    /// Whether the Delete permission on the cluster is enough to delete any topic. This is false in ZooKeeper mode,
-    /// where Apache Kafka checks only the permission on the topic.
+    /// Whether the Delete permission on the cluster is enough to delete any topic. This is false in ZooKeeper
+    /// mode, where Apache Kafka checks only the permission on the topic.
     pub(crate) cluster_right_deletes_topics: bool,
     /// How clients log in with delegation tokens; `None` if tokens are disabled.
     pub(crate) tokens: Option<TokenLogins>,
@@ -167,9 +167,9 @@ impl ControllerHandle {
 
     /// Tracks which connections carry a broker's heartbeats. The server calls this for each request.
     ///
-    /// The server must keep the returned value with the connection, pass it as `known` with the next request, and drop
-    /// it when the connection closes. When a broker's last heartbeat connection closes, the controller probes that
-    /// broker.
+    /// The server must keep the returned value with the connection, pass it as `known` with the next request,
+    /// and drop it when the connection closes. When a broker's last heartbeat connection closes, the
+    /// controller probes that broker.
     pub fn record_heartbeat(
         &self,
         header: &RequestHeader,
@@ -193,8 +193,8 @@ impl ControllerHandle {
 
     /// Sends a typed request to the loop. A controller that is not active responds with NOT_CONTROLLER.
     ///
-    /// Waits until all records that the response depends on are committed. Returns the response, and the offset of the
-    /// last of those records.
+    /// Waits until all records that the response depends on are committed. Returns the response, and the
+    /// offset of the last of those records.
     pub async fn submit(&self, version: i16, request: Request) -> (Response, i64) {
         let DecidedResponse { response, committed_offset, .. } = self.decide(version, request).await;
         (response, committed_offset)
@@ -210,16 +210,16 @@ impl ControllerHandle {
         // If the loop stops or steps down before it responds, the response is NOT_CONTROLLER.
         let rejection = rejection(version, &request);
         let (reply, receiver) = oneshot::channel();
-        // Sending waits while the queue is full. That applies backpressure, because the caller's connection stops
-        // reading requests.
+        // Sending waits while the queue is full. That applies backpressure, because the caller's connection
+        // stops reading requests.
         if self.shared.commands.send(Command { version, request, reply }).await.is_err() {
             return rejection;
         }
         receiver.await.unwrap_or(rejection)
     }
 
-    /// Subscribes to the committed metadata: deltas in order and without gaps. The first delta leads from the empty
-    /// image to the metadata that is committed now, if there is any.
+    /// Subscribes to the committed metadata: deltas in order and without gaps. The first delta leads from the
+    /// empty image to the metadata that is committed now, if there is any.
     pub fn subscribe(&self) -> Subscription {
         self.shared.publisher.subscribe()
     }
@@ -256,7 +256,8 @@ impl ControllerHandle {
         self.shared.metrics.snapshot()
     }
 
-    /// Pings every thread of the controller, and waits for the responses. Returns false if a thread has stopped.
+    /// Pings every thread of the controller, and waits for the responses. Returns false if a thread has
+    /// stopped.
     pub async fn ping(&self) -> bool {
         for thread in &self.shared.pings {
             let (reply, response) = oneshot::channel();

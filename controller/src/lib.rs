@@ -1,4 +1,5 @@
-//! The controller, which makes the cluster-wide decisions about topics, partitions, brokers and configurations.
+//! The controller, which makes the cluster-wide decisions about topics, partitions, brokers and
+//! configurations.
 //!
 //! ```text
 //!   ControllerHandle ──requests──▶ loop ──records──▶ store (Raft log, or ZooKeeper)
@@ -6,9 +7,9 @@
 //!          └─responses, committed deltas◀─────────────────┘
 //! ```
 //!
-//! In KRaft mode, the controller has two threads: one makes the decisions, and the other runs the Raft node. A node
-//! without the controller role runs the same code to follow the metadata, but its Raft node is an observer and never
-//! becomes the leader.
+//! In KRaft mode, the controller has two threads: one makes the decisions, and the other runs the Raft node.
+//! A node without the controller role runs the same code to follow the metadata, but its Raft node is an
+//! observer and never becomes the leader.
 //!
 //! | modules | purpose |
 //! |---|---|

@@ -1,12 +1,12 @@
 //! Broker sessions, which the active controller keeps in memory next to the image.
 //!
-//! A new active controller gives every registered broker a fresh session. The sessions never read the clock: the
-//! caller passes the time.
+//! A new active controller gives every registered broker a fresh session. The sessions never read the clock:
+//! the caller passes the time.
 //!
-//! As in Apache Kafka, a silent broker is fenced when its session expires. Only evidence that its process has ended
-//! ([`probe`]) shortens the session, to 0.2 s. If the evidence misleads, the next accepted heartbeat restores the full
-//! timeout. A live broker sends one as soon as it loses its connection or learns of a new controller (see
-//! `connection_lost`).
+//! As in Apache Kafka, a silent broker is fenced when its session expires. Only evidence that its process has
+//! ended ([`probe`]) shortens the session, to 0.2 s. If the evidence misleads, the next accepted heartbeat
+//! restores the full timeout. A live broker sends one as soon as it loses its connection or learns of a new
+//! controller (see `connection_lost`).
 //!
 //! If the controller's own process was paused, it extends every session by the length of the pause.
 
@@ -21,7 +21,8 @@ use metadata::MetadataImage;
 
 /// How long a broker that looks dead has to send a heartbeat, in milliseconds.
 pub const SUSPECT_TIMEOUT_MS: i64 = 200;
-/// How long a connection to a broker's listener may take. Its expiry only ends the attempt, and fences nobody.
+/// How long a connection to a broker's listener may take. Its expiry only ends the attempt, and fences
+/// nobody.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the controller remembers about one broker between two heartbeats.
@@ -30,8 +31,8 @@ struct Contact {
     last_contact_ms: i64,
     /// The last metadata offset that the broker has applied; -1 if it has not reported one.
     metadata_offset: i64,
-    /// Set during a controlled shutdown, to the offset of the records that moved this broker's leaderships. The broker
-    /// may stop when all other active brokers have applied this offset.
+    /// Set during a controlled shutdown, to the offset of the records that moved this broker's leaderships.
+    /// The broker may stop when all other active brokers have applied this offset.
     shutdown_offset: Option<i64>,
     /// When the broker was first suspected dead. A heartbeat clears this.
     suspected_at: Option<i64>,
@@ -56,7 +57,8 @@ pub enum LivenessUpdate {
     Touch {
         /// Broker id.
         broker: i32,
-        /// Whether the broker is fenced after this heartbeat. Fencing ends a controlled shutdown that is in progress.
+        /// Whether the broker is fenced after this heartbeat. Fencing ends a controlled shutdown that is in
+        /// progress.
         fenced: bool,
         /// Last metadata offset that the broker applied.
         metadata_offset: i64,
@@ -122,7 +124,8 @@ impl Liveness {
         self.contacts.values_mut().for_each(|contact| contact.last_contact_ms += ms);
     }
 
-    /// Renews the sessions of the brokers that `is_alive` selects, as if they had sent a heartbeat at `at_ms`.
+    /// Renews the sessions of the brokers that `is_alive` selects, as if they had sent a heartbeat at
+    /// `at_ms`.
     pub fn renew(&mut self, at_ms: i64, is_alive: impl Fn(i32) -> bool) {
         for (id, contact) in &mut self.contacts {
             if contact.last_contact_ms < at_ms && is_alive(*id) {
@@ -147,8 +150,8 @@ impl Liveness {
         self.shutdown_offset(broker).is_some()
     }
 
-    /// The offset that all other active brokers must apply before this broker may stop. `None` unless the broker is in
-    /// controlled shutdown.
+    /// The offset that all other active brokers must apply before this broker may stop. `None` unless the
+    /// broker is in controlled shutdown.
     pub fn shutdown_offset(&self, broker: i32) -> Option<i64> {
         self.contacts.get(&broker)?.shutdown_offset
     }
@@ -168,8 +171,8 @@ impl Liveness {
         self.contacts.get(&broker).map_or(-1, |contact| contact.metadata_offset)
     }
 
-    /// The lowest metadata offset that any active broker has applied, or `i64::MAX` if there is no active broker. A
-    /// broker is active if it is unfenced and not in controlled shutdown.
+    /// The lowest metadata offset that any active broker has applied, or `i64::MAX` if there is no active
+    /// broker. A broker is active if it is unfenced and not in controlled shutdown.
     pub fn lowest_active_offset(&self, image: &MetadataImage) -> i64 {
         let active = self.contacts.iter().filter(|(id, contact)| {
             contact.shutdown_offset.is_none()

@@ -1,7 +1,7 @@
 //! The metrics of the controller's threads.
 //!
-//! Only the controller's threads write the metrics. They are read one by one, so the values in a [`ControllerSnapshot`]
-//! can come from slightly different moments.
+//! Only the controller's threads write the metrics. They are read one by one, so the values in a
+//! [`ControllerSnapshot`] can come from slightly different moments.
 
 pub(crate) mod zookeeper_session;
 
@@ -219,10 +219,11 @@ impl Metrics {
     }
 }
 
-/// Counts the unclean elections in a delta: the partitions whose new leader was in neither the ISR nor the ELR.
+/// Counts the unclean elections in a delta: the partitions whose new leader was in neither the ISR nor the
+/// ELR.
 ///
-/// At the end of a reassignment, a replica can join the ISR and become the leader in the same change. That election is
-/// clean. It is not counted, because the new leader is not in the recovering state.
+/// At the end of a reassignment, a replica can join the ISR and become the leader in the same change. That
+/// election is clean. It is not counted, because the new leader is not in the recovering state.
 fn unclean_elections(delta: &MetadataDelta) -> u64 {
     let changed = delta.changes.partitions.iter().flat_map(|(topic, partitions)| {
         let before = delta.before().topics.by_id(*topic);

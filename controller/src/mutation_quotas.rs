@@ -1,7 +1,8 @@
 //! Limits how many partitions a client creates and deletes (`controller_mutation_rate`, KIP-599).
 //!
-//! While a client is over its quota, the topics in its requests fail with THROTTLING_QUOTA_EXCEEDED. Older request
-//! versions do not have this error. Their requests are carried out, and the client is throttled afterwards.
+//! While a client is over its quota, the topics in its requests fail with THROTTLING_QUOTA_EXCEEDED. Older
+//! request versions do not have this error. Their requests are carried out, and the client is throttled
+//! afterwards.
 
 use std::collections::HashMap;
 
@@ -32,7 +33,7 @@ pub(crate) struct MutationQuotas {
 }
 
 /// The partitions that were charged to the client's quota for one request. Once the response is known,
-/// [`MutationQuotas::settle`] uses this to refund the charges for the topics that failed.
+/// [`MutationQuotas::refund_and_throttle`] uses this to refund the charges for the topics that failed.
 pub(crate) struct Charged {
     rejected: Option<Response>,
     is_throttled: bool,
@@ -79,9 +80,9 @@ impl MutationQuotas {
         Self { window, default_partitions, buckets: Mutex::default() }
     }
 
-    /// Charges the partitions that a request creates or deletes to the client's quota. Topics that are over the quota
-    /// are removed from the request. Returns `None` if the client has no quota, or if the quota does not apply to this
-    /// API.
+    /// Charges the partitions that a request creates or deletes to the client's quota. Topics that are over
+    /// the quota are removed from the request. Returns `None` if the client has no quota, or if the quota
+    /// does not apply to this API.
     pub(crate) fn charge(
         &self,
         image: &MetadataImage,
@@ -118,8 +119,8 @@ impl MutationQuotas {
         })
     }
 
-    /// Finishes the accounting once the response is known. Refunds the partitions of the topics that failed. Then adds
-    /// the throttle time to the response, and an error for each topic that was over the quota.
+    /// Finishes the accounting once the response is known. Refunds the partitions of the topics that failed.
+    /// Then adds the throttle time to the response, and an error for each topic that was over the quota.
     pub(crate) fn refund_and_throttle(&self, mut charged: Charged, response: &mut Response) {
         for name in changed(response) {
             charged.taken.remove(name);
@@ -153,8 +154,8 @@ fn changed(response: &Response) -> Vec<&str> {
     }
 }
 
-/// Charges each topic of the request. Removes the topics that are over the quota from the request, and returns a
-/// response with their errors.
+/// Charges each topic of the request. Removes the topics that are over the quota from the request, and
+/// returns a response with their errors.
 fn charge(
     image: &MetadataImage,
     default_partitions: usize,
@@ -255,8 +256,8 @@ mod tests {
 
     use super::*;
 
-    /// Matches what Apache Kafka 4.1.2 does with a limit of 1, for requests of 12 partitions, 1, 1 in an old version,
-    /// and 1.
+    /// Matches what Apache Kafka 4.1.2 does with a limit of 1, for requests of 12 partitions, 1, 1 in an old
+    /// version, and 1.
     ///
     /// The request that exceeds the quota still succeeds.
     #[test]

@@ -1,7 +1,8 @@
 //! Publishes committed metadata: every subscriber gets every delta, in order.
 //!
-//! Invariant: the first delta of a subscriber starts at the empty image, and each further delta starts where the last
-//! one ended. If a subscriber is too slow, its waiting deltas are merged into one, so the queue is bounded.
+//! Invariant: the first delta of a subscriber starts at the empty image, and each further delta starts where
+//! the last one ended. If a subscriber is too slow, its waiting deltas are merged into one, so the queue is
+//! bounded.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -57,8 +58,8 @@ impl Publisher {
         Arc::clone(&self.state.lock().image)
     }
 
-    /// Whether the published image has everything that was committed before this process started. While this is false,
-    /// the image may be stale.
+    /// Whether the published image has everything that was committed before this process started. While this
+    /// is false, the image may be stale.
     pub(crate) fn is_caught_up(&self) -> bool {
         self.state.lock().is_caught_up
     }

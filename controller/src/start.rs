@@ -1,5 +1,5 @@
-//! Starts the controller in KRaft mode: opens the metadata log, starts the threads, and returns a handle. On a node
-//! that is only a broker, the same code starts an observer of the metadata log.
+//! Starts the controller in KRaft mode: opens the metadata log, starts the threads, and returns a handle. On
+//! a node that is only a broker, the same code starts an observer of the metadata log.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -159,8 +159,8 @@ fn raft_peers(
     RaftPeers::new(limits, Arc::clone(&metrics.raft_traffic), config, runtime)
 }
 
-/// Starts the task that keeps this controller registered. If auto-join is enabled, `joins` has an AddRaftVoter request
-/// for this controller, and a second task sends it.
+/// Starts the task that keeps this controller registered. If auto-join is enabled, `joins` has an
+/// AddRaftVoter request for this controller, and a second task sends it.
 fn keep_registered(
     handle: &ControllerHandle,
     runtime: Handle,
@@ -176,14 +176,15 @@ fn keep_registered(
     }
 }
 
-/// The bootstrap records for an empty log. These are the ones that `storage format` wrote, or the default feature
-/// levels if it wrote none.
+/// The bootstrap records for an empty log. These are the ones that `storage format` wrote, or the default
+/// feature levels if it wrote none.
 fn first_records(node: &NodeConfig) -> Result<Vec<Record>, StartError> {
     let written = read_bootstrap(Path::new(&node.metadata_log_dir))?;
     Ok(written.unwrap_or_else(|| bootstrap_records(MetadataVersion::DEFAULT, &BTreeMap::new(), [])))
 }
 
-/// Runs the Raft node and the controller, each on its own thread. The Raft node ends soon after the controller.
+/// Runs the Raft node and the controller, each on its own thread. The Raft node ends soon after the
+/// controller.
 fn spawn_threads(
     raft: impl FnOnce() + Send + 'static,
     controller: impl FnOnce() -> Result<(), String> + Send + 'static,
@@ -192,8 +193,8 @@ fn spawn_threads(
     let raft = process::thread("raft", raft)?;
     process::thread("controller", move || {
         let result = controller();
-        // Join the Raft thread before calling `ended.report`. That call tells the handles that the controller has
-        // stopped, and from then on nothing may write to the metadata directory.
+        // Join the Raft thread before calling `ended.report`. That call tells the handles that the controller
+        // has stopped, and from then on nothing may write to the metadata directory.
         let result = result.and(raft.join().map_err(|_| "the Raft thread panicked".to_owned()));
         if let Err(reason) = &result {
             tracing::error!(reason, "The controller failed");
@@ -203,8 +204,8 @@ fn spawn_threads(
     Ok(())
 }
 
-/// An async runtime that is not shared with the broker, so that a slow data disk or a busy broker cannot make this node
-/// lose its controller leadership.
+/// An async runtime that is not shared with the broker, so that a slow data disk or a busy broker cannot make
+/// this node lose its controller leadership.
 pub(crate) struct OwnRuntime(Option<Runtime>);
 
 impl OwnRuntime {
@@ -230,8 +231,8 @@ impl From<Runtime> for OwnRuntime {
 
 impl Drop for OwnRuntime {
     fn drop(&mut self) {
-        // Shut down without waiting. If the startup fails, this is dropped inside another runtime, where blocking is
-        // not allowed.
+        // Shut down without waiting. If the startup fails, this is dropped inside another runtime, where
+        // blocking is not allowed.
         self.0.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
@@ -255,7 +256,8 @@ fn millis(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
-/// The settings for decisions in KRaft mode. They do not include the incarnation id of a broker in the same process.
+/// The settings for decisions in KRaft mode. They do not include the incarnation id of a broker in the same
+/// process.
 pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &BrokerConfig) -> Rules {
     Rules {
         node_id: node.node_id,
@@ -277,9 +279,9 @@ pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &BrokerConfig) 
 
 /// The intervals of the periodic work.
 ///
-/// Kafka writes two NoOp records per second by default, which let observers see how far behind they are. minikafka
-/// writes them only if `metadata.max.idle.interval.ms` is set explicitly, because they would be the only work of an
-/// idle node.
+/// Kafka writes two NoOp records per second by default, which let observers see how far behind they are.
+/// minikafka writes them only if `metadata.max.idle.interval.ms` is set explicitly, because they would be the
+/// only work of an idle node.
 pub(crate) fn periods(node: &NodeConfig, config: &BrokerConfig) -> Periods {
     let positive = |ms: i64| (ms > 0).then_some(ms);
     let idle = node.properties.original("metadata.max.idle.interval.ms");

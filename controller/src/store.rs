@@ -1,4 +1,5 @@
-//! The interface to the metadata store, which makes the controller's records durable in the Raft log or in ZooKeeper.
+//! The interface to the metadata store, which makes the controller's records durable in the Raft log or in
+//! ZooKeeper.
 //!
 //! ```text
 //!   append ─▶ queued ──flush──▶ durable here ──next──▶ Committed
@@ -44,8 +45,8 @@ pub enum AppendError {
     /// A batch would exceed 8 MiB.
     #[error("the records do not fit into one batch")]
     TooLarge,
-    /// The store has written its own records in the meantime, so the first record would not get the offset that the
-    /// decision expects.
+    /// The store has written its own records in the meantime, so the first record would not get the offset
+    /// that the decision expects.
     #[error("the log was appended to concurrently")]
     Overtaken,
     /// A record cannot be encoded at the finalized `metadata.version`.
@@ -63,7 +64,8 @@ pub enum AppendError {
 pub struct CommittedBatch {
     /// Offset of the first record.
     pub base_offset: i64,
-    /// Offset of the last record. For a control batch, this covers the control records, which are not in `records`.
+    /// Offset of the last record. For a control batch, this covers the control records, which are not in
+    /// `records`.
     pub last_offset: i64,
     /// Epoch in which the records were written.
     pub epoch: i32,
@@ -78,14 +80,14 @@ pub struct CommittedBatch {
 pub enum StoreEvent {
     /// Committed records that another leader wrote, or that were in the log at startup.
     ///
-    /// In ZooKeeper mode, the active controller gets this event too, for the changes that tools and brokers write to
-    /// ZooKeeper. Their records come after all records that the controller has appended so far. The controller must not
-    /// publish them until [`StoreEvent::Committed`] covers their offsets.
+    /// In ZooKeeper mode, the active controller gets this event too, for the changes that tools and brokers
+    /// write to ZooKeeper. Their records come after all records that the controller has appended so far. The
+    /// controller must not publish them until [`StoreEvent::Committed`] covers their offsets.
     Observed(Vec<CommittedBatch>),
     /// This snapshot replaces the committed state.
     Snapshot(Box<MetadataImage>),
-    /// An event that arrived through the store, such as a request in a znode under `/admin`. It needs no response, and
-    /// only the active controller gets it.
+    /// An event that arrived through the store, such as a request in a znode under `/admin`. It needs no
+    /// response, and only the active controller gets it.
     Requested(Event),
     /// This node has become the active controller. All committed records have already been reported.
     Leading {
@@ -94,10 +96,11 @@ pub enum StoreEvent {
     },
     /// All appended records below this offset are committed.
     Committed(i64),
-    /// Another node has fetched the metadata log, and may know a higher high watermark now. This is reported only after
-    /// [`KraftQuorum::is_known_to`] has returned false, so that the loop can check again.
+    /// Another node has fetched the metadata log, and may know a higher high watermark now. This is reported
+    /// only after [`KraftQuorum::is_known_to`] has returned false, so that the loop can check again.
     Heard,
-    /// This node is no longer the active controller. Appended records that are not committed may be lost or kept.
+    /// This node is no longer the active controller. Appended records that are not committed may be lost or
+    /// kept.
     Fenced,
     /// The store has shut down gracefully.
     Stopped,
@@ -110,8 +113,8 @@ pub type UpgradeError = raft::UpgradeError;
 
 /// A log for the controller's records. Only one node at a time writes to it.
 pub trait MetadataStore {
-    /// Queues records after all earlier appends. Each element of `batches` becomes one atomic batch. The append fails
-    /// if its first record would not get the offset `first_offset`.
+    /// Queues records after all earlier appends. Each element of `batches` becomes one atomic batch. The
+    /// append fails if its first record would not get the offset `first_offset`.
     ///
     /// # Errors
     /// Nothing was queued: see [`AppendError`].
@@ -128,8 +131,8 @@ pub trait MetadataStore {
     /// Waits for the next event. This is cancellation safe.
     fn next(&mut self) -> impl Future<Output = StoreEvent>;
 
-    /// Writes a snapshot of a committed image, after which the log may delete older records. A store without a log
-    /// ignores this.
+    /// Writes a snapshot of a committed image, after which the log may delete older records. A store without
+    /// a log ignores this.
     fn write_snapshot(&mut self, _image: &MetadataImage) {}
 
     /// The names of deleted topics that still have replicas. These names cannot be reused yet.
@@ -137,15 +140,17 @@ pub trait MetadataStore {
         BTreeSet::new()
     }
 
-    /// The names of topics whose stored metadata cannot be read. A new topic with such a name would overwrite it.
+    /// The names of topics whose stored metadata cannot be read. A new topic with such a name would overwrite
+    /// it.
     fn unreadable_topics(&self) -> BTreeSet<String> {
         BTreeSet::new()
     }
 
-    /// The offset that the next record will get. It can grow without an append, because the store writes its own
-    /// records too.
+    /// The offset that the next record will get. It can grow without an append, because the store writes its
+    /// own records too.
     ///
-    /// Returns `None` as soon as this node has lost leadership, even before [`StoreEvent::Fenced`] is reported.
+    /// Returns `None` as soon as this node has lost leadership, even before [`StoreEvent::Fenced`] is
+    /// reported.
     fn end_offset(&self) -> Option<i64>;
 
     /// Bytes appended or observed so far. The controller uses this to decide when a snapshot is due.
@@ -176,8 +181,8 @@ pub trait KraftQuorum {
     /// Whether the high watermark is known, and the store has reported all records below it.
     fn has_reported_all(&self) -> bool;
 
-    /// Raises `kraft.version`, or with `validate_only` checks whether that would succeed. The caller must flush all
-    /// appended records first.
+    /// Raises `kraft.version`, or with `validate_only` checks whether that would succeed. The caller must
+    /// flush all appended records first.
     ///
     /// # Errors
     /// Some voter does not support the level, or the quorum is not ready.

@@ -1,5 +1,5 @@
-//! The parts of ZooKeeper mode outside the store: broker registration, control requests, and the migration to KRaft
-//! mode.
+//! The parts of ZooKeeper mode outside the store: broker registration, control requests, and the migration to
+//! KRaft mode.
 
 pub(crate) mod broker;
 pub(crate) mod channel;

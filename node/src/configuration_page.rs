@@ -1,6 +1,7 @@
 //! A test that keeps the tables of `docs/configuration.md` up to date with the code.
 //!
-//! The prose is edited in the page itself. Each `<!-- generated: NAME -->` line there is followed by a table from here.
+//! The prose is edited in the page itself. Each `<!-- generated: NAME -->` line there is followed by a table
+//! from here.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -16,8 +16,8 @@ use crate::commands::dev::{DevCluster, Plan};
 #[error("{0}")]
 pub struct StartError(String);
 
-/// Describes a cluster, as the options of `minikafka dev` do. It uses free ports on 127.0.0.1 by default, and ignores
-/// `KAFKA_*` environment variables.
+/// Describes a cluster, as the options of `minikafka dev` do. It uses free ports on 127.0.0.1 by default, and
+/// ignores `KAFKA_*` environment variables.
 #[must_use]
 pub struct Builder(Plan);
 
@@ -76,14 +76,15 @@ impl Builder {
         self
     }
 
-    /// Secures the listener with generated users and a generated certificate. [`steering::Cluster::view`] returns
-    /// the credentials.
+    /// Secures the listener with generated users and a generated certificate. [`steering::Cluster::view`]
+    /// returns the credentials.
     pub fn security_protocol(mut self, protocol: SecurityProtocol) -> Self {
         self.0.security_protocol = protocol;
         self
     }
 
-    /// Makes the generated users log in with `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`. The protocol defaults to `SASL_SSL` then.
+    /// Makes the generated users log in with `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`. The protocol
+    /// defaults to `SASL_SSL` then.
     pub fn sasl_mechanism(mut self, mechanism: &str) -> Self {
         self.0.sasl_mechanism = Some(mechanism.to_owned());
         self
@@ -119,7 +120,8 @@ impl Builder {
         self
     }
 
-    /// Starts the cluster and waits until it is ready. The cluster has its own threads, so any runtime can await this.
+    /// Starts the cluster and waits until it is ready. The cluster has its own threads, so any runtime can
+    /// await this.
     ///
     /// # Errors
     ///
@@ -129,7 +131,8 @@ impl Builder {
             self.0.host.get_or_insert_with(|| "127.0.0.1".to_owned());
         }
 
-        // The startup blocks on the cluster's own runtime, so it cannot run on a thread of the caller's runtime.
+        // The startup blocks on the cluster's own runtime, so it cannot run on a thread of the caller's
+        // runtime.
         let (sender, started) = oneshot::channel();
         let start = move || {
             let cluster = DevCluster::new(self.0).map_err(|error| error.to_string());
@@ -165,7 +168,8 @@ impl Deref for Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // Stopping the cluster blocks on its runtime, which tokio forbids on a thread of the caller's runtime.
+        // Stopping the cluster blocks on its runtime, which tokio forbids on a thread of the caller's
+        // runtime.
         let cluster = self.0.take();
         let _ = std::thread::spawn(move || drop(cluster)).join();
     }

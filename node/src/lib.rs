@@ -75,7 +75,8 @@ pub fn main() -> ExitCode {
         Some(Command::Complete { shell, line }) => commands::completions::complete(shell, &line),
         Some(Command::Layout(options)) => commands::layout::run(&options),
         Some(Command::Link { directory, program }) => commands::aliases::run(&directory, program),
-        // The container's environment decides whether `container run` starts ZooKeeper, the registry or a node.
+        // The container's environment decides whether `container run` starts ZooKeeper, the registry or a
+        // node.
         Some(Command::Container { log, command: ContainerCommand::Run })
             if container::zookeeper::is_requested() =>
         {

@@ -8,11 +8,11 @@
 //!   sasl.jaas.config:  listener.name.L.M.KEY  ─▶  `L.KafkaServer` in the JAAS file  ─▶  `KafkaServer` there
 //! ```
 //!
-//! As in Kafka, an unprefixed `ssl.client.auth` does not apply to SASL_SSL, and the default SASL mechanism is Kerberos, which
-//! minikafka does not support.
+//! As in Kafka, an unprefixed `ssl.client.auth` does not apply to SASL_SSL, and the default SASL mechanism is
+//! Kerberos, which minikafka does not support.
 //!
-//! Outgoing connections all use the same `ClientSecurity` type: replica fetchers, the controller channel, the Raft
-//! quorum, the client library and the tools.
+//! Outgoing connections all use the same `ClientSecurity` type: replica fetchers, the controller channel, the
+//! Raft quorum, the client library and the tools.
 
 pub(crate) mod classes;
 pub(crate) mod ignored_keys;
@@ -101,7 +101,8 @@ impl NodeSecurity {
         self.listeners.get(name).cloned().unwrap_or_default()
     }
 
-    /// Collects the TLS settings of each listener, incoming and outgoing, so that their certificates can be reloaded.
+    /// Collects the TLS settings of each listener, incoming and outgoing, so that their certificates can be
+    /// reloaded.
     fn find_stores(&self, config: &NodeConfig) -> Vec<ListenerStores> {
         let of = |name: &String, protocol: SecurityProtocol| {
             let incoming = self.of_listener(name).tls;
@@ -265,9 +266,9 @@ impl Listener<'_> {
 
     /// Whether the listener is configured with Kafka's callback handler for signed tokens.
     ///
-    /// Without that handler, anyone can authenticate under any name. It is therefore an error to set a different
-    /// handler, or to set the handler without its listener and mechanism prefix. If no handler is set, Kafka ignores the
-    /// other signed token properties, so they only cause a warning.
+    /// Without that handler, anyone can authenticate under any name. It is therefore an error to set a
+    /// different handler, or to set the handler without its listener and mechanism prefix. If no handler is
+    /// set, Kafka ignores the other signed token properties, so they only cause a warning.
     fn has_signed_tokens(&self, mechanism: Mechanism) -> Result<bool, String> {
         let is_set = |class: &&str| !class.trim().is_empty();
         let own = self.own(mechanism, HANDLER_KEY).filter(is_set);
@@ -291,7 +292,8 @@ impl Listener<'_> {
         Ok(false)
     }
 
-    /// Opens the JWKS that verifies signed tokens. The login module's `ssl.*` options configure TLS for the endpoint.
+    /// Opens the JWKS that verifies signed tokens. The login module's `ssl.*` options configure TLS for the
+    /// endpoint.
     fn token_keys(&self, url: &str, entry: &JaasEntry) -> Result<Arc<dyn KeySource>, String> {
         if let Some(path) = url.strip_prefix("file:") {
             return Ok(Arc::new(KeyFile::open(format!("/{}", path.trim_start_matches('/')))?));
@@ -376,8 +378,8 @@ impl Listener<'_> {
         if modules.is_empty() { Err(missing()) } else { Ok(modules) }
     }
 
-    /// Returns the settings for connecting to this listener on another node. `key` is the property that names the SASL
-    /// mechanism.
+    /// Returns the settings for connecting to this listener on another node. `key` is the property that names
+    /// the SASL mechanism.
     fn outgoing(&self, key: &str) -> Result<ClientSecurity, String> {
         let tls = self
             .keys
@@ -399,7 +401,8 @@ impl Listener<'_> {
         let login =
             Login::read(mechanism, &self.entries(mechanism)?[0], &|key| self.of_mechanism(mechanism, key));
         if let Err(reason) = &login {
-            // Only warn, because a single node never connects to itself, and such setups often define no user for it.
+            // Only warn, because a single node never connects to itself, and such setups often define no user
+            // for it.
             tracing::warn!(
                 "This node cannot authenticate to other nodes on listener {}: {reason}",
                 self.name

@@ -1,9 +1,9 @@
-//! Opens a node's log directories: locks them, then checks them against each other and against the configuration
-//! (`MetaPropertiesEnsemble`). The `zookeeper` module does this for a broker in ZooKeeper mode.
+//! Opens a node's log directories: locks them, then checks them against each other and against the
+//! configuration (`MetaPropertiesEnsemble`). The `zookeeper` module does this for a broker in ZooKeeper mode.
 //!
-//! If a directory cannot be read, the node logs an error and starts without it, like Kafka. At least the metadata
-//! log directory must be readable. An unformatted directory fails the startup, because it may be the mount point of
-//! an unmounted disk, and starting without that disk would lose its data.
+//! If a directory cannot be read, the node logs an error and starts without it, like Kafka. At least the
+//! metadata log directory must be readable. An unformatted directory fails the startup, because it may be the
+//! mount point of an unmounted disk, and starting without that disk would lose its data.
 
 pub(crate) mod zookeeper;
 
@@ -61,20 +61,21 @@ pub(crate) enum OpenError {
     Mismatch(String),
 }
 
-/// Opens and checks the directories of `config`. The only data that it writes is a missing `directory.id`, which
-/// it takes from `random_id`.
+/// Opens and checks the directories of `config`. The only data that it writes is a missing `directory.id`,
+/// which it takes from `random_id`.
 ///
 /// # Errors
 ///
-/// A directory is in use by another process, or does not belong to this node, or has files of another release.
+/// A directory is in use by another process, or does not belong to this node, or has files of another
+/// release.
 pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<OpenDirs, OpenError> {
     let mut paths: Vec<&String> = config.log_dirs.iter().collect();
     if !paths.contains(&&config.metadata_log_dir) {
         paths.push(&config.metadata_log_dir);
     }
 
-    // If no directory is formatted, the node is probably new, so explain how to format it. This check does not
-    // create missing directories.
+    // If no directory is formatted, the node is probably new, so explain how to format it. This check does
+    // not create missing directories.
     let is_formatted = |path: &&String| {
         let _wait = DiskWait::at(path);
         Path::new(path).join("meta.properties").exists()
@@ -89,7 +90,8 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
         ));
     }
 
-    // Run the read-only checks before locking, which creates files, so that a rejected directory stays untouched.
+    // Run the read-only checks before locking, which creates files, so that a rejected directory stays
+    // untouched.
     for path in &paths {
         check_formatted(path, config)?;
         check_versions(Path::new(path))?;
@@ -131,8 +133,9 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
     Ok(all)
 }
 
-/// Rejects a controller that is configured for a live migration from ZooKeeper and has no metadata yet. Only Apache
-/// Kafka's controller can copy the metadata. minikafka's would start an empty cluster with the same id.
+/// Rejects a controller that is configured for a live migration from ZooKeeper and has no metadata yet. Only
+/// Apache Kafka's controller can copy the metadata. minikafka's would start an empty cluster with the same
+/// id.
 fn check_migration(config: &NodeConfig) -> Result<(), OpenError> {
     const KEY: &str = "zookeeper.metadata.migration.enable";
     let is_enabled =
@@ -154,8 +157,8 @@ fn check_migration(config: &NodeConfig) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Rejects a directory without `meta.properties` before anything is written to it. An unreadable directory passes,
-/// and fails later when it is opened.
+/// Rejects a directory without `meta.properties` before anything is written to it. An unreadable directory
+/// passes, and fails later when it is opened.
 fn check_formatted(path: &str, config: &NodeConfig) -> Result<(), OpenError> {
     let _wait = DiskWait::at(path);
     match Path::new(path).join("meta.properties").try_exists() {
@@ -185,8 +188,8 @@ pub(crate) fn reject<T>(message: String) -> Result<T, OpenError> {
     Err(OpenError::Mismatch(message))
 }
 
-/// Checks that a directory belongs to this node. `file` is its `meta.properties`. `cluster_id` is `None` if the
-/// cluster is not known yet.
+/// Checks that a directory belongs to this node. `file` is its `meta.properties`. `cluster_id` is `None` if
+/// the cluster is not known yet.
 pub(crate) fn verify_ids(
     file: &Path,
     properties: &MetaProperties,
@@ -228,8 +231,8 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
     let mut cluster_id: Option<&String> = None;
     let mut ids: Vec<Uuid> = Vec::new();
     for (path, _, properties) in opened {
-        // Version 0 means ZooKeeper mode, unless there is a directory id. Apache Kafka's migration adds that id but
-        // keeps the version, so that the broker can roll back to ZooKeeper.
+        // Version 0 means ZooKeeper mode, unless there is a directory id. Apache Kafka's migration adds that
+        // id but keeps the version, so that the broker can roll back to ZooKeeper.
         if properties.version == 0 && properties.directory_id.is_none() {
             return reject(format!(
                 "Found unexpected version in {path}/meta.properties. This node runs in KRaft mode, but the \
@@ -250,7 +253,8 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
             ids.push(id);
         }
 
-        // A metadata log in another directory suggests that `metadata.log.dir` was changed without moving the log.
+        // A metadata log in another directory suggests that `metadata.log.dir` was changed without moving the
+        // log.
         if **path != config.metadata_log_dir && Path::new(path).join(CLUSTER_METADATA_DIR).exists() {
             return reject(format!(
                 "Found unexpected metadata location in data directory `{path}/{CLUSTER_METADATA_DIR}` (the \

@@ -219,8 +219,8 @@ async fn serve(
     let (member, zk_metadata) = member.unzip();
     observer.iter().for_each(|observer| observer.set_controller(handle.clone(), config, &security));
 
-    // The broker takes over the log directories and their locks. On a node without a broker, `locked_dirs` keeps the
-    // directories locked until the shutdown.
+    // The broker takes over the log directories and their locks. On a node without a broker, `locked_dirs`
+    // keeps the directories locked until the shutdown.
     let OpenDirs { dirs, separate_metadata_dir, .. } = dirs;
     let mut ended = handle.ended();
     let mut broker = None;
@@ -265,8 +265,8 @@ async fn serve(
         broker.stop().await;
     }
 
-    // The controller's listeners close last, because a quorum leader must still respond to its followers while
-    // it hands over its leadership.
+    // The controller's listeners close last, because a quorum leader must still respond to its followers
+    // while it hands over its leadership.
     let controller_stopped = stop_controller(&handle, member.as_ref()).await;
     controller_tasks.stop(STOP_GRACE).await;
 
@@ -274,8 +274,8 @@ async fn serve(
     controller_stopped.and(stop)
 }
 
-/// Reads the TLS and SASL settings. In ZooKeeper mode, dynamically configured keystores take precedence over the
-/// properties file, whose keystores may have been deleted.
+/// Reads the TLS and SASL settings. In ZooKeeper mode, dynamically configured keystores take precedence over
+/// the properties file, whose keystores may have been deleted.
 fn read_security(config: &NodeConfig, cluster: &Cluster) -> Result<NodeSecurity, NodeError> {
     let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     net::tls::java_options::warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
@@ -295,7 +295,8 @@ fn read_security(config: &NodeConfig, cluster: &Cluster) -> Result<NodeSecurity,
         None => {}
     }
 
-    // Falling back to the static keystore is harmless, but the static truststore could admit a CA that was removed.
+    // Falling back to the static keystore is harmless, but the static truststore could admit a CA that was
+    // removed.
     read(&["truststore"])
         .unwrap_or_else(|| NodeSecurity::read(config, &java_options))
         .map_err(NodeError::Security)
@@ -586,8 +587,8 @@ fn announce(
             "[KafkaRaftServer nodeId={node_id}] Kafka Server started"
         );
     } else if settings.auto_leader_rebalance_enable && slot.is_none() {
-        // Kafka logs this line after five seconds. Testcontainers for Rust uses that delay to change the advertised
-        // address.
+        // Kafka logs this line after five seconds. Testcontainers for Rust uses that delay to change the
+        // advertised address.
         let seconds = settings.leader_imbalance_check_interval_seconds;
         net::tasks::spawn(async move {
             tokio::time::sleep(Duration::from_secs(5)).await;

@@ -8,7 +8,8 @@
 //!       ?peers         also 503 until this node and its peers have accepted each other after startup
 //! ```
 //!
-//! The listeners run on their own thread, so they respond while other threads are stuck, and do not slow those down.
+//! The listeners run on their own thread, so they respond while other threads are stuck, and do not slow
+//! those down.
 
 mod broker_metrics;
 mod controller_metrics;
@@ -149,7 +150,8 @@ impl Observed {
         }
     }
 
-    /// Records the voters' hosts, so that a controller's readiness response can list the hosts that it is waiting for.
+    /// Records the voters' hosts, so that a controller's readiness response can list the hosts that it is
+    /// waiting for.
     pub(crate) fn with_voters(mut self, config: &NodeConfig) -> Self {
         if config.is_controller {
             let fixed = config.voters.iter().map(|voter| &voter.host);
@@ -189,7 +191,8 @@ impl Observer {
         let runtime = runtime.map_err(ObserveError::Thread)?;
         let (observed, stop) = (Arc::new(observed), CancellationToken::new());
 
-        // Bind on the caller's thread, so that a failure is returned. The tasks run once the HTTP thread starts.
+        // Bind on the caller's thread, so that a failure is returned. The tasks run once the HTTP thread
+        // starts.
         let mut address = None;
         for listener in listeners {
             let failed = |source| ObserveError::Bind { address: listener.to_string(), source };
@@ -205,8 +208,8 @@ impl Observer {
                     let is_of_image = HEALTH_ADDRESS.strip_prefix("unix:") == path.to_str();
                     match bind_path(path) {
                         Ok(socket) => drop(runtime.spawn(http::serve(socket, observed, stop))),
-                        // Several nodes in one container may use copies of the image's `server.properties`, which all name
-                        // this socket.
+                        // Several nodes in one container may use copies of the image's `server.properties`,
+                        // which all name this socket.
                         Err(error) if is_of_image && error.kind() == io::ErrorKind::AddrInUse => {
                             tracing::info!("Another node of this container responds to `minikafka health`");
                         }

@@ -1,4 +1,5 @@
-//! Process-wide concerns that belong to no single node: signals, panics, logging, the heap and operating system limits.
+//! Process-wide concerns that belong to no single node: signals, panics, logging, the heap and operating
+//! system limits.
 
 pub(crate) mod heap;
 pub(crate) mod limits;

@@ -1,5 +1,5 @@
-//! The commands that `tests/sim` runs on its machines. They take properties instead of a file, and a token instead of SIGTERM,
-//! because all simulated machines share the signals of one real process.
+//! The commands that `tests/sim` runs on its machines. They take properties instead of a file, and a token
+//! instead of SIGTERM, because all simulated machines share the signals of one real process.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -29,8 +29,8 @@ pub fn start(mut properties: BTreeMap<String, String>, stop: CancellationToken) 
     Ok(())
 }
 
-/// Like `minikafka storage format --ignore-formatted`, with `--initial-controllers` if there are any, and a `--feature`
-/// for each of `features`.
+/// Like `minikafka storage format --ignore-formatted`, with `--initial-controllers` if there are any, and a
+/// `--feature` for each of `features`.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! The admin APIs that a broker handles or validates itself. It forwards the other admin APIs to the controller.
+//! The admin APIs that a broker handles or validates itself. It forwards the other admin APIs to the
+//! controller.
 
 pub(crate) mod alter_configs;
 pub(crate) mod alter_replica_log_dirs;

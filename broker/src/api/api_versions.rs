@@ -84,8 +84,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
     RequestOutcome::Responded
 }
 
-/// Restricts an encoded response to the APIs and versions of an older release. The correlation id at its start
-/// is kept.
+/// Restricts an encoded response to the APIs and versions of an older release. The correlation id at its
+/// start is kept.
 #[cold]
 fn restrict(release: Release, version: i16, encoded: &mut BytesMut) -> Option<()> {
     let body = encoded.split_off(size_of::<i32>()).freeze();

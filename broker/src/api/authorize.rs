@@ -1,23 +1,24 @@
 //! Authorizes requests, with one function for each API, named in the table of [`crate::api`].
 //!
-//! Each function removes the unauthorized parts from the request, and adds their errors to the response afterwards, so
-//! most handlers need not know about ACLs. Produce, Fetch, Metadata and the APIs that describe topics use [`Access`] directly.
+//! Each function removes the unauthorized parts from the request, and adds their errors to the response
+//! afterwards, so most handlers need not know about ACLs. Produce, Fetch, Metadata and the APIs that describe
+//! topics use [`Access`] directly.
 //!
 //! The required permissions follow Kafka's `KafkaApis`.
 //!
 //! Invariants:
-//! - Nothing is opened, compiled or stored for a request before it is authorized. That is why the broker, not only the
-//!   controller, authorizes changes to its own configuration, and why a Fetch with an unauthorized partition gets no
-//!   session.
-//! - A transactional Produce is authorized before the coordinator is contacted, so an unauthorized client cannot add a
-//!   partition to a transaction.
+//! - Nothing is opened, compiled or stored for a request before it is authorized. That is why the broker, not
+//!   only the controller, authorizes changes to its own configuration, and why a Fetch with an unauthorized
+//!   partition gets no session.
+//! - A transactional Produce is authorized before the coordinator is contacted, so an unauthorized client
+//!   cannot add a partition to a transaction.
 //!
-//! A forwarded request carries the client's principal and address, and the controller authorizes that client. The
-//! broker needs ClusterAction for the Envelope, unless it runs in the same process as the controller. Until a
-//! controller has read all committed ACLs, it authorizes only super users.
+//! A forwarded request carries the client's principal and address, and the controller authorizes that client.
+//! The broker needs ClusterAction for the Envelope, unless it runs in the same process as the controller.
+//! Until a controller has read all committed ACLs, it authorizes only super users.
 //!
-//! ACLs are indexed by principal and resource, so a decision reads only the relevant ones. Without an authorizer, the
-//! cost per request is one flag check.
+//! ACLs are indexed by principal and resource, so a decision reads only the relevant ones. Without an
+//! authorizer, the cost per request is one flag check.
 
 pub(crate) mod cluster;
 pub(crate) mod groups;
@@ -35,7 +36,8 @@ const GROUP: i16 = ErrorCode::GROUP_AUTHORIZATION_FAILED.code();
 const CLUSTER: i16 = ErrorCode::CLUSTER_AUTHORIZATION_FAILED.code();
 const TRANSACTIONAL_ID: i16 = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.code();
 
-/// An authorization function. Its arguments are the client's permissions, the request version and the request.
+/// An authorization function. Its arguments are the client's permissions, the request version and the
+/// request.
 pub(crate) type Check<Req, Res> = fn(&Access, i16, &mut Req) -> Checked<Res>;
 
 /// Allows or denies a request as a whole. `denied` builds the error response.

@@ -221,8 +221,8 @@ impl<Req, Res> Decoded<Req, Res> {
         self.and(|request| take(&injected_error, request))
     }
 
-    /// Calls `last` on the request, and adds the completion that it returns. Completions modify the response in
-    /// the order in which they were added. None of them runs if the whole request is denied.
+    /// Calls `last` on the request, and adds the completion that it returns. Completions modify the response
+    /// in the order in which they were added. None of them runs if the whole request is denied.
     fn and(mut self, last: impl FnOnce(&mut Req) -> Completion<Res>) -> Self
     where
         Res: 'static,

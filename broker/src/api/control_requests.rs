@@ -1,8 +1,10 @@
-//! The control requests of ZooKeeper mode: UpdateMetadata (key 6), LeaderAndIsr (key 4) and StopReplica (key 5).
+//! The control requests of ZooKeeper mode: UpdateMetadata (key 6), LeaderAndIsr (key 4) and StopReplica (key
+//! 5).
 //!
-//! - The controller sends one request at a time, and retries it until it gets a response. This broker responds
-//!   only after it has applied the request, so the controller knows which metadata each broker has.
-//! - KAFKA_STORAGE_ERROR for a partition notifies the controller that the partition's log directory has failed.
+//! - The controller sends one request at a time, and retries it until it gets a response. This broker
+//!   responds only after it has applied the request, so the controller knows which metadata each broker has.
+//! - KAFKA_STORAGE_ERROR for a partition notifies the controller that the partition's log directory has
+//!   failed.
 //! - If a whole LeaderAndIsr request is rejected, the response repeats the error for every partition.
 
 use std::sync::Arc;
@@ -61,7 +63,8 @@ pub(crate) async fn leader_and_isr(
 ) -> LeaderAndIsrResponse {
     let ControlContext { zk_metadata, metadata, replicas, arrival } = broker;
 
-    // Read the configurations of new topics before applying the request, because their logs are created with them.
+    // Read the configurations of new topics before applying the request, because their logs are created with
+    // them.
     zk_metadata.begun().await;
     zk_metadata
         .read_configs(request.topic_states.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id)))

@@ -195,8 +195,8 @@ fn to_size(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(0)
 }
 
-/// Computes how many bytes a request may read, and up to which offset. `quota_client` is the consumer's principal
-/// and client id if client quotas apply to it.
+/// Computes how many bytes a request may read, and up to which offset. `quota_client` is the consumer's
+/// principal and client id if client quotas apply to it.
 fn read_limits(
     ctx: &Context,
     request: &FetchRequest,
@@ -301,8 +301,8 @@ impl Fetch {
         let mut registrations = Vec::new();
         let mut registered = 0;
         loop {
-            // Request a wake-up for any new data. Do this before the read, so that records which arrive between the
-            // read and the sleep are not missed.
+            // Request a wake-up for any new data. Do this before the read, so that records which arrive
+            // between the read and the sleep are not missed.
             wait.expect(0);
 
             // Register as a waiter on the partitions that were added to this fetch since the last iteration.
@@ -359,8 +359,8 @@ impl Fetch {
         };
         self.session.partitions.rotate_left(first);
 
-        // If all batches converted to no messages, `convert` has advanced the fetch offsets past them. Wait again
-        // from the new offsets.
+        // If all batches converted to no messages, `convert` has advanced the fetch offsets past them. Wait
+        // again from the new offsets.
         let mut results = loop {
             let mut results = self.wait(wait, timer.as_mut()).await;
             let before = offsets(&self.session.partitions);
@@ -538,8 +538,8 @@ pub(super) fn count(ctx: &Context, result: &ReadResult) {
     }
 }
 
-/// The consumer's rack, for choosing a nearby replica. `None` if the request has no rack, or if this broker has
-/// no replica selector.
+/// The consumer's rack, for choosing a nearby replica. `None` if the request has no rack, or if this broker
+/// has no replica selector.
 fn rack(ctx: &Context, request: &FetchRequest) -> Option<StrBytes> {
     (!request.rack_id.is_empty() && has_selector(ctx)).then(|| request.rack_id.clone())
 }

@@ -5,8 +5,8 @@
 /// - `code` sets `error_code`, and `code in field` stores the code in `field` instead.
 /// - `error` sets both `error_code` and `error_message`.
 /// - `field = value` sets any field.
-/// - `list[element in elements] { entries }` appends a struct to `list` for each element, and fills it with the
-///   nested entries.
+/// - `list[element in elements] { entries }` appends a struct to `list` for each element, and fills it with
+///   the nested entries.
 /// - `if (condition) { entries }` applies the nested entries conditionally.
 macro_rules! fill {
     ($to:ident, $code:ident,) => {};

@@ -88,7 +88,8 @@ pub(crate) async fn handle(
     FindCoordinatorResponse::default().with_coordinators(coordinators)
 }
 
-/// The error codes of a response: the top-level code before version 4, and one code for each key from then on.
+/// The error codes of a response: the top-level code before version 4, and one code for each key from then
+/// on.
 pub(crate) fn error_codes(response: &FindCoordinatorResponse) -> impl Iterator<Item = i16> {
     let top_level = response.coordinators.is_empty().then_some(response.error_code);
     top_level.into_iter().chain(response.coordinators.iter().map(|coordinator| coordinator.error_code))
@@ -112,7 +113,8 @@ fn message(error: ErrorCode) -> Option<StrBytes> {
     })
 }
 
-/// Finds the coordinator of `key`, which is the leader of the internal topic's partition that the key maps to.
+/// Finds the coordinator of `key`, which is the leader of the internal topic's partition that the key maps
+/// to.
 fn leader(image: &MetadataImage, client: &Client, topic: &str, key: &str) -> Found {
     let missing = Found { error: ErrorCode::COORDINATOR_NOT_AVAILABLE, node: None };
     let Some(topic) = image.topics.by_name(topic) else { return missing };

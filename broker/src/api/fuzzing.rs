@@ -1,5 +1,5 @@
-//! Exposes the hand-written Produce parser and the Produce and Fetch encoders to the fuzz targets, through plain
-//! data types.
+//! Exposes the hand-written Produce parser and the Produce and Fetch encoders to the fuzz targets, through
+//! plain data types.
 
 use std::ops::Range;
 use std::sync::Arc;

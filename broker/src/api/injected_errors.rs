@@ -1,9 +1,9 @@
 //! Builds each API's response to an error that a fault injection rule has injected.
 //!
-//! Each row of the API table refers to the constant in this module that is named after its API key, so a missing
-//! constant is a compile error. The error code goes in the fields that Apache Kafka uses when a whole request
-//! fails (`getErrorResponse`). Metadata and Fetch are exceptions, because clients discard Kafka's form of those
-//! responses without checking the error.
+//! Each row of the API table refers to the constant in this module that is named after its API key, so a
+//! missing constant is a compile error. The error code goes in the fields that Apache Kafka uses when a whole
+//! request fails (`getErrorResponse`). Metadata and Fetch are exceptions, because clients discard Kafka's
+//! form of those responses without checking the error.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -18,12 +18,12 @@ use super::{api_versions, metadata};
 use crate::connection_state::{InjectedError, WHOLE_TOPIC};
 use crate::wire::TopicKey;
 
-/// A function that responds to a request with an error. `None` if the API's handler applies the [`InjectedError`]
-/// itself.
+/// A function that responds to a request with an error. `None` if the API's handler applies the
+/// [`InjectedError`] itself.
 pub(super) type ErrorResponder = Option<fn(Call, ErrorCode, &mut Outbox) -> RequestOutcome>;
 
-/// Defines a [`ErrorResponder`] constant for each row. A row has the API key, the request type, patterns that bind the
-/// request and its version, and the entries for `fill!`.
+/// Defines a [`ErrorResponder`] constant for each row. A row has the API key, the request type, patterns that
+/// bind the request and its version, and the entries for `fill!`.
 macro_rules! error_responses {
     ($($key:ident: $request:ident($request_name:pat, $version:pat) { $($entries:tt)* })+) => {$(
         pub(super) const $key: ErrorResponder = Some(|call, code, out| {
@@ -312,7 +312,8 @@ pub(super) fn metadata_topics(
 
     let is_none_left = topics.is_empty();
     Box::new(move |response| {
-        // If every topic was removed, version 0 treats the empty list as a request for all topics. Drop those.
+        // If every topic was removed, version 0 treats the empty list as a request for all topics. Drop
+        // those.
         if is_none_left {
             response.topics.clear();
         }
@@ -322,8 +323,8 @@ pub(super) fn metadata_topics(
 
 macro_rules! partial_failures {
     ($($name:ident($request:ty) -> $response:ty;)+) => {$(
-        /// Removes the partitions with an injected error from a request. Returns a function that adds their errors
-        /// to the response.
+        /// Removes the partitions with an injected error from a request. Returns a function that adds their
+        /// errors to the response.
         pub(super) fn $name(injected_error: &InjectedError, request: &mut $request) -> Completion<$response> {
             let (code, mut failed_topics) = (injected_error.code, Vec::new());
             request.topics.retain_mut(|topic| {
@@ -334,7 +335,8 @@ macro_rules! partial_failures {
             });
 
             Box::new(move |response| {
-                // Add the errors to the topic's existing entry, because some clients keep only one entry per topic.
+                // Add the errors to the topic's existing entry, because some clients keep only one entry per
+                // topic.
                 let indexes: HashMap<_, usize> = response.topics.iter().map(|topic| topic.name.clone()).zip(0..).collect();
                 for (name, failed) in failed_topics {
                     let topic = match indexes.get(&name) {

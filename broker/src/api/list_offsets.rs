@@ -198,8 +198,8 @@ impl Lookup {
         }
     }
 
-    /// Searches by timestamp on a blocking thread. The search may read all batch headers of a segment, so it does
-    /// not hold the partition's lock throughout, and appends can continue.
+    /// Searches by timestamp on a blocking thread. The search may read all batch headers of a segment, so it
+    /// does not hold the partition's lock throughout, and appends can continue.
     async fn search(
         &self,
         partition: &Arc<Partition>,

@@ -1,14 +1,17 @@
 //! Metadata (key 3), versions 0-13.
 //!
-//! - In v0, an empty list of topics means all topics. From v1, an empty list means no topics, and null means all.
-//! - If a topic does not exist and may be auto-created, this broker creates it, and responds once the topic is
-//!   ready for use. Apache Kafka instead responds immediately with UNKNOWN_TOPIC_OR_PARTITION, or with
+//! - In v0, an empty list of topics means all topics. From v1, an empty list means no topics, and null means
+//!   all.
+//! - If a topic does not exist and may be auto-created, this broker creates it, and responds once the topic
+//!   is ready for use. Apache Kafka instead responds immediately with UNKNOWN_TOPIC_OR_PARTITION, or with
 //!   LEADER_NOT_AVAILABLE in ZooKeeper mode. This broker can be configured to do the same ([`net::Waits`]).
 //! - The response has the advertised addresses of the listener that received the request.
-//! - v0 has no field for offline replicas, so it omits unreachable replicas and reports REPLICA_NOT_AVAILABLE.
-//! - A client without the Describe permission cannot find out whether a topic exists. Auto-creating a topic also
-//!   requires the Create permission.
-//! - v4 allow_auto_topic_creation; v8-10 authorized operations; v10 topic ids; v12 lookup by id; v13 top-level error.
+//! - v0 has no field for offline replicas, so it omits unreachable replicas and reports
+//!   REPLICA_NOT_AVAILABLE.
+//! - A client without the Describe permission cannot find out whether a topic exists. Auto-creating a topic
+//!   also requires the Create permission.
+//! - v4 allow_auto_topic_creation; v8-10 authorized operations; v10 topic ids; v12 lookup by id; v13
+//!   top-level error.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -108,7 +111,8 @@ pub(crate) async fn handle(
     response
 }
 
-/// Whether the client may describe this topic. An unknown topic id passes, so the client gets UNKNOWN_TOPIC_ID.
+/// Whether the client may describe this topic. An unknown topic id passes, so the client gets
+/// UNKNOWN_TOPIC_ID.
 fn may_see(access: &Access, image: &MetadataImage, requested: &RequestedTopic) -> bool {
     let name = requested.name.as_ref().or_else(|| image.topics.by_id(requested.id).map(|topic| &topic.name));
     may(access, Operation::Describe, name)
@@ -171,8 +175,9 @@ impl Requested {
     }
 }
 
-/// Lists the unfenced brokers. If all brokers are fenced, for example because they are shutting down together,
-/// this broker lists itself. An empty list would make librdkafka forget every address and never reconnect.
+/// Lists the unfenced brokers. If all brokers are fenced, for example because they are shutting down
+/// together, this broker lists itself. An empty list would make librdkafka forget every address and never
+/// reconnect.
 fn brokers(image: &MetadataImage, client: &Client, own_id: i32) -> Vec<MetadataResponseBroker> {
     let are_all_fenced = MetadataCache::alive(image).next().is_none();
     MetadataCache::alive(image)
@@ -250,8 +255,8 @@ impl Describe<'_> {
         let (replicas, isr) = (self.visible_replicas(&p.replicas), self.visible_replicas(&p.isr));
         let is_complete = replicas.len() == p.replicas.len() && isr.len() == p.isr.len();
 
-        // A leader that lacks the client's listener is unreachable for this client. Versions before 6 get a more
-        // general error for that.
+        // A leader that lacks the client's listener is unreachable for this client. Versions before 6 get a
+        // more general error for that.
         let error = match leader {
             None => ErrorCode::LEADER_NOT_AVAILABLE,
             Some(leader) if leader.listener(&self.client.listener).is_none() => {

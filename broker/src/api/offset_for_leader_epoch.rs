@@ -10,8 +10,8 @@ use protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochRespon
 use crate::replica::manager::ReplicaManager;
 use crate::replica::stall_wait;
 
-/// Looks up each partition. If its log has no end offset for the requested epoch, the result's epoch and offset
-/// are -1.
+/// Looks up each partition. If its log has no end offset for the requested epoch, the result's epoch and
+/// offset are -1.
 pub(crate) async fn handle(
     replicas: Arc<ReplicaManager>,
     request: OffsetForLeaderEpochRequest,

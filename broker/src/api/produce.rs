@@ -71,8 +71,8 @@ struct Appending<'a> {
     produced: &'a mut Produced,
     acks: i16,
     has_transactional_id: bool,
-    /// For each partition, whether its batch may be appended. `None` if all batches may be appended, because the
-    /// request has no transactional id and no partition is denied.
+    /// For each partition, whether its batch may be appended. `None` if all batches may be appended, because
+    /// the request has no transactional id and no partition is denied.
     permits: Option<std::vec::IntoIter<Permit>>,
     /// The transaction verification guard for the current batch.
     guard: Option<VerificationGuard>,
@@ -256,8 +256,8 @@ impl Appending<'_> {
             return;
         };
 
-        // If the request did not fit in memory, the connection replaced the batch with a placeholder. A batch that
-        // would fit without the batches before it gets a retriable error.
+        // If the request did not fit in memory, the connection replaced the batch with a placeholder. A batch
+        // that would fit without the batches before it gets a retriable error.
         if records == DISCARDED_RECORDS || records == POSTPONED_RECORDS {
             let fits_alone = records == POSTPONED_RECORDS;
             result.error =
@@ -337,8 +337,8 @@ impl Appending<'_> {
             }
         };
 
-        // A transactional batch needs a transactional id in the request. Without one, it has been neither authorized
-        // for a transaction nor verified.
+        // A transactional batch needs a transactional id in the request. Without one, it has been neither
+        // authorized for a transaction nor verified.
         if !self.has_transactional_id && validated.first.is_transactional() {
             result.error = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
             return;
@@ -369,8 +369,8 @@ impl Appending<'_> {
             }
         };
 
-        // Reject the batch if this leader is low on disk space, and try to move the leadership to a follower. With
-        // acks=all, also reject it if a follower that is needed for the commit has no space.
+        // Reject the batch if this leader is low on disk space, and try to move the leadership to a follower.
+        // With acks=all, also reject it if a follower that is needed for the commit has no space.
         let reserve = ctx.replicas.reserve_of(partition);
         if reserve.blocks(&partition.name.topic) && state.is_leader() {
             ctx.replicas.propose_handover(partition, &mut state);
@@ -397,7 +397,8 @@ impl Appending<'_> {
             }
         };
 
-        // Account for the disk space, and remove followers without space from the ISR before they can be elected.
+        // Account for the disk space, and remove followers without space from the ISR before they can be
+        // elected.
         reserve.record_write(info.bytes);
         if let Some(proposal) = partition.shrink_isr_for_space(&mut state) {
             ctx.replicas.propose_isr(proposal);

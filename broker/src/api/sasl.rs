@@ -1,5 +1,5 @@
-//! SaslHandshake (key 17) and SaslAuthenticate (key 36) on a connection that is already established. `net` handles
-//! authentication, so these requests arrive here only in an illegal SASL state.
+//! SaslHandshake (key 17) and SaslAuthenticate (key 36) on a connection that is already established. `net`
+//! handles authentication, so these requests arrive here only in an illegal SASL state.
 
 use net::{Outbox, RequestOutcome};
 use protocol::ErrorCode;

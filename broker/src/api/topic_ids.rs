@@ -1,8 +1,8 @@
 //! Maps between topic ids and names for OffsetCommit, OffsetFetch and TxnOffsetCommit.
 //!
-//! The newest versions of these APIs identify topics by id (KIP-848, KIP-1319), but authorization and the handlers
-//! work with names. The names are therefore filled into the request before it is authorized, and the ids are
-//! filled into the response just before it is encoded.
+//! The newest versions of these APIs identify topics by id (KIP-848, KIP-1319), but authorization and the
+//! handlers work with names. The names are therefore filled into the request before it is authorized, and the
+//! ids are filled into the response just before it is encoded.
 //!
 //! An unknown id gets a placeholder name, which starts with a character that is illegal in topic names.
 
@@ -97,8 +97,8 @@ impl TopicIds for OffsetFetchRequest {
             // Put the unknown topics last, as Apache Kafka does.
             group.topics.sort_by_key(|topic| topic.name.starts_with(UNKNOWN));
 
-            // A request for all of a group's offsets can return topics that are not in the image. Drop those, because
-            // they have no id.
+            // A request for all of a group's offsets can return topics that are not in the image. Drop those,
+            // because they have no id.
             group.topics.retain_mut(|topic| {
                 let codes = topic.partitions.iter_mut().map(|partition| &mut partition.error_code);
                 id_of(image, &topic.name, codes).map(|id| topic.topic_id = id).is_some()

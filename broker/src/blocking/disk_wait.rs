@@ -1,8 +1,8 @@
 //! Logs warnings if a disk hangs while a node starts or stops. In a running broker,
 //! [`crate::tasks::stalled_dirs`] detects hung disks instead.
 //!
-//! A blocked thread cannot log, so it registers the path before it starts the work, and a watchdog thread logs the
-//! warnings. The watchdog runs only while paths are registered.
+//! A blocked thread cannot log, so it registers the path before it starts the work, and a watchdog thread
+//! logs the warnings. The watchdog runs only while paths are registered.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -41,7 +41,8 @@ impl Wait {
     }
 }
 
-/// A guard for disk work under a path. If the guard is held for a long time, warnings that name the path are logged.
+/// A guard for disk work under a path. If the guard is held for a long time, warnings that name the path are
+/// logged.
 #[must_use = "the work ends when this is dropped"]
 pub struct DiskWait(u64);
 

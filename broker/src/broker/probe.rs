@@ -1,6 +1,7 @@
 //! A broker's status for monitoring: its startup progress, its readiness for clients, and its metrics.
 //!
-//! A probe outlives its broker, and does not keep any part of the broker alive. It computes every value on request.
+//! A probe outlives its broker, and does not keep any part of the broker alive. It computes every value on
+//! request.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -254,8 +255,8 @@ impl Probe {
         reasons
     }
 
-    /// The number of this broker's replicas that are outside the ISR of a partition with a leader. Replicas that a
-    /// reassignment is adding are not counted, because the partition does not depend on them yet.
+    /// The number of this broker's replicas that are outside the ISR of a partition with a leader. Replicas
+    /// that a reassignment is adding are not counted, because the partition does not depend on them yet.
     pub fn replicas_out_of_sync(&self) -> usize {
         let Some(ctx) = self.ctx() else { return 0 };
         let (image, id) = (ctx.metadata.image(), ctx.config.node_id);
@@ -297,7 +298,8 @@ impl Probe {
     pub fn snapshot(&self) -> Option<Snapshot> {
         let ctx = self.ctx()?;
 
-        // Start the total with the traffic that belongs to no current replica, and add each replica's traffic.
+        // Start the total with the traffic that belongs to no current replica, and add each replica's
+        // traffic.
         let mut snapshot = Snapshot { traffic: ctx.replicas.elsewhere.counts(), ..Snapshot::default() };
         for partition in ctx.replicas.all() {
             let counts = partition.traffic.counts();

@@ -1,10 +1,14 @@
 //! The clock advances of a `dev` cluster. All its brokers share them, and they outlive each broker.
 //!
-//! An advance changes no clock and no stored timestamp. Instead, everything that exists at that moment is treated as older:
-//! - A timestamp that a broker has assigned, such as that of an offset commit, ages if it precedes the advance.
-//! - Producers choose the timestamps of records. So each replica records its log end offset at the advance, or when it is next opened, and the records below that offset age.
+//! An advance changes no clock and no stored timestamp. Instead, everything that exists at that moment is
+//! treated as older:
+//! - A timestamp that a broker has assigned, such as that of an offset commit, ages if it precedes the
+//!   advance.
+//! - Producers choose the timestamps of records. So each replica records its log end offset at the advance,
+//!   or when it is next opened, and the records below that offset age.
 //!
-//! Invariant: a replica records its log end offset before it appends any record that was sent after the advance.
+//! Invariant: a replica records its log end offset before it appends any record that was sent after the
+//! advance.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -52,17 +56,20 @@ pub struct SavedAges {
 struct AdvanceTimes {
     /// For each node, the total advance at the time when it last recorded its log end offset.
     noted_at: BTreeMap<i32, i64>,
-    /// Each entry is a (leader epoch, log end offset) pair, and the total advance that preceded the records below that offset. Later advances age those records. Both values are in ascending order.
+    /// Each entry is a (leader epoch, log end offset) pair, and the total advance that preceded the records
+    /// below that offset. Later advances age those records. Both values are in ascending order.
     ends: Vec<((i32, i64), i64)>,
 }
 
 impl AdvanceTimes {
-    /// Records the log end of the replica on `node`. The records below it have aged by every advance since that node's previous call.
+    /// Records the log end of the replica on `node`. The records below it have aged by every advance since
+    /// that node's previous call.
     fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
         let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
         let Some(end) = end.filter(|_| before_ms < advanced_ms) else { return };
 
-        // Keep the list minimal. An entry is redundant if another entry covers at least the same records and ages them at least as much.
+        // Keep the list minimal. An entry is redundant if another entry covers at least the same records and
+        // ages them at least as much.
         if !self.ends.iter().any(|known| known.0 >= end && known.1 <= before_ms) {
             self.ends.retain(|known| known.0 > end || known.1 < before_ms);
             self.ends.insert(self.ends.partition_point(|known| known.0 < end), (end, before_ms));
@@ -89,7 +96,8 @@ impl Ages {
         state.advances = Advances(advances[..].into());
     }
 
-    /// Records a replica's last leader epoch and log end offset. `end` is `None` for an empty log. Returns the ages of its records, or `None` if the clock has never been advanced.
+    /// Records a replica's last leader epoch and log end offset. `end` is `None` for an empty log. Returns
+    /// the ages of its records, or `None` if the clock has never been advanced.
     pub(crate) fn of_log(&self, log: (Uuid, i32), node: i32, end: Option<(i32, i64)>) -> Option<LogAges> {
         let state = &mut *self.state.lock();
         let &(_, advanced_ms) = state.saved.advances.first()?;

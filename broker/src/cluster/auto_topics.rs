@@ -1,6 +1,7 @@
 //! Creates topics through the controller: missing topics that clients name, and the broker's internal topics.
 //!
-//! Topics that a Metadata request names are created by a separate task, which keeps running after the response is sent.
+//! Topics that a Metadata request names are created by a separate task, which keeps running after the
+//! response is sent.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
@@ -25,16 +26,19 @@ use crate::metadata_cache::{
 };
 
 const CREATE_TOPICS_VERSION: i16 = 7;
-/// The maximum number of topics being created at a time. Further topics are skipped, and the client must retry.
+/// The maximum number of topics being created at a time. Further topics are skipped, and the client must
+/// retry.
 const MAX_PENDING_TOPICS: usize = 10_000;
-/// For each internal topic: its name, the property for its replication factor, and the clients that depend on it.
+/// For each internal topic: its name, the property for its replication factor, and the clients that depend on
+/// it.
 const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
     (GROUP_METADATA_TOPIC, "offsets.topic.replication.factor", "Group consumers"),
     (TRANSACTION_STATE_TOPIC, "transaction.state.log.replication.factor", "Transactional producers"),
     (SHARE_STATE_TOPIC, "share.coordinator.state.topic.replication.factor", "Consumers of share groups"),
 ];
 
-/// Creates topics, and tracks those that were requested from the controller but that this broker cannot serve yet.
+/// Creates topics, and tracks those that were requested from the controller but that this broker cannot serve
+/// yet.
 pub(crate) struct AutoTopics {
     node_id: i32,
     fixed: Arc<StaticConfig>,
@@ -44,7 +48,8 @@ pub(crate) struct AutoTopics {
     controller: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
     pending: Mutex<HashMap<String, Creation>>,
-    /// Rate limits for warnings, one for each row of [`INTERNAL_TOPICS`]. Clients look up their coordinator several times a second, and each lookup could cause a warning.
+    /// Rate limits for warnings, one for each row of [`INTERNAL_TOPICS`]. Clients look up their coordinator
+    /// several times a second, and each lookup could cause a warning.
     factor_warnings: [LogPause; INTERNAL_TOPICS.len()],
     lost_topic_warnings: LogPause,
 }
@@ -90,9 +95,12 @@ impl AutoTopics {
         self.settings.load().auto_create_topics_enable
     }
 
-    /// Creates the topics that have valid names, and waits briefly until this broker can serve them. `client` is the requester and its client id. It must have the permission to create the topics, and they count against its quota. If `client` is `None`, the broker creates them on its own behalf.
+    /// Creates the topics that have valid names, and waits briefly until this broker can serve them. `client`
+    /// is the requester and its client id. It must have the permission to create the topics, and they count
+    /// against its quota. If `client` is `None`, the broker creates them on its own behalf.
     ///
-    /// If the wait times out, the creation continues, and later requests for the same topics do not wait again. If a topic cannot be created, the reason is logged, and the client sees the topic as missing.
+    /// If the wait times out, the creation continues, and later requests for the same topics do not wait
+    /// again. If a topic cannot be created, the reason is logged, and the client sees the topic as missing.
     pub(crate) async fn create(self: &Arc<Self>, client: Option<(&Requester, &str)>, names: &[String]) {
         let wait = self.metadata.leniency.request_wait();
         for creation in self.begin_named(client, names) {
@@ -103,7 +111,9 @@ impl AutoTopics {
         }
     }
 
-    /// Creates the topics that a client's request needs, and returns whether it has waited for them. If waiting is disabled, returns false immediately. The response must then contain the error that Kafka returns, even if the topics exist by then.
+    /// Creates the topics that a client's request needs, and returns whether it has waited for them. If
+    /// waiting is disabled, returns false immediately. The response must then contain the error that Kafka
+    /// returns, even if the topics exist by then.
     pub(crate) async fn create_for_request(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -124,7 +134,8 @@ impl AutoTopics {
         self.begin(client, valid.map(|name| creatable(&settings, &self.fixed, name)))
     }
 
-    /// Creates these topics, and waits until this broker can serve them or their creation has failed. If the controller rejects any, returns the first error.
+    /// Creates these topics, and waits until this broker can serve them or their creation has failed. If the
+    /// controller rejects any, returns the first error.
     pub(crate) async fn create_these(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -139,7 +150,8 @@ impl AutoTopics {
         client: Option<(&Requester, &str)>,
         topics: Vec<CreatableTopic>,
     ) -> Vec<CreatableTopicResult> {
-        // A creation that is already in progress may include other clients' topics, so filter its results by name.
+        // A creation that is already in progress may include other clients' topics, so filter its results by
+        // name.
         let mut names: HashSet<TopicName> = topics.iter().map(|topic| topic.name.clone()).collect();
 
         // Several topics may share one creation. Wait for each creation only once.
@@ -156,7 +168,8 @@ impl AutoTopics {
         own
     }
 
-    /// Starts creating the topics that are not pending yet. Returns the new creation, and those already in progress for the other topics.
+    /// Starts creating the topics that are not pending yet. Returns the new creation, and those already in
+    /// progress for the other topics.
     fn begin(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -191,7 +204,8 @@ impl AutoTopics {
     }
 }
 
-/// The task that sends one CreateTopics request. Dropping it removes its topics from `pending` and wakes the waiters, whether or not it has succeeded.
+/// The task that sends one CreateTopics request. Dropping it removes its topics from `pending` and wakes the
+/// waiters, whether or not it has succeeded.
 struct CreationTask {
     auto_topics: Arc<AutoTopics>,
     topics: Vec<CreatableTopic>,
@@ -233,7 +247,8 @@ impl CreationTask {
         }
     }
 
-    /// Returns the topics to create, without those whose metadata is lost and may still be restored by an operator.
+    /// Returns the topics to create, without those whose metadata is lost and may still be restored by an
+    /// operator.
     async fn without_lost_topics(&self) -> Vec<CreatableTopic> {
         let names = self.topics.iter().map(|topic| topic.name.to_string()).filter(|name| is_valid_name(name));
         let gaps = self.auto_topics.metadata.image().gaps.clone();
@@ -254,7 +269,8 @@ impl CreationTask {
             .collect()
     }
 
-    /// Returns whether an internal topic was rejected because of its replication factor. If so, logs a rate-limited warning that explains the fix.
+    /// Returns whether an internal topic was rejected because of its replication factor. If so, logs a
+    /// rate-limited warning that explains the fix.
     fn explain_replication_factor(&self, result: &CreatableTopicResult) -> bool {
         let name = result.name.as_str();
         let Some(at) = INTERNAL_TOPICS.iter().position(|(topic, ..)| *topic == name) else { return false };
@@ -295,7 +311,9 @@ fn log_failures(topics: &[CreatableTopicResult]) {
     }
 }
 
-/// Builds the CreateTopics entry for a new topic. Internal topics have their own configuration. Other topics use the defaults in this broker's properties file, or the controller's defaults if the file sets none (KIP-1211).
+/// Builds the CreateTopics entry for a new topic. Internal topics have their own configuration. Other topics
+/// use the defaults in this broker's properties file, or the controller's defaults if the file sets none
+/// (KIP-1211).
 fn creatable(settings: &BrokerSettings, fixed: &StaticConfig, name: &str) -> CreatableTopic {
     let (partitions, replication, configs): (i32, i16, Vec<(&'static str, String)>) = match name {
         GROUP_METADATA_TOPIC => (

@@ -1,6 +1,8 @@
 //! The broker's connection to the active controller.
 //!
-//! Requests are passed as Kafka frames (header and body). So the interface is the same whether the controller is in this process or on another node, and an admin request is forwarded with exactly the bytes that the client sent.
+//! Requests are passed as Kafka frames (header and body). So the interface is the same whether the controller
+//! is in this process or on another node, and an admin request is forwarded with exactly the bytes that the
+//! client sent.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -33,30 +35,36 @@ pub type ControllerCall =
 pub enum Origin {
     /// The broker itself, for example for its registration and its heartbeats.
     Broker,
-    /// A client whose request is forwarded. The controller checks this client's permissions (Envelope, KIP-590).
+    /// A client whose request is forwarded. The controller checks this client's permissions (Envelope,
+    /// KIP-590).
     Client(Requester),
-    /// The broker, on behalf of a client, as in automatic topic creation. The client did not send this request, but must have the permission for it.
+    /// The broker, on behalf of a client, as in automatic topic creation. The client did not send this
+    /// request, but must have the permission for it.
     BrokerFor(Requester),
 }
 
-/// A connection to the active controller. It finds the controller by itself, and follows controller failovers.
+/// A connection to the active controller. It finds the controller by itself, and follows controller
+/// failovers.
 pub trait ControllerChannel: Send + Sync + 'static {
     /// Sends one request, header and body.
     fn call(&self, origin: Origin, request: Bytes) -> ControllerCall;
 
-    /// Passes another broker's request to the controller in this process, which may not be the active one. This is used only in ZooKeeper mode, where ControlledShutdown, AlterPartition and AllocateProducerIds arrive on a broker listener.
+    /// Passes another broker's request to the controller in this process, which may not be the active one.
+    /// This is used only in ZooKeeper mode, where ControlledShutdown, AlterPartition and AllocateProducerIds
+    /// arrive on a broker listener.
     fn call_local(&self, _request: Bytes) -> ControllerCall {
         Box::pin(async { Err(ControllerUnavailable) })
     }
 
     /// Completes when the active controller may not know that this broker is alive: there is a new controller
-    /// since the last heartbeat, or the connection has ended. A channel that cannot detect this never completes.
+    /// since the last heartbeat, or the connection has ended. A channel that cannot detect this never
+    /// completes.
     fn connection_lost(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(std::future::pending())
     }
 
-    /// The epoch of this broker's newest registration, if the channel registers it again by itself. That happens in
-    /// ZooKeeper mode, for example after a session expiry.
+    /// The epoch of this broker's newest registration, if the channel registers it again by itself. That
+    /// happens in ZooKeeper mode, for example after a session expiry.
     fn registered_epoch(&self) -> Option<i64> {
         None
     }

@@ -3,7 +3,9 @@
 //!   register → apply the metadata → heartbeat (want no fence) until unfenced → running
 //!   running → heartbeat (want shut down) until the controller agrees → stopped
 //!
-//! A registration request from an earlier process of this broker may reach the controller late. If it arrives after this process has registered, it takes over the broker id, and this process's heartbeats have a stale epoch. This process then registers again. Kafka's broker does not, and stays fenced until it is restarted.
+//! A registration request from an earlier process of this broker may reach the controller late. If it arrives
+//! after this process has registered, it takes over the broker id, and this process's heartbeats have a stale
+//! epoch. This process then registers again. Kafka's broker does not, and stays fenced until it is restarted.
 //!
 //! Source: `BrokerLifecycleManager`, KIP-631, KIP-841.
 
@@ -36,7 +38,8 @@ const BROKER_REGISTRATION_VERSION: i16 = 4;
 const REGISTRATION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The minimum time between two heartbeats when the connection to the controller keeps closing.
 const MIN_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
-/// The minimum time between two regular heartbeats while the cluster tolerates slow nodes, as `dev` can. This is Kafka's default heartbeat interval.
+/// The minimum time between two regular heartbeats while the cluster tolerates slow nodes, as `dev` can. This
+/// is Kafka's default heartbeat interval.
 const LENIENT_HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// Why the broker was not registered.
@@ -73,7 +76,8 @@ pub(crate) struct Lifecycle {
     registration: BrokerRegistrationRequest,
     /// Notified when this broker has applied a metadata change that should be reported in an early heartbeat.
     applied: Notify,
-    /// Cancelled when the controlled shutdown begins. From then on, the broker does not request to be unfenced.
+    /// Cancelled when the controlled shutdown begins. From then on, the broker does not request to be
+    /// unfenced.
     leaving: CancellationToken,
 }
 
@@ -136,7 +140,8 @@ impl Lifecycle {
         self.channel.registered_epoch().unwrap_or_else(|| self.epoch())
     }
 
-    /// The number of heartbeats that the controller has accepted. An increase shows that the controller is reachable.
+    /// The number of heartbeats that the controller has accepted. An increase shows that the controller is
+    /// reachable.
     pub(crate) fn accepted_heartbeats(&self) -> u64 {
         self.accepted_heartbeats.load(Ordering::Relaxed)
     }
@@ -147,18 +152,21 @@ impl Lifecycle {
         self.metadata.wait_until(|image| is_live(image, self.node_id)).await;
     }
 
-    /// Reports the applied metadata offset to the controller soon. Clients wait until every broker knows a new topic.
+    /// Reports the applied metadata offset to the controller soon. Clients wait until every broker knows a
+    /// new topic.
     pub(crate) fn notify_applied(&self) {
         self.applied.notify_one();
     }
 
-    /// Sends heartbeats until `cancel` is cancelled or the controlled shutdown has ended. The broker must already have applied the metadata up to its registration.
+    /// Sends heartbeats until `cancel` is cancelled or the controlled shutdown has ended. The broker must
+    /// already have applied the metadata up to its registration.
     pub(crate) async fn keep_alive(&self, cancel: CancellationToken) {
         cancel.run_until_cancelled(self.drive(LifecycleInput::CaughtUp)).await;
         self.state.send_replace(BrokerState::ShuttingDown);
     }
 
-    /// Performs a controlled shutdown: waits, with a timeout, until the controller has moved this broker's leaderships to other brokers.
+    /// Performs a controlled shutdown: waits, with a timeout, until the controller has moved this broker's
+    /// leaderships to other brokers.
     pub(crate) async fn shut_down(&self) {
         self.leaving.cancel();
         self.wait_for(BrokerState::ShuttingDown).await;
@@ -201,7 +209,8 @@ impl Lifecycle {
         let _ = self.state.subscribe().wait_for(|state| *state == target).await;
     }
 
-    /// Runs the state machine and sends its requests. Returns when it has to wait for the metadata to catch up, or has reached a final state.
+    /// Runs the state machine and sends its requests. Returns when it has to wait for the metadata to catch
+    /// up, or has reached a final state.
     async fn drive(&self, mut input: LifecycleInput) -> BrokerState {
         let mut dir_failures = self.replicas.dir_failures();
         loop {
@@ -218,7 +227,8 @@ impl Lifecycle {
                 return state;
             }
 
-            // Send the request, if any, and wait for the next input. Only a shutdown can interrupt a request: either it begins, or its deadline passes. The response is not needed in either case.
+            // Send the request, if any, and wait for the next input. Only a shutdown can interrupt a request:
+            // either it begins, or its deadline passes. The response is not needed in either case.
             let sends_heartbeats = matches!(state, BrokerState::Fenced | BrokerState::Running);
             input = tokio::select! {
                 () = self.leaving.cancelled(), if sends_heartbeats => LifecycleInput::ShutDown { replicas: self.replicas.all().len() },
@@ -236,11 +246,14 @@ impl Lifecycle {
             return due.await;
         }
 
-        // While the controller tolerates slow nodes, it treats an open connection as a heartbeat. So an idle cluster can send fewer heartbeats.
+        // While the controller tolerates slow nodes, it treats an open connection as a heartbeat. So an idle
+        // cluster can send fewer heartbeats.
         tokio::join!(due, self.metadata.leniency.sleep_while_waiting_for_slow_nodes(LENIENT_HEARTBEAT));
     }
 
-    /// Completes when an extra heartbeat is needed: a log directory has failed, an applied metadata change must be reported, or the controller or the connection has changed. In the last case, the heartbeat keeps the controller from treating the broker as dead.
+    /// Completes when an extra heartbeat is needed: a log directory has failed, an applied metadata change
+    /// must be reported, or the controller or the connection has changed. In the last case, the heartbeat
+    /// keeps the controller from treating the broker as dead.
     async fn heartbeat_needed<T>(&self, dir_failures: &mut watch::Receiver<T>) {
         let connection_lost = async {
             tokio::time::sleep(MIN_HEARTBEAT_INTERVAL).await;
@@ -268,7 +281,8 @@ impl Lifecycle {
         let (response, committed_offset) =
             send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
 
-        // The broker epoch is also the metadata offset of the registration. It is the only offset available if the controller is on another node.
+        // The broker epoch is also the metadata offset of the registration. It is the only offset available
+        // if the controller is on another node.
         self.registered_at.store(committed_offset.max(response.broker_epoch), Ordering::Relaxed);
         Ok(LifecycleInput::Registration(response))
     }
@@ -278,7 +292,8 @@ impl Lifecycle {
             .with_offline_log_dirs(self.replicas.offline_dirs())
             .with_cordoned_log_dirs(Some(self.replicas.cordoned_dirs()));
 
-        // If the metadata version supports cordoned directories, every controller accepts version 2 of the request.
+        // If the metadata version supports cordoned directories, every controller accepts version 2 of the
+        // request.
         let version =
             1 + i16::from(self.metadata.image().features.metadata_version().is_cordoned_log_dirs_supported());
         let client_id = self.node_id.to_string();
@@ -287,7 +302,8 @@ impl Lifecycle {
         let is_accepted = response.error_code == 0 && !response.is_fenced;
         self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
 
-        // Include the epoch of the newest known registration, so that the state machine can detect that this one was replaced.
+        // Include the epoch of the newest known registration, so that the state machine can detect that this
+        // one was replaced.
         let in_metadata = || self.metadata.image().cluster.broker(self.node_id).map(|known| known.epoch);
         Ok(LifecycleInput::Heartbeat(response, self.channel.registered_epoch().or_else(in_metadata)))
     }
@@ -323,7 +339,8 @@ fn is_live(image: &MetadataImage, node_id: i32) -> bool {
     image.cluster.broker(node_id).is_some_and(|broker| !broker.fenced)
 }
 
-/// Builds the fixed part of the registration request. The log directories and the previous epoch are added for each attempt.
+/// Builds the fixed part of the registration request. The log directories and the previous epoch are added
+/// for each attempt.
 fn registration(config: &BrokerConfig) -> BrokerRegistrationRequest {
     let text = |s: &str| StrBytes::from_string(s.to_owned());
     let listeners = config

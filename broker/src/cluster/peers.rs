@@ -1,4 +1,5 @@
-//! A pool of connections to the other brokers. Transaction verification, share state, dead-letter queues and high watermark fetches each have their own pool.
+//! A pool of connections to the other brokers. Transaction verification, share state, dead-letter queues and
+//! high watermark fetches each have their own pool.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ pub(crate) struct Peers {
     pools: Mutex<HashMap<i32, Arc<BrokerPool>>>,
 }
 
-/// The connections to one broker. Each carries one request at a time, because a request may wait for replicas to write to disk, and would delay those behind it.
+/// The connections to one broker. Each carries one request at a time, because a request may wait for replicas
+/// to write to disk, and would delay those behind it.
 struct BrokerPool {
     permits: Arc<Semaphore>,
     idle: Mutex<Vec<Connection>>,
@@ -95,7 +97,8 @@ impl Peers {
             () = self.metadata.wait_until_fenced(broker) => Err(ClientError::Disconnected),
         };
 
-        // After a timeout, close the idle connections too. They may be dead as well, and each would make another request wait for its whole timeout.
+        // After a timeout, close the idle connections too. They may be dead as well, and each would make
+        // another request wait for its whole timeout.
         if matches!(response, Err(ClientError::TimedOut))
             && let Some(pool) = self.pools.lock().get(&broker)
         {

@@ -1,9 +1,13 @@
 //! Producer ids. The controller grants them to the broker in blocks of a thousand (KIP-730).
 //!
-//! A controller that was restored from a backup would grant the same blocks a second time. A partition would then acknowledge the first batch of a new producer as a duplicate, without storing it. Two measures prevent this, and both advance the controller's counter for all brokers:
+//! A controller that was restored from a backup would grant the same blocks a second time. A partition would
+//! then acknowledge the first batch of a new producer as a duplicate, without storing it. Two measures
+//! prevent this, and both advance the controller's counter for all brokers:
 //!
-//! - A broker that knows about a restore accepts only ids in the range of that restore ([`metadata::restore`]).
-//! - In case a restore was not announced, a starting broker requests blocks until they are above the ids in its logs.
+//! - A broker that knows about a restore accepts only ids in the range of that restore
+//!   ([`metadata::restore`]).
+//! - In case a restore was not announced, a starting broker requests blocks until they are above the ids in
+//!   its logs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +25,8 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::cluster::lifecycle::Lifecycle;
 
-/// An id in the logs that is further than this ahead of the controller's counter is assumed to be made up by a client, and is not skipped.
+/// An id in the logs that is further than this ahead of the controller's counter is assumed to be made up by
+/// a client, and is not skipped.
 const MAX_SKIPPED_IDS: i64 = 10_000_000;
 /// The pause after a failed attempt to skip ids.
 const SKIP_RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -67,9 +72,11 @@ impl ProducerIds {
         self.take().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
     }
 
-    /// Advances the controller's counter past the ids in this broker's logs, even if no producer requests an id here. `granted` is a lower bound of that counter. Runs until it is dropped.
+    /// Advances the controller's counter past the ids in this broker's logs, even if no producer requests an
+    /// id here. `granted` is a lower bound of that counter. Runs until it is dropped.
     ///
-    /// The allocated blocks are discarded, because a block above the ids in these logs may still have been used in another broker's logs.
+    /// The allocated blocks are discarded, because a block above the ids in these logs may still have been
+    /// used in another broker's logs.
     pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
         let (mut used, mut counter) = (self.used.clone(), None);
         loop {
@@ -116,7 +123,8 @@ impl ProducerIds {
             return request_done.clone();
         }
 
-        // Allocate in a separate task, which outlives a caller that times out. Skip blocks whose ids may be in use.
+        // Allocate in a separate task, which outlives a caller that times out. Skip blocks whose ids may be
+        // in use.
         let request_done = CancellationToken::new();
         block.request_done = Some(request_done.clone());
         let (ids, ended) = (self.clone(), request_done.clone().drop_guard());
@@ -133,7 +141,9 @@ impl ProducerIds {
         request_done
     }
 
-    /// Requests that the controller advance its counter to the range of the restore. The request names no real partition, because this broker may have none. The response is ignored, because the next block shows whether the counter has moved.
+    /// Requests that the controller advance its counter to the range of the restore. The request names no
+    /// real partition, because this broker may have none. The response is ignored, because the next block
+    /// shows whether the counter has moved.
     async fn report(&self, restore: Restore) {
         let report =
             PartitionData::default().with_partition_epoch(-1).with_leader_epoch(restore.first_epoch());
@@ -144,7 +154,8 @@ impl ProducerIds {
         let _ = send(&*self.controller, Origin::Broker, 3, &self.node_id.to_string(), &request).await;
     }
 
-    /// Requests a block from the controller. Returns its first id and its exclusive end, or `None` after logging a failure.
+    /// Requests a block from the controller. Returns its first id and its exclusive end, or `None` after
+    /// logging a failure.
     async fn allocate(&self) -> Option<(i64, i64)> {
         if let Some(restore) = self.restore {
             self.report(restore).await;

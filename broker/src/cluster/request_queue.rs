@@ -1,6 +1,7 @@
 //! Batches a broker's updates for the controller. The code is pure: the caller does the IO.
 //!
-//! One request is in flight at a time, and is retried until the controller has accepted or rejected all its updates. Later updates go into the next request.
+//! One request is in flight at a time, and is retried until the controller has accepted or rejected all its
+//! updates. Later updates go into the next request.
 
 use std::collections::VecDeque;
 
@@ -19,7 +20,8 @@ pub(crate) trait Queued: Sized {
 
     fn request(node_id: i32, broker_epoch: i64, batch: &[Self]) -> Self::Request;
 
-    /// Removes the updates that the response completes from `batch`. If any remain to be retried, returns the reason as an error.
+    /// Removes the updates that the response completes from `batch`. If any remain to be retried, returns the
+    /// reason as an error.
     fn handle_response(batch: &mut Vec<Self>, response: &ResponseTo<Self>) -> Result<(), String>;
 
     /// Logs that `count` updates will be retried after `pause_ms`.
@@ -45,7 +47,8 @@ impl<T: Queued> RequestQueue<T> {
         self.waiting.push_back(item);
     }
 
-    /// The time at which [`RequestQueue::poll`] will return a request. `None` if the queue is empty or a request is in flight.
+    /// The time at which [`RequestQueue::poll`] will return a request. `None` if the queue is empty or a
+    /// request is in flight.
     pub(crate) fn next_deadline(&self) -> Option<i64> {
         self.due_ms.filter(|_| !self.batch.is_empty() || !self.waiting.is_empty())
     }

@@ -1,4 +1,5 @@
-//! Validates a dynamic change of `advertised.listeners`, in the mode that allows one. The node then updates the broker's registration.
+//! Validates a dynamic change of `advertised.listeners`, in the mode that allows one. The node then updates
+//! the broker's registration.
 
 use metadata::MetadataImage;
 use metadata::config::listeners::Endpoint;
@@ -8,7 +9,8 @@ use metadata::image::ConfigResource;
 
 const KEY: &str = "advertised.listeners";
 
-/// Returns the new advertised listeners if the broker's new dynamic configuration, `values`, changes the property.
+/// Returns the new advertised listeners if the broker's new dynamic configuration, `values`, changes the
+/// property.
 pub(crate) fn changed(
     before: &MetadataImage,
     node_id: i32,
@@ -34,7 +36,8 @@ pub(crate) fn check(image: &MetadataImage, node_id: i32, addresses: &[Endpoint])
     Ok(())
 }
 
-/// Whether the broker's registration has exactly these addresses. An empty host or port 0 matches any value, because the node fills those in.
+/// Whether the broker's registration has exactly these addresses. An empty host or port 0 matches any value,
+/// because the node fills those in.
 pub(crate) fn are_registered(image: &MetadataImage, node_id: i32, addresses: &[Endpoint]) -> bool {
     let Some(broker) = image.cluster.broker(node_id) else { return false };
     let is_registered = |address: &Endpoint| {

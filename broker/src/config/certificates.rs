@@ -1,11 +1,11 @@
 //! Reloads keystores and truststores at run time, for both incoming and outgoing connections.
 //!
-//! As in Kafka, any update of this node's dynamic configuration reloads them, even if no value changes. The files are
-//! watched only with `certificate.reload.interval.ms`. Open connections keep the old certificate.
+//! As in Kafka, any update of this node's dynamic configuration reloads them, even if no value changes. The
+//! files are watched only with `certificate.reload.interval.ms`. Open connections keep the old certificate.
 //!
-//! An unusable keystore or truststore is rejected, including one that would stop the brokers from connecting to each
-//! other. A client that requested new values gets an error. If only the file has changed, the reason is logged, as in
-//! Apache Kafka.
+//! An unusable keystore or truststore is rejected, including one that would stop the brokers from connecting
+//! to each other. A client that requested new values gets an error. If only the file has changed, the reason
+//! is logged, as in Apache Kafka.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,7 +23,8 @@ use tokio::sync::Semaphore;
 
 /// How long a client's request waits for the validation of new keystores and truststores.
 const VALIDATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Allows one validation at a time, so that a hung file system blocks only one thread, however often clients retry.
+/// Allows one validation at a time, so that a hung file system blocks only one thread, however often clients
+/// retry.
 static CHECKING: Semaphore = Semaphore::const_new(1);
 
 /// The properties that can change while a listener is open.
@@ -53,13 +54,16 @@ pub struct ListenerStores {
     pub incoming: Option<Arc<TlsListener>>,
     /// For outgoing connections to this listener on other nodes.
     pub outgoing: Option<TlsClient>,
-    /// Whether new stores must let brokers connect to each other. True for the inter-broker listener, if the stores at startup allowed that. They might not, because a single broker does not need to trust its own certificate.
+    /// Whether new stores must let brokers connect to each other. True for the inter-broker listener, if the
+    /// stores at startup allowed that. They might not, because a single broker does not need to trust its own
+    /// certificate.
     pub joins_brokers: bool,
     /// Shared by all clones, and locked during a reload.
     pub sources: Arc<Mutex<StoreSources>>,
 }
 
-/// The latest static and dynamic properties of a listener's stores. Both are kept, so that reloading one kind does not undo changes to the other.
+/// The latest static and dynamic properties of a listener's stores. Both are kept, so that reloading one kind
+/// does not undo changes to the other.
 #[derive(Default)]
 pub struct StoreSources {
     renewed: Option<Arc<StaticConfig>>,
@@ -105,7 +109,8 @@ impl ListenerStores {
         RELOADABLE_KEYS.iter().any(|key| old.get(key) != new.get(key))
     }
 
-    /// If `name` differs only in case from one of this listener's reloadable properties, returns the correct spelling. The misspelled property would be ignored.
+    /// If `name` differs only in case from one of this listener's reloadable properties, returns the correct
+    /// spelling. The misspelled property would be ignored.
     fn correct_name(&self, layers: &Layers<'_>, name: &str) -> Option<String> {
         let keys = self.keys(layers);
         RELOADABLE_KEYS
@@ -118,7 +123,8 @@ impl ListenerStores {
     fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
         let new = self.validated_settings(changed)?;
 
-        // The other brokers still use stores like the old ones, so the old and new stores must accept each other. Skip this check if the old files are missing or damaged.
+        // The other brokers still use stores like the old ones, so the old and new stores must accept each
+        // other. Skip this check if the old files are missing or damaged.
         match self.settings(now) {
             Ok(old) if self.joins_brokers && rehearse(&old, &old).is_ok() => {
                 rehearse(&old, &new).and_then(|()| rehearse(&new, &old))
@@ -133,7 +139,8 @@ impl ListenerStores {
         self.outgoing.iter().try_for_each(|tls| tls.replace(&settings))
     }
 
-    /// Reloads the stores if `delta` changes this node's dynamic configuration. If the dynamic values were removed, the listener returns to the stores in the static properties. This blocks on file operations.
+    /// Reloads the stores if `delta` changes this node's dynamic configuration. If the dynamic values were
+    /// removed, the listener returns to the stores in the static properties. This blocks on file operations.
     pub fn follow(&self, node_id: i32, fixed: &StaticConfig, delta: &MetadataDelta) {
         let own = ConfigResource::broker(node_id);
         if !delta.changes.configs.contains(&own) {
@@ -146,7 +153,8 @@ impl ListenerStores {
         self.reload(&with_own(sources.renewed.as_deref().unwrap_or(fixed), &sources.dynamic));
     }
 
-    /// Whether [`ListenerStores::renew`] would succeed. With `joins_nodes`, nodes must also be able to connect to each other.
+    /// Whether [`ListenerStores::renew`] would succeed. With `joins_nodes`, nodes must also be able to
+    /// connect to each other.
     ///
     /// # Errors
     /// The reason why the stores are unusable.
@@ -156,8 +164,8 @@ impl ListenerStores {
         if joins_nodes { rehearse(&settings, &settings).map_err(KeystoreError) } else { Ok(()) }
     }
 
-    /// Reloads the stores with new values of the static `ssl.*` properties. Returns whether they are usable. This blocks on
-    /// file operations.
+    /// Reloads the stores with new values of the static `ssl.*` properties. Returns whether they are usable.
+    /// This blocks on file operations.
     pub fn renew(&self, fixed: &Arc<StaticConfig>) -> bool {
         let mut sources = self.sources.lock();
         let is_usable = self.reload(&with_own(fixed, &sources.dynamic));
@@ -179,7 +187,8 @@ impl ListenerStores {
     }
 }
 
-/// Validates the keystores and truststores that a configuration change would use. `now` and `changed` are this node's dynamic properties before and after the change. Reads the files on a blocking thread.
+/// Validates the keystores and truststores that a configuration change would use. `now` and `changed` are
+/// this node's dynamic properties before and after the change. Reads the files on a blocking thread.
 ///
 /// # Errors
 /// The reason why a listener cannot use its new stores.
@@ -214,7 +223,8 @@ pub(crate) async fn check(
     tokio::time::timeout(VALIDATION_TIMEOUT, checked).await.map_err(late)?
 }
 
-/// Returns the listeners whose stores are affected by a change. Fails if a new property is a store property in the wrong case.
+/// Returns the listeners whose stores are affected by a change. Fails if a new property is a store property
+/// in the wrong case.
 fn affected(
     listeners: &[ListenerStores],
     fixed: &StaticConfig,

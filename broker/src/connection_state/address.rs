@@ -1,11 +1,11 @@
 //! Derives the address to advertise to a client from the address that the client connected to.
 //!
-//! A broker in a container does not know which names its clients use for it. Without `advertised.listeners`, it can
-//! only guess its own host name, which few clients can resolve. The local address of each connection, however, is
-//! known to work for that client.
+//! A broker in a container does not know which names its clients use for it. Without `advertised.listeners`,
+//! it can only guess its own host name, which few clients can resolve. The local address of each connection,
+//! however, is known to work for that client.
 //!
-//! The exception is a client on the container's host. It connects through a mapped port, appears to come from the
-//! network's gateway, and reaches this broker as `localhost`.
+//! The exception is a client on the container's host. It connects through a mapped port, appears to come from
+//! the network's gateway, and reaches this broker as `localhost`.
 
 use std::net::IpAddr;
 use std::sync::LazyLock;
@@ -21,8 +21,8 @@ pub(crate) struct Reached {
     pub(crate) broker: i32,
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// The guessed address that this address replaces. If the advertised address is changed at runtime, it stops
-    /// matching the guess and is not replaced.
+    /// The guessed address that this address replaces. If the advertised address is changed at runtime, it
+    /// stops matching the guess and is not replaced.
     pub(crate) replaces: (String, u16),
 }
 

@@ -1,6 +1,7 @@
 //! The versions of the APIs in older releases of Apache Kafka, for `minikafka dev --apis`.
 //!
-//! Source: `ApiMessageType.highestSupportedVersion` of each release's kafka-clients, without unstable versions.
+//! Source: `ApiMessageType.highestSupportedVersion` of each release's kafka-clients, without unstable
+//! versions.
 
 use std::str::FromStr;
 
@@ -10,8 +11,8 @@ use protocol::messages::ApiVersionsResponse;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release(&'static (&'static str, &'static [i8]));
 
-/// The name of each release, and the highest version of each API, indexed by API key. -1 means that the release
-/// lacks the API.
+/// The name of each release, and the highest version of each API, indexed by API key. -1 means that the
+/// release lacks the API.
 static RELEASES: [(&str, &[i8]); 16] = [
     (
         "2.8",
@@ -168,8 +169,8 @@ impl Release {
             api.min_version <= api.max_version
         });
 
-        // Hide the features for releases before 4.0. A producer that sees `transaction.version` skips requests that
-        // the older versions of Produce depend on.
+        // Hide the features for releases before 4.0. A producer that sees `transaction.version` skips
+        // requests that the older versions of Produce depend on.
         if self.0.0.starts_with(['2', '3']) {
             response.supported_features.clear();
             response.finalized_features.clear();

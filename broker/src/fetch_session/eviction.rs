@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 /// A session that has been unused for longer than this is stale, and any new session may evict it.
 pub(super) const EVICT_AFTER_MS: i64 = 120_000;
 
-/// The priority of a session for staying in the cache. Any follower ranks above any consumer. Within each kind,
-/// more partitions rank higher.
+/// The priority of a session for staying in the cache. Any follower ranks above any consumer. Within each
+/// kind, more partitions rank higher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Priority {
     pub(super) is_follower: bool,
@@ -23,8 +23,8 @@ pub(super) struct Candidate {
     pub(super) idle_ms: i64,
 }
 
-/// Chooses the sessions to evict in order to free one slot and room for `lacking_partitions`. Stale sessions are
-/// evicted first, and then those with the lowest [`Priority`].
+/// Chooses the sessions to evict in order to free one slot and room for `lacking_partitions`. Stale sessions
+/// are evicted first, and then those with the lowest [`Priority`].
 ///
 /// Returns `None` unless the new session is worth more than all the active sessions that it would displace.
 pub(super) fn choose(

@@ -1,4 +1,5 @@
-//! The interface through which a broker checks for injected faults. Under `minikafka start` it has no implementation.
+//! The interface through which a broker checks for injected faults. Under `minikafka start` it has no
+//! implementation.
 
 use std::io;
 
@@ -20,7 +21,8 @@ pub trait Faults: Send + Sync {
     /// The injected disk error.
     fn before_read(&self) -> io::Result<()>;
 
-    /// Whether the node keeps running when all its log directories have failed. Its broker then leaves the cluster, but the node does not stop.
+    /// Whether the node keeps running when all its log directories have failed. Its broker then leaves the
+    /// cluster, but the node does not stop.
     fn spares_node(&self) -> bool;
 
     /// Whether the replica of a partition on `node` must not join the ISR.

@@ -1,6 +1,8 @@
-//! Reports the errors and offsets in a response to the request log and the fault injection rules, while the response is being written.
+//! Reports the errors and offsets in a response to the request log and the fault injection rules, while the
+//! response is being written.
 //!
-//! The finished response cannot be parsed instead, because it may contain file ranges, and a Produce with acks=0 has no response.
+//! The finished response cannot be parsed instead, because it may contain file ranges, and a Produce with
+//! acks=0 has no response.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -38,9 +40,11 @@ impl Drop for Observing {
     }
 }
 
-/// Runs `write`, which calls the broker or polls a pending response, and reports the results to `observer`. Also returns the first error in the response.
+/// Runs `write`, which calls the broker or polls a pending response, and reports the results to `observer`.
+/// Also returns the first error in the response.
 ///
-/// `image` resolves topic ids. It should date from the request's arrival, because a topic may be deleted meanwhile.
+/// `image` resolves topic ids. It should date from the request's arrival, because a topic may be deleted
+/// meanwhile.
 pub fn observe<T>(
     observer: Arc<dyn Observer>,
     image: Arc<MetadataImage>,

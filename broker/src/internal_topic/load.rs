@@ -1,7 +1,7 @@
 //! Loads a coordinator's state from a partition of its internal topic when this broker becomes the leader.
 //!
-//! Each partition is loaded on its own thread. A long log or a slow disk therefore delays neither other partitions
-//! nor the metadata applier, on which every other failover depends.
+//! Each partition is loaded on its own thread. A long log or a slow disk therefore delays neither other
+//! partitions nor the metadata applier, on which every other failover depends.
 //!
 //! Until a partition is loaded, requests for it fail with COORDINATOR_LOAD_IN_PROGRESS.
 
@@ -23,7 +23,8 @@ const PIECE_BYTES: usize = 256 << 10;
 /// Runs the partition loads of all coordinators.
 pub(crate) struct Loader {
     tasks: Tasks,
-    /// Held while records are applied, so that all loads together use at most one CPU and leave the others for clients.
+    /// Held while records are applied, so that all loads together use at most one CPU and leave the others
+    /// for clients.
     apply_lock: Arc<Mutex<()>>,
     running: watch::Sender<usize>,
 }
@@ -96,8 +97,8 @@ fn read<S: Shard>(
             .map_err(|error| error.to_string())
             .and_then(|piece| load.batches(&piece).map_err(|error| error.to_string()));
         if let Err(error) = result {
-            // If the replica was removed from this broker, its log may be deleted during the read. Do not log that as
-            // an error.
+            // If the replica was removed from this broker, its log may be deleted during the read. Do not log
+            // that as an error.
             if coordinator.is_current(&load) {
                 tracing::error!("{}: the log cannot be loaded: {error}", partition.name);
             }
@@ -112,7 +113,8 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
     let mut next = partition.lock_unless_offline().map_or(0, |state| state.log.log_start_offset());
     std::iter::from_fn(move || {
         let slice = {
-            // A failed directory must fail the load. Ending the iteration would pass off a part of the log as all of it.
+            // A failed directory must fail the load. Ending the iteration would pass off a part of the log as
+            // all of it.
             let Ok(state) = partition.lock_unless_offline() else {
                 let error = std::io::Error::other("the log directory is offline");
                 return Some(Err(read_error(partition, error)));

@@ -1,6 +1,9 @@
-//! Client quotas: bytes that clients produce and fetch, and the time that their requests take (KIP-13, KIP-124).
+//! Client quotas: bytes that clients produce and fetch, and the time that their requests take (KIP-13,
+//! KIP-124).
 //!
-//! A throttled client gets its response immediately. The connection is then muted until the client's rate is within the quota again (KIP-219). The rules are in [`metadata::quotas`]. If no quota is set, the cost per request is reading one flag.
+//! A throttled client gets its response immediately. The connection is then muted until the client's rate is
+//! within the quota again (KIP-219). The rules are in [`metadata::quotas`]. If no quota is set, the cost per
+//! request is reading one flag.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,7 +15,8 @@ use parking_lot::Mutex;
 use protocol::throttle::rate::{Rate, Window};
 use tokio::time::Instant;
 
-/// Idle rates are removed once there are this many rates. There can be many, because clients choose their own ids.
+/// Idle rates are removed once there are this many rates. There can be many, because clients choose their own
+/// ids.
 const RATES_BEFORE_CLEANUP: usize = 10_000;
 
 /// The resource that a quota limits.
@@ -20,7 +24,8 @@ const RATES_BEFORE_CLEANUP: usize = 10_000;
 pub(crate) enum QuotaKind {
     ProducedBytes,
     FetchedBytes,
-    /// The bytes of a ShareFetch. They count as fetched bytes, but are sent even above the quota, because the member has already acquired the records.
+    /// The bytes of a ShareFetch. They count as fetched bytes, but are sent even above the quota, because the
+    /// member has already acquired the records.
     AcquiredBytes,
     RequestTime,
 }

@@ -43,7 +43,8 @@ pub fn memory_budget(layers: &Layers<'_>, capacity: Capacity) -> Arc<MemoryBudge
     MemoryBudget::new(MemoryShares::new(capacity.memory_bytes, layers).request_bytes)
 }
 
-/// The limits for the listeners with these names. `exempt` is the inter-broker listener, if it is one of them.
+/// The limits for the listeners with these names. `exempt` is the inter-broker listener, if it is one of
+/// them.
 pub fn bounds(
     layers: &Layers<'_>,
     listeners: &[String],
@@ -92,7 +93,8 @@ pub(crate) fn connection_quotas(
         per_ip: count(settings.max_connections_per_ip.into()),
         per_ip_overrides: per_ip_overrides(&settings.max_connections_per_ip_overrides),
         listeners: listeners.iter().map(|listener| (listener.clone(), own(listener))).collect(),
-        // Exempt the inter-broker listener only if there is another listener whose connections can be closed to make room.
+        // Exempt the inter-broker listener only if there is another listener whose connections can be closed
+        // to make room.
         exempt: exempt.filter(|_| listeners.len() > 1).map(str::to_owned),
     }
 }

@@ -1,6 +1,9 @@
 //! Limits the decompression that the validation of produced batches may do on the threads that serve clients.
 //!
-//! A few KiB can expand to many MiB, and no field of a batch reliably gives the size. So the thread that serves the connection decompresses only a small amount. If the batch is larger, its validation restarts as blocking work, while another thread serves the other connections. The connection's next request also runs as blocking work, if a slot is free.
+//! A few KiB can expand to many MiB, and no field of a batch reliably gives the size. So the thread that
+//! serves the connection decompresses only a small amount. If the batch is larger, its validation restarts as
+//! blocking work, while another thread serves the other connections. The connection's next request also runs
+//! as blocking work, if a slot is free.
 
 use net::{LogPause, ProcessMemory};
 use parking_lot::{Condvar, Mutex};
@@ -11,21 +14,23 @@ use tokio::time::Instant;
 
 use crate::blocking::run_blocking;
 
-/// The maximum work that runs on the thread that serves the connection. The unit of work is one byte of lz4 or snappy, which decompress at 1 to 5 GB/s.
+/// The maximum work that runs on the thread that serves the connection. The unit of work is one byte of lz4
+/// or snappy, which decompress at 1 to 5 GB/s.
 const INLINE_BYTES: usize = 1024 * 1024;
 /// After this much work, a connection yields to others before its next request.
 const TURN_BYTES: usize = INLINE_BYTES / 2;
 /// Decompressing gzip or zstd takes this many times longer.
 const SLOW_CODEC_WEIGHT: usize = 3;
-/// The work for each compressed byte of gzip or zstd. Their blocks can be slow to decode even if they produce no output.
+/// The work for each compressed byte of gzip or zstd. Their blocks can be slow to decode even if they produce
+/// no output.
 const SLOW_INPUT_WEIGHT: usize = 16;
 /// Compressing a record takes this many times longer than checking it.
 const REWRITE_WEIGHT: usize = 8;
 
 /// Limits how many large batches are decompressed at once.
 ///
-/// A request cannot be parked once some of its batches are appended, so its thread waits here. That wait is short: a slot
-/// is held only for computation, never for IO.
+/// A request cannot be parked once some of its batches are appended, so its thread waits here. That wait is
+/// short: a slot is held only for computation, never for IO.
 #[derive(Debug)]
 pub(crate) struct DecompressionSlots {
     free: Mutex<usize>,
@@ -39,7 +44,8 @@ impl DecompressionSlots {
         Self { free: Mutex::new(slots), freed: Condvar::new(), memory, warnings: LogPause::default() }
     }
 
-    /// The memory that one batch may use now. It is at least [`ALWAYS_ALLOWED`], so ordinary batches are never rejected.
+    /// The memory that one batch may use now. It is at least [`ALWAYS_ALLOWED`], so ordinary batches are
+    /// never rejected.
     pub(crate) fn free_memory(&self) -> usize {
         self.memory.free_bytes().max(ALWAYS_ALLOWED)
     }
@@ -116,14 +122,16 @@ impl DecompressionBudget {
         self.used = 0;
     }
 
-    /// Calls [`validate::validate`]. If that is expensive, another thread serves the other connections in the meantime.
+    /// Calls [`validate::validate`]. If that is expensive, another thread serves the other connections in the
+    /// meantime.
     pub(crate) fn validate(
         &mut self,
         records: &mut [u8],
         args: &ValidateArgs<'_>,
         slots: &DecompressionSlots,
     ) -> Result<Validated, ValidateError> {
-        // Validate inline if the batch looks light, and restart in a slot if it expands too far. The inline limit ignores the work already done in this turn, because a restart wastes what was decompressed.
+        // Validate inline if the batch looks light, and restart in a slot if it expands too far. The inline
+        // limit ignores the work already done in this turn, because a restart wastes what was decompressed.
         let expected = expected_work(records, args.compression);
         let is_light = !self.is_heavy && self.used < INLINE_BYTES && expected <= INLINE_BYTES;
         let inline_args =
@@ -156,7 +164,8 @@ impl DecompressionBudget {
     }
 }
 
-/// Estimates the work for a batch from its header and size. Returns 0 if it needs neither decompression nor compression.
+/// Estimates the work for a batch from its header and size. Returns 0 if it needs neither decompression nor
+/// compression.
 fn expected_work(records: &[u8], topic: CompressionType) -> usize {
     let Some(source) = BatchHeader::parse(records).ok().and_then(|header| header.codec()) else { return 0 };
 

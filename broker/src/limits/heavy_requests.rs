@@ -1,4 +1,5 @@
-//! Limits expensive requests. Only a few run at a time, and they do not block the threads that serve other requests.
+//! Limits expensive requests. Only a few run at a time, and they do not block the threads that serve other
+//! requests.
 //!
 //! The API table ([`crate::api`]) marks these requests.
 
@@ -10,7 +11,8 @@ use net::tasks::run_blocking;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
-/// The slots for heavy requests. A freed slot is not reserved for a waiting request, because that request's connection may be blocked by a slow peer.
+/// The slots for heavy requests. A freed slot is not reserved for a waiting request, because that request's
+/// connection may be blocked by a slow peer.
 pub(crate) struct Heavy {
     free: AtomicUsize,
     freed: Arc<Notify>,
@@ -21,7 +23,8 @@ impl Heavy {
         Self { free: AtomicUsize::new(slots), freed: Arc::default() }
     }
 
-    /// Runs a handler while another thread serves the other connections. If no slot is free, the request waits for one.
+    /// Runs a handler while another thread serves the other connections. If no slot is free, the request
+    /// waits for one.
     pub(crate) fn run(&self, handler: impl FnOnce() -> RequestOutcome) -> RequestOutcome {
         match self.take() {
             Ok(_slot) => run_blocking(handler),

@@ -1,6 +1,8 @@
 //! Derives defaults from the memory of a node, which in a container is the container's limit.
 //!
-//! Invariant: work that has used up its share waits or slows down. Only group members are rejected, because they cannot wait. Anything without a share is limited by the memory that is actually free ([`net::ProcessMemory`]). An explicitly set property overrides the corresponding share.
+//! Invariant: work that has used up its share waits or slows down. Only group members are rejected, because
+//! they cannot wait. Anything without a share is limited by the memory that is actually free
+//! ([`net::ProcessMemory`]). An explicitly set property overrides the corresponding share.
 
 use std::fmt;
 
@@ -12,13 +14,15 @@ const GROUP_MEMBERS: usize = 8;
 const CLEANER: usize = 4;
 const REPLICA_FETCHES: usize = 3;
 const FETCH_SESSIONS: usize = 2;
-/// The program, connections, decompression, and what cannot be evicted: metadata, partitions, producers and committed offsets.
+/// The program, connections, decompression, and what cannot be evicted: metadata, partitions, producers and
+/// committed offsets.
 const REST: usize = 7;
 const WHOLE: usize = REQUESTS + GROUP_MEMBERS + CLEANER + REPLICA_FETCHES + FETCH_SESSIONS + REST;
 
 /// The memory that one partition in a fetch session uses.
 const SESSION_PARTITION_BYTES: usize = 400;
-/// Enough memory for 100,000 partitions. Fetch sessions may use this or a tenth of the request memory, whichever is larger, but never more than their share.
+/// Enough memory for 100,000 partitions. Fetch sessions may use this or a tenth of the request memory,
+/// whichever is larger, but never more than their share.
 const AMPLE_SESSION_BYTES: usize = 100_000 * SESSION_PARTITION_BYTES;
 /// The expected memory use for decompressing one large batch.
 const DECOMPRESSION_BYTES: usize = 16 << 20;
@@ -33,7 +37,8 @@ pub(crate) struct MemoryShares {
     pub(crate) request_bytes: usize,
     /// `log.cleaner.dedupe.buffer.size`.
     pub(crate) cleaner_bytes: usize,
-    /// The memory for the fetch responses from all leaders together. `None` if `replica.fetch.response.max.bytes` is set.
+    /// The memory for the fetch responses from all leaders together. `None` if
+    /// `replica.fetch.response.max.bytes` is set.
     replica_fetch_bytes: Option<usize>,
     /// The partitions in all fetch sessions.
     pub(crate) session_partitions: usize,
@@ -69,7 +74,8 @@ impl MemoryShares {
         }
     }
 
-    /// The maximum response size for each of `fetchers` fetchers. It allows for two requests in flight per fetcher.
+    /// The maximum response size for each of `fetchers` fetchers. It allows for two requests in flight per
+    /// fetcher.
     pub(crate) fn bytes_per_replica_fetch(&self, fetchers: usize) -> i32 {
         let bytes = self.replica_fetch_bytes.map(|bytes| bytes / fetchers.max(1) / 2);
         bytes.and_then(|bytes| i32::try_from(bytes).ok()).unwrap_or(i32::MAX)

@@ -1,6 +1,7 @@
 //! Delays requests until the broker is ready for clients.
 //!
-//! In KRaft mode, the listeners open when the broker is ready. In ZooKeeper mode they must open earlier, because the metadata arrives in requests from the controller.
+//! In KRaft mode, the listeners open when the broker is ready. In ZooKeeper mode they must open earlier,
+//! because the metadata arrives in requests from the controller.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

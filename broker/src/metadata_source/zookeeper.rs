@@ -1,4 +1,5 @@
-//! The metadata source in ZooKeeper mode: the controller's control requests, and znodes that are read for this broker.
+//! The metadata source in ZooKeeper mode: the controller's control requests, and znodes that are read for
+//! this broker.
 //!
 //! ```text
 //!   UpdateMetadata, LeaderAndIsr, StopReplica ──┐
@@ -6,11 +7,12 @@
 //!   configurations, quotas, ACLs in ZooKeeper ──┘
 //! ```
 //!
-//! Invariant: an older state of a znode never replaces a newer one. To ensure this, a reader holds the lock [`ZkMetadata::turn`] from the start of its read until the result is in [`ZkState`].
+//! Invariant: an older state of a znode never replaces a newer one. To ensure this, a reader holds the lock
+//! [`ZkMetadata::read_lock`] from the start of its read until the result is in [`ZkState`].
 //!
-//! The image is used for responses to clients, while replicas follow only LeaderAndIsr and StopReplica. There is one
-//! exception: a replica stops when the image shows that it was removed from its partition, because a broker that was
-//! offline at the time gets no StopReplica.
+//! The image is used for responses to clients, while replicas follow only LeaderAndIsr and StopReplica. There
+//! is one exception: a replica stops when the image shows that it was removed from its partition, because a
+//! broker that was offline at the time gets no StopReplica.
 
 mod fencing;
 mod rules;
@@ -42,7 +44,8 @@ use crate::metadata_source::{MetadataSource, SourceRules};
 
 pub(crate) use self::fencing::{Arrival, LogState};
 
-/// The maximum number of znodes that a refresh reads while it holds the lock. Other changes wait in the meantime.
+/// The maximum number of znodes that a refresh reads while it holds the lock. Other changes wait in the
+/// meantime.
 const REFRESH_STEP: usize = 500;
 /// How long a refresh waits for one batch of reads. After a timeout, the last known state is used.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -63,12 +66,16 @@ pub struct ControllerNode {
 /// Paths with their current znodes. `None` means that the znode does not exist.
 pub type Znodes = Vec<(String, Option<Znode>)>;
 
-/// Reads znodes on demand. This is needed because the configuration of a new topic has no change notification.
+/// Reads znodes on demand. This is needed because the configuration of a new topic has no change
+/// notification.
 pub trait ZnodeReader: Send + Sync + 'static {
-    /// Reads these paths, and waits for as long as ZooKeeper takes to respond. A topic that ran without its configuration could lose records.
+    /// Reads these paths, and waits for as long as ZooKeeper takes to respond. A topic that ran without its
+    /// configuration could lose records.
     fn read(&self, paths: Vec<String>) -> Pin<Box<dyn Future<Output = Znodes> + Send>>;
 
-    /// Sets the data of a znode, and creates it and its parents if they are missing. This is needed only for the oldest consumers, which store their offsets in ZooKeeper. The default implementation returns UNSUPPORTED_VERSION.
+    /// Sets the data of a znode, and creates it and its parents if they are missing. This is needed only for
+    /// the oldest consumers, which store their offsets in ZooKeeper. The default implementation returns
+    /// UNSUPPORTED_VERSION.
     fn write(
         &self,
         _path: String,
@@ -131,12 +138,15 @@ impl ZkMetadata {
         self.shared.znodes.clone()
     }
 
-    /// Returns the lock that must be held from the start of a ZooKeeper read until its result has been passed to [`ZkMetadata::observe`].
+    /// Returns the lock that must be held from the start of a ZooKeeper read until its result has been passed
+    /// to [`ZkMetadata::observe`].
     pub fn read_lock(&self) -> Arc<tokio::sync::Mutex<()>> {
         Arc::clone(&self.shared.read_lock)
     }
 
-    /// Applies new or changed znodes with configurations, quotas, SCRAM credentials and ACLs. The first call must include all such znodes, and the broker does not start before that call. Returns the metadata offset of the change.
+    /// Applies new or changed znodes with configurations, quotas, SCRAM credentials and ACLs. The first call
+    /// must include all such znodes, and the broker does not start before that call. Returns the metadata
+    /// offset of the change.
     pub fn observe(&self, znodes: &[(String, Option<Znode>)]) -> i64 {
         let mut inner = self.shared.inner.lock();
         let delta = inner.state.observe(znodes);
@@ -144,14 +154,17 @@ impl ZkMetadata {
         inner.state.offset()
     }
 
-    /// Reads the configurations of these resources again, because another broker may have changed them and the change notification may not have arrived yet. Returns the newest metadata offset. If ZooKeeper times out, the last known configurations stay in place.
+    /// Reads the configurations of these resources again, because another broker may have changed them and
+    /// the change notification may not have arrived yet. Returns the newest metadata offset. If ZooKeeper
+    /// times out, the last known configurations stay in place.
     pub(crate) async fn refresh(&self, resources: impl Iterator<Item = ConfigResource>) -> i64 {
         let paths = self.shared.inner.lock().state.config_paths(resources);
         self.reread(&paths).await;
         self.shared.inner.lock().state.offset()
     }
 
-    /// Whether both the topic's znode and its configuration znode are gone, as after a deletion. Returns false if ZooKeeper times out.
+    /// Whether both the topic's znode and its configuration znode are gone, as after a deletion. Returns
+    /// false if ZooKeeper times out.
     pub(crate) async fn is_deleted(&self, topic: &str) -> bool {
         let read = self
             .shared
@@ -169,7 +182,8 @@ impl ZkMetadata {
             .is_ok()
     }
 
-    /// Polls the znodes that are missing or unreadable, so that a correction takes effect. Runs until it is cancelled.
+    /// Polls the znodes that are missing or unreadable, so that a correction takes effect. Runs until it is
+    /// cancelled.
     pub(crate) async fn await_corrections(self, cancel: CancellationToken) {
         let poll = async {
             loop {
@@ -203,7 +217,8 @@ impl ZkMetadata {
         self.shared.inner.lock().state.observed()
     }
 
-    /// Prefetches the configurations of the topics that are new, so that their logs are created with the right configuration.
+    /// Prefetches the configurations of the topics that are new, so that their logs are created with the
+    /// right configuration.
     pub(crate) async fn read_configs(&self, topics: impl Iterator<Item = (&str, Uuid)>) {
         let paths = self.shared.inner.lock().state.unread_configs(topics);
         if !paths.is_empty() {
@@ -223,7 +238,8 @@ impl ZkMetadata {
         self.shared.begun.cancelled().await;
     }
 
-    /// Applies UpdateMetadata: the live brokers and the changed partitions. Returns the metadata offset to wait for.
+    /// Applies UpdateMetadata: the live brokers and the changed partitions. Returns the metadata offset to
+    /// wait for.
     pub(crate) fn update_metadata(
         &self,
         arrival: Arrival,

@@ -19,7 +19,8 @@ pub struct CleaningCounts {
     pub longest: Duration,
     /// The sizes of the cleaned part of the last log, before and after.
     pub last_bytes: (u64, u64),
-    /// The number of partitions that are excluded from cleaning until a restart, because their files are corrupt.
+    /// The number of partitions that are excluded from cleaning until a restart, because their files are
+    /// corrupt.
     pub uncleanable: usize,
 }
 

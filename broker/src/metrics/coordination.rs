@@ -38,7 +38,8 @@ pub(crate) struct MarkerBacklog {
 }
 
 impl MarkerBacklog {
-    /// Sets the number of markers that are waiting for a retry, and the number of unwritten completion records.
+    /// Sets the number of markers that are waiting for a retry, and the number of unwritten completion
+    /// records.
     pub(crate) fn set(&self, markers: usize, ends: usize) {
         self.markers.store(markers as u64, Ordering::Relaxed);
         self.ends.store(ends as u64, Ordering::Relaxed);
@@ -77,7 +78,8 @@ pub struct TransactionSnapshot {
     pub producers: usize,
     /// Partitions that this broker leads, with a transaction that should have ended long ago.
     pub late: usize,
-    /// The number of markers that are waiting for a leader or a retry, and the number of unwritten completion records.
+    /// The number of markers that are waiting for a leader or a retry, and the number of unwritten completion
+    /// records.
     pub backlog: (u64, u64),
     /// The verification requests to transaction coordinators.
     pub verifications: VerificationCounts,

@@ -1,6 +1,8 @@
 //! Counts the error codes in the response that a thread is writing.
 //!
-//! The API table lists the fields that contain error codes. Produce, Fetch and ApiVersions encode their responses directly, and call [`record`] instead. If the request is not watched, a call only reads thread-local cells.
+//! The API table lists the fields that contain error codes. Produce, Fetch and ApiVersions encode their
+//! responses directly, and call [`record`] instead. If the request is not watched, a call only reads
+//! thread-local cells.
 
 use std::cell::{Cell, RefCell};
 
@@ -40,7 +42,8 @@ thread_local! {
 
 /// Runs `write`, and also returns the first error in the response that it has written, or NONE.
 ///
-/// `write` is a call into the broker, or one poll of a pending response. Only the call that completes the response returns the error.
+/// `write` is a call into the broker, or one poll of a pending response. Only the call that completes the
+/// response returns the error.
 pub fn with_first_error<T>(write: impl FnOnce() -> T) -> (T, ErrorCode) {
     let outer = FIRST.replace(Some(ErrorCode::NONE));
     let written = write();

@@ -48,7 +48,8 @@ struct ApiCounters {
     sent: AtomicU64,
     sent_ns: AtomicU64,
     succeeded: AtomicU64,
-    /// The number of parked requests. A single shard's value can be negative, because a request may be parked and completed on different threads.
+    /// The number of parked requests. A single shard's value can be negative, because a request may be parked
+    /// and completed on different threads.
     waiting: AtomicI64,
 }
 

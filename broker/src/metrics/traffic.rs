@@ -16,7 +16,8 @@ pub enum Flow {
     MessagesIn,
     /// Partitions in Produce requests.
     ProduceRequests,
-    /// Partitions in Produce requests that failed. As in Kafka, errors that are expected in normal operation are not counted.
+    /// Partitions in Produce requests that failed. As in Kafka, errors that are expected in normal operation
+    /// are not counted.
     ProduceFailures,
     /// Reads of a partition for Fetch requests. A parked fetch reads several times.
     FetchRequests,
@@ -52,7 +53,8 @@ impl Traffic {
         self.0[flow as usize].fetch_add(n, Ordering::Relaxed);
     }
 
-    /// Adds to a counter that is only ever changed under one lock. The caller holds that lock, so no atomic addition is needed.
+    /// Adds to a counter that is only ever changed under one lock. The caller holds that lock, so no atomic
+    /// addition is needed.
     pub(crate) fn add_locked(&self, flow: Flow, n: u64) {
         let counter = &self.0[flow as usize];
         counter.store(counter.load(Ordering::Relaxed).wrapping_add(n), Ordering::Relaxed);

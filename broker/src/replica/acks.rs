@@ -4,8 +4,8 @@
 //! derived when the response is sent, which may be much later: by then the broker may have lost and regained
 //! the leadership, and the log may have other records at the same offsets.
 //!
-//! Each partition has a second queue of the same type for batches that wait only for an fsync, as with acks=1 and
-//! `flush.messages`. That queue compares offsets with the recovery point instead of the high watermark.
+//! Each partition has a second queue of the same type for batches that wait only for an fsync, as with acks=1
+//! and `flush.messages`. That queue compares offsets with the recovery point instead of the high watermark.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -60,8 +60,8 @@ impl PendingAck {
     }
 }
 
-/// The waiting batches of one partition. Batches are added and committed under the partition's lock. They may be failed
-/// or removed without it.
+/// The waiting batches of one partition. Batches are added and committed under the partition's lock. They may
+/// be failed or removed without it.
 #[derive(Debug, Default)]
 pub(crate) struct AckQueue {
     /// The number of waiting batches. If it is 0, a new high watermark costs only one atomic load.

@@ -1,5 +1,5 @@
-//! Tracks the follower replicas on this node on which a consumer is waiting for uncommitted records (KIP-392). The
-//! replica fetchers request the high watermarks of these partitions from their leaders.
+//! Tracks the follower replicas on this node on which a consumer is waiting for uncommitted records
+//! (KIP-392). The replica fetchers request the high watermarks of these partitions from their leaders.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -24,8 +24,8 @@ struct OfLeader {
 }
 
 impl AwaitedCommits {
-    /// Records that a consumer has nothing to read from this replica. Does nothing unless the replica is a follower
-    /// with uncommitted records.
+    /// Records that a consumer has nothing to read from this replica. Does nothing unless the replica is a
+    /// follower with uncommitted records.
     pub(crate) fn record_consumer(&self, partition: &Arc<Partition>, state: &PartitionState) {
         if !state.role.is_follower() || state.log.log_end_offset() <= partition.high_watermark() {
             return;
@@ -36,16 +36,16 @@ impl AwaitedCommits {
         awaited.added.notify_one();
     }
 
-    /// Like [`AwaitedCommits::record_consumer`], but called after the replica has changed. Does nothing unless a consumer is
-    /// waiting.
+    /// Like [`AwaitedCommits::record_consumer`], but called after the replica has changed. Does nothing
+    /// unless a consumer is waiting.
     pub(crate) fn record_change(&self, partition: &Arc<Partition>, state: &PartitionState) {
         if partition.waiters.has_consumers() {
             self.record_consumer(partition, state);
         }
     }
 
-    /// Waits until a partition is added for this leader, and then removes and returns all of the leader's partitions. The
-    /// result may be empty. This is cancellation safe.
+    /// Waits until a partition is added for this leader, and then removes and returns all of the leader's
+    /// partitions. The result may be empty. This is cancellation safe.
     pub(crate) async fn take(&self, leader: i32) -> Partitions {
         let awaited = self.of_leader(leader);
         awaited.added.notified().await;

@@ -32,8 +32,8 @@ pub(crate) struct DirState {
     /// Limits the threads that read data from the disk.
     readers: Arc<Semaphore>,
     /// A lock that exists only on a case-insensitive file system. It is held from the check in
-    /// [`DirState::name_clash`] until the replica's partition directory has been created or renamed, so that no other
-    /// thread can take the name in between.
+    /// [`DirState::name_clash`] until the replica's partition directory has been created or renamed, so that
+    /// no other thread can take the name in between.
     pub(crate) naming: Option<Mutex<()>>,
 }
 
@@ -93,7 +93,8 @@ impl DirState {
         VolumeSpace::of(self.dir.path()).is_none_or(|space| self.reserve.admits_copy(space, bytes))
     }
 
-    /// Whether the directory is cordoned, which means that new replicas should be placed elsewhere (KIP-1066).
+    /// Whether the directory is cordoned, which means that new replicas should be placed elsewhere
+    /// (KIP-1066).
     pub(crate) fn is_cordoned(&self) -> bool {
         self.cordoned.load(Ordering::Relaxed)
     }

@@ -34,8 +34,8 @@ pub(crate) struct Follower {
     fetched_at_ms: i64,
     /// The broker epoch from its registration. -1 if it is unknown.
     pub(crate) broker_epoch: i64,
-    /// False if the follower's log directory is down to its [reserved space](super::reserve). The follower then appends only
-    /// transaction markers.
+    /// False if the follower's log directory is down to its [reserved space](super::reserve). The follower
+    /// then appends only transaction markers.
     has_space: bool,
 }
 
@@ -57,8 +57,8 @@ impl Follower {
         self.log_end_offset == leader_end || now_ms - self.last_caught_up_ms <= lag_max_ms
     }
 
-    /// Whether the follower is short of disk space and still lacks records below `data_end`. Such a follower cannot catch
-    /// up.
+    /// Whether the follower is short of disk space and still lacks records below `data_end`. Such a follower
+    /// cannot catch up.
     fn is_out_of_space(&self, data_end: i64) -> bool {
         !self.has_space && self.log_end_offset < data_end
     }
@@ -83,8 +83,8 @@ pub(crate) struct FollowerFetch {
 pub(crate) struct Leadership {
     /// The first offset of this leader's epoch.
     pub(crate) epoch_start_offset: i64,
-    /// The offset after the last batch that is not a transaction marker. It equals `epoch_start_offset` until such a batch
-    /// is appended.
+    /// The offset after the last batch that is not a transaction marker. It equals `epoch_start_offset` until
+    /// such a batch is appended.
     data_end_offset: i64,
     me: i32,
     followers: BTreeMap<i32, Follower>,
@@ -157,11 +157,12 @@ impl Leadership {
         true
     }
 
-    /// Records that a follower's fetch session skips this partition from now on, because the partition is idle.
-    /// Every later fetch in that session confirms that the follower's log still has the offsets in `log`.
+    /// Records that a follower's fetch session skips this partition from now on, because the partition is
+    /// idle. Every later fetch in that session confirms that the follower's log still has the offsets in
+    /// `log`.
     ///
-    /// Returns false if the follower's last recorded fetch reported different offsets. That can happen because
-    /// fetches are not recorded while the log directory is stalled.
+    /// Returns false if the follower's last recorded fetch reported different offsets. That can happen
+    /// because fetches are not recorded while the log directory is stalled.
     pub(crate) fn set_idle(&mut self, id: i32, log: Range<i64>, last_fetch_ms: &Arc<AtomicI64>) -> bool {
         let Some(follower) = self.followers.get(&id) else { return false };
         if (follower.log_start_offset..follower.log_end_offset) != log {
@@ -174,8 +175,8 @@ impl Leadership {
     }
 
     /// Called after an append, which means that no follower is caught up any more. For each follower whose
-    /// fetch session was skipping this partition, records the session's last fetch as the time at which it was
-    /// last caught up. `data_end` is the new log end, unless a transaction marker was appended.
+    /// fetch session was skipping this partition, records the session's last fetch as the time at which it
+    /// was last caught up. `data_end` is the new log end, unless a transaction marker was appended.
     pub(crate) fn appended(&mut self, data_end: Option<i64>) {
         self.data_end_offset = data_end.unwrap_or(self.data_end_offset);
 
@@ -193,7 +194,8 @@ impl Leadership {
         self.followers.iter().all(|(id, f)| f.log_end_offset != UNKNOWN_OFFSET || !replicas.contains(id))
     }
 
-    /// Returns the lowest log end offset among the leader, the maximal ISR, and followers that are about to join it.
+    /// Returns the lowest log end offset among the leader, the maximal ISR, and followers that are about to
+    /// join it.
     pub(crate) fn compute_high_watermark(
         &self,
         isr: &[i32],
@@ -247,7 +249,8 @@ impl Leadership {
         // The follower must also have reached the leader's log start offset. Its records below that offset
         // cannot be compared with the leader's, and may never have been committed.
         let has_log_start = follower.log_start_offset >= committed.start;
-        // A follower without disk space for the uncommitted records would be removed from the ISR again at once.
+        // A follower without disk space for the uncommitted records would be removed from the ISR again at
+        // once.
         let is_stuck = follower.is_out_of_space(self.data_end_offset);
         let is_in_sync = has_committed_records && has_log_start && !is_stuck;
         if isr.contains(&id) || !is_in_sync || !may_join(id, follower.broker_epoch) {
@@ -257,8 +260,8 @@ impl Leadership {
         self.propose([isr, &[id]].concat())
     }
 
-    /// Proposes removing the replicas that have lagged for longer than `lag_max_ms`, or that have no disk space to catch up.
-    /// Returns `None` if there are none, or if another proposal is pending.
+    /// Proposes removing the replicas that have lagged for longer than `lag_max_ms`, or that have no disk
+    /// space to catch up. Returns `None` if there are none, or if another proposal is pending.
     pub(crate) fn shrink(
         &mut self,
         isr: &[i32],
@@ -288,8 +291,9 @@ impl Leadership {
         self.followers.iter().filter(|(id, f)| f.has_space && isr.contains(id)).map(|(id, _)| *id)
     }
 
-    /// Returns the followers that could take over from a leader that is short of disk space. Returns `None` if they are too
-    /// few to satisfy `min_isr` on their own, or if the last attempt was less than [`HANDOVER_RETRY_MS`] ago.
+    /// Returns the followers that could take over from a leader that is short of disk space. Returns `None`
+    /// if they are too few to satisfy `min_isr` on their own, or if the last attempt was less than
+    /// [`HANDOVER_RETRY_MS`] ago.
     pub(crate) fn successors(
         &mut self,
         isr: &[i32],
@@ -297,7 +301,8 @@ impl Leadership {
         min_isr: usize,
         now_ms: i64,
     ) -> Option<Vec<i32>> {
-        // A successor must have every record, so that the handover loses no record that was acknowledged with `acks=1`.
+        // A successor must have every record, so that the handover loses no record that was acknowledged with
+        // `acks=1`.
         let can_take_over =
             |id: &i32| self.followers.get(id).is_some_and(|f| f.has_space && f.log_end_offset == leader_end);
         let successors: Vec<i32> = isr.iter().copied().filter(can_take_over).collect();
@@ -356,7 +361,8 @@ impl Leadership {
         self.pending_isr = None;
     }
 
-    /// A follower's broker epoch, for an ISR proposal (KIP-903). -1 if it is unknown, and for the leader itself.
+    /// A follower's broker epoch, for an ISR proposal (KIP-903). -1 if it is unknown, and for the leader
+    /// itself.
     pub(crate) fn broker_epoch(&self, id: i32) -> i64 {
         self.followers.get(&id).map_or(-1, |follower| follower.broker_epoch)
     }
@@ -528,7 +534,8 @@ mod tests {
         assert_eq!(l.low_watermark(10, |_| false), 10, "only the leader is alive");
     }
 
-    /// The controller uses these epochs to reject a replica that has restarted since its last fetch (KIP-903).
+    /// The controller uses these epochs to reject a replica that has restarted since its last fetch
+    /// (KIP-903).
     #[test]
     fn proposed_member_has_the_broker_epoch_of_its_last_fetch() {
         let mut l = leadership();

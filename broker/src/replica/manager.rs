@@ -1,16 +1,16 @@
-//! Manages the replicas on this node: looks them up by topic name or id ([`hosted`]), and keeps them in line with the
-//! metadata ([`apply`]).
+//! Manages the replicas on this node: looks them up by topic name or id ([`hosted`]), and keeps them in line
+//! with the metadata ([`apply`]).
 //!
 //! Only the applier, the thread that applies metadata changes, adds and removes replicas
 //! ([`ReplicaManager::apply`]). All other code only looks them up, although a lookup may open a log that was
 //! left closed at startup ([`unopened`]).
 //!
-//! Invariant: if the log directory that the metadata assigns to a replica is offline or missing, the replica gets a new,
-//! empty log in only two cases:
-//! - The metadata shows that another replica leads, possibly after an unclean election, or has all committed records
-//!   ([`load::may_get_new_log`]).
-//! - The controller can elect only this replica, but enough other brokers are alive for one of them to have all committed
-//!   records ([`replaceable`]).
+//! Invariant: if the log directory that the metadata assigns to a replica is offline or missing, the replica
+//! gets a new, empty log in only two cases:
+//! - The metadata shows that another replica leads, possibly after an unclean election, or has all committed
+//!   records ([`load::may_get_new_log`]).
+//! - The controller can elect only this replica, but enough other brokers are alive for one of them to have
+//!   all committed records ([`replaceable`]).
 
 mod apply;
 pub(crate) mod checkpoints;
@@ -107,7 +107,8 @@ pub(crate) struct ReplicaManager {
     pub(crate) compacted: ReplicaSet<Partition>,
     /// The replicas with `flush.ms`.
     pub(crate) flushed_by_time: ReplicaSet<Partition>,
-    /// Tracks how much older the records have become through advances of the clock. Set only in a `dev` cluster.
+    /// Tracks how much older the records have become through advances of the clock. Set only in a `dev`
+    /// cluster.
     pub(crate) ages: OnceLock<Arc<Ages>>,
     unavailable: Mutex<Unavailable>,
     stall_probe: Mutex<StallProbe>,
@@ -142,8 +143,9 @@ pub(crate) struct ReplicaManager {
     changes: Mutex<Vec<LeadershipChange>>,
 }
 
-/// A thread's permission to apply metadata. Only the most recently issued one is valid. If the applier hangs on a disk,
-/// its replacement gets a new permission. When the old thread resumes, it sees that its own has been revoked, and stops.
+/// A thread's permission to apply metadata. Only the most recently issued one is valid. If the applier hangs
+/// on a disk, its replacement gets a new permission. When the old thread resumes, it sees that its own has
+/// been revoked, and stops.
 pub(crate) struct ApplyAttempt<'a> {
     current: &'a AtomicU64,
     number: u64,
@@ -219,8 +221,8 @@ impl ReplicaManager {
         &self.dirs[partition.log_dir()].reserve
     }
 
-    /// Called when a leader has rejected a write for lack of disk space. Proposes moving the leadership to a follower, if the
-    /// followers can accept writes without this replica.
+    /// Called when a leader has rejected a write for lack of disk space. Proposes moving the leadership to a
+    /// follower, if the followers can accept writes without this replica.
     #[cold]
     pub(crate) fn propose_handover(&self, partition: &Arc<Partition>, state: &mut PartitionState) {
         if let Some(proposal) = partition.handover(state) {

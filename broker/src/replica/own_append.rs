@@ -1,5 +1,5 @@
-//! Appends a batch that the broker has built itself, such as a transaction marker or a dead-letter record, as a Produce
-//! request with acks=all would.
+//! Appends a batch that the broker has built itself, such as a transaction marker or a dead-letter record, as
+//! a Produce request with acks=all would.
 
 use std::sync::Arc;
 
@@ -23,7 +23,8 @@ pub(crate) fn append_for_all(
     let mut state = partition.lock_unless_hung().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     writable(partition, &state, -1)?;
 
-    // Register for the acknowledgement under the same lock as the append, so that no commit or leader change is missed.
+    // Register for the acknowledgement under the same lock as the append, so that no commit or leader change
+    // is missed.
     let appended = partition.append_as_leader(&mut state, batch, by, now_ms);
     let entry = match &appended {
         Ok(info) => partition.await_commit(&state, info.last_offset + 1, ack),

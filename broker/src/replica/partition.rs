@@ -11,7 +11,8 @@
 //! - A leader never advances its high watermark past records that are waiting for an fsync ([`syncing`]).
 //!
 //! Debug builds, and so the simulation, check the offsets after each append, truncation and change of role
-//! ([`Partition::debug_check_offsets`]). A failed disk operation can break them, but also takes the replica offline.
+//! ([`Partition::debug_check_offsets`]). A failed disk operation can break them, but also takes the replica
+//! offline.
 
 mod activity;
 mod following;
@@ -88,9 +89,9 @@ pub(crate) struct PartitionState {
     may_be_elected: bool,
     /// Whether a reassignment is adding this replica.
     is_being_added: bool,
-    /// Whether this replica has been outside the ISR during a reassignment, and has not joined it since. Unlike
-    /// `is_being_added`, this stays set if the reassignment gets a new target. The metadata then lists this replica as an
-    /// original one, and the reassignment can complete without it.
+    /// Whether this replica has been outside the ISR during a reassignment, and has not joined it since.
+    /// Unlike `is_being_added`, this stays set if the reassignment gets a new target. The metadata then lists
+    /// this replica as an original one, and the reassignment can complete without it.
     pub(crate) is_copy: bool,
     pub(crate) replicas: Brokers,
     pub(crate) settings: Arc<TopicSettings>,
@@ -445,8 +446,8 @@ impl Partition {
         self.waiters.wake_all();
     }
 
-    /// Marks the log as possibly lacking its last records, because the ISR in the metadata cannot be trusted. The replica
-    /// then compares its log with those of the other replicas before it leads.
+    /// Marks the log as possibly lacking its last records, because the ISR in the metadata cannot be trusted.
+    /// The replica then compares its log with those of the other replicas before it leads.
     pub(crate) fn assume_lost_tail(&self) {
         if let Ok(mut state) = self.lock_unless_offline()
             && !state.loss.is_known()
@@ -593,12 +594,13 @@ impl Partition {
             return Ok(info);
         }
 
-        // Publish the new log end offset. If no follower has to acknowledge the batch, it is committed right here.
+        // Publish the new log end offset. If no follower has to acknowledge the batch, it is committed right
+        // here.
         self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
         if self.advance_high_watermark(state) {
-            // Report how many bytes have become readable for waiting consumers. That is the size of this batch only
-            // if a client wrote it and there are no followers. Otherwise the number is unknown: a transaction
-            // marker, for example, makes earlier records readable too.
+            // Report how many bytes have become readable for waiting consumers. That is the size of this
+            // batch only if a client wrote it and there are no followers. Otherwise the number is unknown: a
+            // transaction marker, for example, makes earlier records readable too.
             let is_size_known = state.replicas.len() <= 1 && origin == AppendOrigin::Client;
             self.waiters.readable_soon(if is_size_known { info.bytes as i64 } else { i64::MAX });
         }
@@ -636,7 +638,8 @@ impl Partition {
         entry
     }
 
-    /// Advances a leader's high watermark as far as the followers' log end offsets allow. Returns whether it has moved.
+    /// Advances a leader's high watermark as far as the followers' log end offsets allow. Returns whether it
+    /// has moved.
     fn advance_high_watermark(&self, state: &mut PartitionState) -> bool {
         let min_isr = state.min_isr();
         let Role::Leader(leadership) = &state.role else { return false };
@@ -664,7 +667,8 @@ impl Partition {
             return false;
         }
 
-        // Complete the waiting acks=all batches now. The `on_commit` callback must wait until the lock is released.
+        // Complete the waiting acks=all batches now. The `on_commit` callback must wait until the lock is
+        // released.
         self.high_watermark.store(committed, Ordering::Release);
         state.log.set_high_watermark(committed);
         self.acks.committed(committed);
@@ -745,8 +749,8 @@ impl Partition {
     }
 
     /// The log start offset that a restart would find on disk. It may be below the current log start offset,
-    /// and a crash would then bring back the records in between. So a follower reports this offset to its leader, and not
-    /// the current one.
+    /// and a crash would then bring back the records in between. So a follower reports this offset to its
+    /// leader, and not the current one.
     pub(crate) fn log_start_on_disk(&self, state: &PartitionState) -> i64 {
         let in_checkpoint = self.log_start_in_checkpoint.load(Ordering::Acquire);
         // Even without a checkpoint entry, the log cannot start below the base offset in the first segment's

@@ -1,10 +1,12 @@
-//! Throttles for replication: a limit in bytes per second for replicas that are being moved (KIP-73, KIP-113).
+//! Throttles for replication: a limit in bytes per second for replicas that are being moved (KIP-73,
+//! KIP-113).
 //!
 //! A topic's configuration lists the throttled replicas, and the broker's configuration sets the rate.
 //! Replicas in the ISR are never throttled.
 //!
-//! Both sides enforce the throttle: above the rate, the leader returns no records and the follower stops requesting
-//! them. Responses are not shortened, so a throttled replica gets no records at all until the rate has dropped.
+//! Both sides enforce the throttle: above the rate, the leader returns no records and the follower stops
+//! requesting them. Responses are not shortened, so a throttled replica gets no records at all until the rate
+//! has dropped.
 //!
 //! The code is pure: the time is an argument. Source: Kafka's `ReplicationQuotaManager`, `SimpleRate`.
 

@@ -6,16 +6,16 @@
 //! where the follower's log ends. Once all followers have fetched, the leader either starts
 //! serving or hands the leadership over to a replica that has more records.
 //!
-//! Invariant: the leadership passes only to a replica whose log reaches the leader's log end, or ends in a later leader
-//! epoch. The leader's newest records may be committed even if they are above the checkpointed high watermark, which is
-//! only a lower bound. So a follower that has the records of a hole in the leader's log must first fetch the leader's
-//! newest records, and can take over only then.
+//! Invariant: the leadership passes only to a replica whose log reaches the leader's log end, or ends in a
+//! later leader epoch. The leader's newest records may be committed even if they are above the checkpointed
+//! high watermark, which is only a lower bound. So a follower that has the records of a hole in the leader's
+//! log must first fetch the leader's newest records, and can take over only then.
 //!
 //! The handover uses only Kafka's protocol, so the controller and the followers can be Apache Kafka's. It
-//! usually takes a fraction of a second. The wait for the followers is bounded by the timeouts below, and after a timeout,
-//! records that only an absent replica has are lost. A leader that has lost its whole log waits without a timeout for the
-//! first follower. In KRaft mode below metadata version 3.7, a replica cannot be reported as lost, so the leader serves at
-//! once.
+//! usually takes a fraction of a second. The wait for the followers is bounded by the timeouts below, and
+//! after a timeout, records that only an absent replica has are lost. A leader that has lost its whole log
+//! waits without a timeout for the first follower. In KRaft mode below metadata version 3.7, a replica cannot
+//! be reported as lost, so the leader serves at once.
 //!
 //! The code is pure: the positions of the followers and the waiting time are arguments.
 //!
@@ -61,8 +61,8 @@ impl OwnLog<'_> {
     /// Whether the leader's log lacks records that may be committed. The caller has found a follower whose
     /// log ends at `offset` in `epoch`, which is later than the last epoch in the leader's log.
     fn lacks_epoch(&self, epoch: i32, offset: i64) -> bool {
-        // If `epoch` was in the leader's epoch checkpoint before the restart, the leader may have lost records
-        // of that epoch in the crash.
+        // If `epoch` was in the leader's epoch checkpoint before the restart, the leader may have lost
+        // records of that epoch in the crash.
         let before = self.log.epochs_before_open().entries();
         if before.iter().any(|entry| entry.epoch == epoch) {
             return true;
@@ -108,15 +108,15 @@ impl LogEnd {
         }
 
         // If the leader has lost its whole log, any follower that reports a leader epoch has more records.
-        // Ignore the follower's offset: a follower that is missing its first records reports offset 0, although
-        // it has later ones.
+        // Ignore the follower's offset: a follower that is missing its first records reports offset 0,
+        // although it has later ones.
         if latest.is_none() && own_end == 0 && self.epoch >= 0 && own.lost_from.is_some() {
             return Comparison::HasMore;
         }
 
         // If the follower's log ends in an older epoch than the leader's, count its records only up to where
-        // that epoch ends in the leader's log. Its further records were never committed, because later leaders
-        // did not have them.
+        // that epoch ends in the leader's log. Its further records were never committed, because later
+        // leaders did not have them.
         let mut valid_end = self.offset;
         if Some(self.epoch) < latest {
             let epoch_end = own.log.end_offset_for_epoch(self.epoch).map_or(0, |(_, end)| end);
@@ -130,8 +130,8 @@ impl LogEnd {
         } else if own.log.lacks_only_below(valid_end) {
             Comparison::CanFillHole
         } else {
-            // The leader's log is missing a range of records, and the follower's log ends inside that range. So
-            // neither has the rest of the range, and fetching from this leader would not make the follower
+            // The leader's log is missing a range of records, and the follower's log ends inside that range.
+            // So neither has the rest of the range, and fetching from this leader would not make the follower
             // complete.
             Comparison::HasNoMore
         }

@@ -4,8 +4,8 @@
 //! append subtracts its size from the last measured value. This needs no system call, and it stops a fast
 //! producer from filling the reserved space before the next measurement.
 //!
-//! A replica that is short of space keeps its role until it has to reject a record. At that point, a follower is removed
-//! from the ISR, and a leader tries to hand its leadership over ([`super::leader`]).
+//! A replica that is short of space keeps its role until it has to reject a record. At that point, a follower
+//! is removed from the ISR, and a leader tries to hand its leadership over ([`super::leader`]).
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -14,14 +14,15 @@ use storage::dirs::VolumeSpace;
 use crate::config::ReservedSpace;
 use crate::metadata_cache::is_internal;
 
-/// The `partition_max_bytes` with which a follower signals that it is short of space. The leader then sends a batch only
-/// if it is small enough to be a transaction marker.
+/// The `partition_max_bytes` with which a follower signals that it is short of space. The leader then sends a
+/// batch only if it is small enough to be a transaction marker.
 pub(crate) const FETCH_BYTES_WITHOUT_SPACE: i32 = 1;
 /// The size of a batch with a transaction marker.
 pub(crate) const MARKER_BYTES: usize = 78;
 
-/// The percentage of the volume that the copy of a moving replica must leave free, in addition to the reserve. The margin
-/// is capped at [`COPY_MARGIN_MAX`]. `minikafka cluster` plans with a larger margin, so its moves do not hit this limit.
+/// The percentage of the volume that the copy of a moving replica must leave free, in addition to the
+/// reserve. The margin is capped at [`COPY_MARGIN_MAX`]. `minikafka cluster` plans with a larger margin, so
+/// its moves do not hit this limit.
 const COPY_MARGIN_PERCENT: u64 = 2;
 const COPY_MARGIN_MAX: u64 = 256 << 20;
 
@@ -51,8 +52,8 @@ impl Reserve {
         self.setting.bytes_of(capacity)
     }
 
-    /// Whether the copy of a moving replica may write `bytes` more bytes. No client depends on that copy yet, so it must not
-    /// use the space that the other replicas need.
+    /// Whether the copy of a moving replica may write `bytes` more bytes. No client depends on that copy yet,
+    /// so it must not use the space that the other replicas need.
     pub(crate) fn admits_copy(&self, space: VolumeSpace, bytes: usize) -> bool {
         let margin = (space.total / 100 * COPY_MARGIN_PERCENT).min(COPY_MARGIN_MAX);
         space.usable >= self.bytes(space).saturating_add(margin + bytes as u64)

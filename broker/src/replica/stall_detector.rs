@@ -8,8 +8,9 @@
 //! Each directory has two counters, called generations, and the checks switch between them. With a single
 //! counter, a hung thread would look the same as a continuous stream of new ones.
 //!
-//! Long file operations, such as the creation of a log, are tracked separately. They reveal a hung disk even if no thread
-//! is appending to it. They do not make a directory stalled, with one exception: a sync that requests are waiting for.
+//! Long file operations, such as the creation of a log, are tracked separately. They reveal a hung disk even
+//! if no thread is appending to it. They do not make a directory stalled, with one exception: a sync that
+//! requests are waiting for.
 //!
 //! The cost is one addition and one subtraction for each lock of a partition. The task that runs the checks
 //! ([`crate::tasks::stalled_dirs`]) sleeps while no directory is in use.
@@ -27,11 +28,13 @@ use crate::hooks::faults::Faults;
 
 /// The interval between stall checks.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// A directory is stalled if a thread is blocked in it for this long. A thread that is waiting for a CPU looks blocked
-/// too, so this is far longer than the delays that a busy machine or a container's CPU limit causes.
+/// A directory is stalled if a thread is blocked in it for this long. A thread that is waiting for a CPU
+/// looks blocked too, so this is far longer than the delays that a busy machine or a container's CPU limit
+/// causes.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
 const STALLED_AFTER_US: u64 = STALLED_AFTER.as_micros() as u64;
-/// A directory that is stalled for this long counts as hung. Until then, its requests wait instead of getting errors.
+/// A directory that is stalled for this long counts as hung. Until then, its requests wait instead of getting
+/// errors.
 pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(4);
 /// If this many threads are using one log directory at once, it is marked as stalled without waiting for the
 /// next check. Otherwise all threads of the process could end up hung in it.
@@ -238,8 +241,8 @@ impl StallDetector {
         Work { stall_detector: self, id }
     }
 
-    /// How long a directory has been unresponsive. This is the longer of two times: how long a thread has been
-    /// blocked in it, and how long any of its long file operations has made no progress.
+    /// How long a directory has been unresponsive. This is the longer of two times: how long a thread has
+    /// been blocked in it, and how long any of its long file operations has made no progress.
     pub(crate) fn hangs_for(&self, dir: usize) -> Duration {
         self.longest(|operation| operation.dir == dir).max(self.dirs[dir].blocked_for())
     }
@@ -328,8 +331,8 @@ impl StallDetector {
             return false;
         }
 
-        // Pause the stall checks, unless a thread has entered a directory since `is_idle` was computed. Such a
-        // thread has changed `activity`, so the compare-and-swap fails.
+        // Pause the stall checks, unless a thread has entered a directory since `is_idle` was computed. Such
+        // a thread has changed `activity`, so the compare-and-swap fails.
         self.activity.compare_exchange(QUIET, ASLEEP, Ordering::SeqCst, Ordering::SeqCst).is_ok()
     }
 
@@ -371,8 +374,8 @@ impl DirProgress {
 
     fn check(&self, us: u64, sync_hangs: bool) -> DirHealth {
         // Threads are counted in one of two counters, called generations. Direct new threads to the older
-        // counter as soon as it is zero. If it is not zero, a thread that entered before the previous check is
-        // still inside, and so has been blocked for at least a whole interval.
+        // counter as soon as it is zero. If it is not zero, a thread that entered before the previous check
+        // is still inside, and so has been blocked for at least a whole interval.
         let generation = self.generation.load(Ordering::Relaxed);
         let before = 1 - generation;
         let have_left = self.inside[before].load(Ordering::SeqCst) == 0;
@@ -380,7 +383,8 @@ impl DirProgress {
             self.generation.store(before, Ordering::Relaxed);
         }
 
-        // A hung sync or too many threads stall the directory at once. Otherwise it responds if the older counter is zero.
+        // A hung sync or too many threads stall the directory at once. Otherwise it responds if the older
+        // counter is zero.
         if sync_hangs || self.is_crowded() {
             self.blocked_us.fetch_max(STALLED_AFTER_US, Ordering::Relaxed);
         } else if have_left {

@@ -133,8 +133,8 @@ impl Wait {
     }
 }
 
-/// Waiting requests are woken in a chain (see `wake_in_chain`). Dropping this guard wakes the next one, so the
-/// chain continues when this request stops waiting.
+/// Waiting requests are woken in a chain (see `wake_in_chain`). Dropping this guard wakes the next one, so
+/// the chain continues when this request stops waiting.
 pub(crate) struct WakeChainGuard(Arc<Wait>);
 
 impl Drop for WakeChainGuard {
@@ -195,13 +195,14 @@ impl Waiters {
         registration
     }
 
-    /// Whether a consumer is waiting for the high watermark, either in a delayed fetch or in a fetch session that skips this
-    /// partition as idle.
+    /// Whether a consumer is waiting for the high watermark, either in a delayed fetch or in a fetch session
+    /// that skips this partition as idle.
     pub(crate) fn has_consumers(&self) -> bool {
         !self.fetches.lock().is_empty() || self.has_idle(WaitsFor::Commits)
     }
 
-    /// Called after an append. Wakes the fetches of followers, and those of consumers if records have become readable.
+    /// Called after an append. Wakes the fetches of followers, and those of consumers if records have become
+    /// readable.
     pub(crate) fn appended(&self) {
         self.wake_consumers();
         let mut waits = Vec::new();
@@ -220,8 +221,8 @@ impl Waiters {
     /// Records that consumers can read `bytes` more bytes, but does not wake them until
     /// [`Waiters::wake_consumers`] is called.
     ///
-    /// The delay matters because the runtime schedules a woken task on the current thread. If this thread then
-    /// blocked on a hung disk, the woken fetch would be stuck too.
+    /// The delay matters because the runtime schedules a woken task on the current thread. If this thread
+    /// then blocked on a hung disk, the woken fetch would be stuck too.
     pub(crate) fn readable_soon(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.deferred_bytes.fetch_add(bytes.min(i64::from(i32::MAX)), Ordering::Relaxed);
@@ -258,8 +259,8 @@ impl Waiters {
         }
     }
 
-    /// Makes the followers' waiting fetches respond at once. Fetches whose session skips this partition as idle are not
-    /// affected, because those followers already have its current offsets.
+    /// Makes the followers' waiting fetches respond at once. Fetches whose session skips this partition as
+    /// idle are not affected, because those followers already have its current offsets.
     pub(crate) fn end_follower_fetches(&self) {
         self.follower_fetches.lock().iter().for_each(|wait| wait.end());
     }
@@ -271,8 +272,8 @@ impl Waiters {
         self.wake_all();
     }
 
-    /// Wakes all waiting requests, so that they check the partition again. Called when its leader, an epoch or
-    /// its log start offset has changed, or when it was deleted.
+    /// Wakes all waiting requests, so that they check the partition again. Called when its leader, an epoch
+    /// or its log start offset has changed, or when it was deleted.
     pub(crate) fn wake_all(&self) {
         for list in [&self.fetches, &self.follower_fetches, &self.deletions] {
             list.lock().iter().for_each(|wait| wait.notify.notify_one());

@@ -54,8 +54,8 @@ pub(crate) fn call(
     error_codes::begin();
     let before = out.len();
 
-    // A parked request is recorded when its response is ready. A request that closes the connection, or that will
-    // be handled again later, is not recorded.
+    // A parked request is recorded when its response is ready. A request that closes the connection, or that
+    // will be handled again later, is not recorded.
     match api::dispatch(ctx, connection, frame, out) {
         outcome @ (RequestOutcome::Responded | RequestOutcome::NoResponse) => {
             if matches!(outcome, RequestOutcome::Responded) {
@@ -82,7 +82,8 @@ impl Watch {
         Self { api_key, version, started: Instant::now(), line }
     }
 
-    /// Records a finished request. `local` is the time spent processing it, and `remote` the time spent waiting.
+    /// Records a finished request. `local` is the time spent processing it, and `remote` the time spent
+    /// waiting.
     fn end(&self, ctx: &Context, local: Duration, remote: Duration, response_bytes: usize) {
         ctx.metrics.finished(self.api_key, self.version, local, remote);
         let tally = error_codes::end();

@@ -60,7 +60,8 @@ pub(crate) fn call(
         request_bytes: frame.len(),
     };
 
-    // Measure the handler's time. Remember the end of the outbox, to find the response and its size afterwards.
+    // Measure the handler's time. Remember the end of the outbox, to find the response and its size
+    // afterwards.
     let (before, bytes_before) = (out.buffer().len(), out.len());
     let began = Instant::now();
     let outcome = serve(connection, frame, out);
@@ -90,8 +91,8 @@ pub(crate) fn call(
 }
 
 impl QuotaCharge {
-    /// Charges the request now, and the response when it is ready. The request is charged first because the client
-    /// may disconnect before it gets the response.
+    /// Charges the request now, and the response when it is ready. The request is charged first because the
+    /// client may disconnect before it gets the response.
     fn complete_later(self, pending: PendingResponse, nanos: f64) -> PendingResponse {
         let throttle_ms = self.count_request(nanos);
         Box::pin(async move {
@@ -107,7 +108,8 @@ impl QuotaCharge {
         INTER_BROKER_APIS.contains(&key) || (key == ApiKey::FETCH && self.muting.is_follower())
     }
 
-    /// Charges `amount` to a quota, and mutes the connection if the quota is exceeded. Returns the throttle time.
+    /// Charges `amount` to a quota, and mutes the connection if the quota is exceeded. Returns the throttle
+    /// time.
     fn count(&self, limited: QuotaKind, amount: f64) -> u64 {
         let client = QuotaClient { user: &self.principal.name, client_id: &self.client_id };
         self.mute(self.ctx.client_quotas.record(&self.ctx.metadata.image(), limited, client, amount))
@@ -134,8 +136,8 @@ impl QuotaCharge {
 
     /// Charges the response, and writes the throttle time into it.
     ///
-    /// `frame` is the buffered response, including its size field. `response_bytes` also includes the parts that are
-    /// sent from files.
+    /// `frame` is the buffered response, including its size field. `response_bytes` also includes the parts
+    /// that are sent from files.
     fn complete(&self, frame: &mut [u8], response_bytes: usize, mut throttle_ms: u64) {
         if self.is_exempt() {
             return;
@@ -146,12 +148,14 @@ impl QuotaCharge {
             throttle_ms = throttle_ms.max(self.count(QuotaKind::AcquiredBytes, response_bytes as f64));
         }
 
-        // Skip the size field, the correlation id and, in flexible versions, one byte for the header's tagged fields.
+        // Skip the size field, the correlation id and, in flexible versions, one byte for the header's tagged
+        // fields.
         let body = 8 + usize::from(versions::response_header_version(key, version) == 1);
         let body = frame.get_mut(body..).unwrap_or_default();
 
-        // The response may already have a throttle time, because Fetch charges its own bytes and the controller
-        // charges metadata changes. Mute the connection for that time too, and report the longer of the two.
+        // The response may already have a throttle time, because Fetch charges its own bytes and the
+        // controller charges metadata changes. Mute the connection for that time too, and report the longer
+        // of the two.
         if let Some(at) = throttle::position(key, version, body)
             && let Some(field) = body.get_mut(at..).and_then(|rest| rest.first_chunk_mut::<4>())
         {

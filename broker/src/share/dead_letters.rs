@@ -106,7 +106,8 @@ impl DeadLetterQueues {
         copies: bool,
         letters: &mut DeadLetters,
     ) -> Result<i64, Failure> {
-        // A group's configuration can name any topic, so write only to one that has opted in as a dead-letter queue.
+        // A group's configuration can name any topic, so write only to one that has opted in as a dead-letter
+        // queue.
         self.prepare(queue).await?;
         let image = self.metadata.image();
         let target = image.topics.by_name(queue).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
@@ -276,8 +277,9 @@ fn originals(bytes: &[u8], first: i64, last: i64) -> (Vec<Original>, i64) {
 }
 
 /// Builds a batch of dead-letter records, and returns it with the last source offset that it covers. Stops
-/// early if the batch has reached [`ROUND_BYTES`], or if the next record would take it over `max_bytes` bytes. A
-/// record that is too large on its own is written without its value, and if necessary without its key.
+/// early if the batch has reached [`ROUND_BYTES`], or if the next record would take it over `max_bytes`
+/// bytes. A record that is too large on its own is written without its value, and if necessary without its
+/// key.
 fn batch_of(
     key: &ShareKey,
     topic: &str,
@@ -306,7 +308,8 @@ fn batch_of(
         let headers = headers.map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
         let bare = RecordData { key: None, value: None, headers: &headers };
 
-        // There is no original if copying is disabled or the record is gone. Only the headers are written then.
+        // There is no original if copying is disabled or the record is gone. Only the headers are written
+        // then.
         let original =
             originals.binary_search_by_key(&offset, |(offset, ..)| *offset).ok().map(|at| &originals[at]);
         let whole = original.map_or(bare, |(_, key, value)| RecordData {

@@ -338,8 +338,8 @@ impl InFlight {
                     until
                 };
                 self.records.update(next, end, |(first, last), old| {
-                    // Skip records on their last attempt, and throttled ones, unless this fetch starts at such a record.
-                    // They are acquired by a later fetch, with a lower limit.
+                    // Skip records on their last attempt, and throttled ones, unless this fetch starts at
+                    // such a record. They are acquired by a later fetch, with a lower limit.
                     let before = match old {
                         None => 0,
                         Some(delivery) if delivery.is_last_chance(limits) && !is_alone => {
@@ -352,7 +352,8 @@ impl InFlight {
                         other => return other.cloned(),
                     };
 
-                    // Extend the previous range if it is adjacent, has the same delivery count, and is not full.
+                    // Extend the previous range if it is adjacent, has the same delivery count, and is not
+                    // full.
                     let deliveries = before.saturating_add(1);
                     taken += last - first + 1;
                     let is_joined = |before: &&mut AcquiredRange| {
@@ -382,7 +383,8 @@ impl InFlight {
         self.start.saturating_add(self.limits.records - 1).max(self.records.last().unwrap_or(-1))
     }
 
-    /// Completes an acquisition: stores the range size of first deliveries for throttling, and tracks the lock's expiry.
+    /// Completes an acquisition: stores the range size of first deliveries for throttling, and tracks the
+    /// lock's expiry.
     fn record_acquired(&mut self, acquired: &[AcquiredRange], lock: &Lock) {
         for range in acquired.iter().filter(|range| range.deliveries == 1) {
             let companions = range.last - range.first + 1;
@@ -532,7 +534,8 @@ impl InFlight {
             });
         }
 
-        // `expire` ignores records while they are persisting, so the expiry of a restored lock must be tracked again.
+        // `expire` ignores records while they are persisting, so the expiry of a restored lock must be
+        // tracked again.
         if let Some(expiry) = expiry {
             self.expect_expiry(expiry);
         }

@@ -450,7 +450,8 @@ impl SharePartitions {
                 return Err(AcknowledgeError { code: ErrorCode::INVALID_RECORD_STATE, message });
             }
 
-            // Mark the records under the lock, but release it before the write, so that other members are not blocked.
+            // Mark the records under the lock, but release it before the write, so that other members are not
+            // blocked.
             let mut records = partition.records.lock();
             let in_flight = records.as_mut().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
             let write = in_flight.acknowledge(&lock, acks)?;

@@ -1,9 +1,9 @@
 //! Share sessions, which track the partitions that each member fetches from this broker, so that a request
 //! only has to list the changes.
 //!
-//! Invariant: a session ends when the connection that opened it closes, and the member's acquired records in the
-//! session's partitions are released to other members. Records in a partition that the member has removed from its
-//! session stay acquired until they are acknowledged or their lock expires.
+//! Invariant: a session ends when the connection that opened it closes, and the member's acquired records in
+//! the session's partitions are released to other members. Records in a partition that the member has removed
+//! from its session stay acquired until they are acknowledged or their lock expires.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;

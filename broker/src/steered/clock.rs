@@ -27,7 +27,8 @@ use crate::replica::partition::Partition;
 use crate::server::BrokerService;
 use crate::tasks::{cleaner, maintenance};
 
-/// How long a job waits for a cleaning in progress, or for a follower to adopt its leader's log start offset. The leader may be unreachable.
+/// How long a job waits for a cleaning in progress, or for a follower to adopt its leader's log start offset.
+/// The leader may be unreachable.
 const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The clock of a cluster whose brokers all run in one process.
@@ -49,7 +50,8 @@ impl ClusterClock {
         self.nodes.lock().insert(ctx.config.node_id, Arc::downgrade(&ctx.replicas));
     }
 
-    /// Makes all existing data older by `by_ms`. Data that is created after the call returns is not affected. This blocks.
+    /// Makes all existing data older by `by_ms`. Data that is created after the call returns is not affected.
+    /// This blocks.
     pub fn advance(&self, by_ms: i64) {
         self.ages.advance(clock::now_ms(), by_ms);
 
@@ -63,7 +65,8 @@ impl ClusterClock {
         std::thread::sleep(Duration::from_millis(1));
     }
 
-    /// Sets whether a running producer loses its transactional id when a clock advance expires the id. This applies to past and future advances.
+    /// Sets whether a running producer loses its transactional id when a clock advance expires the id. This
+    /// applies to past and future advances.
     pub fn expire_producers(&self, expires: bool) {
         self.ages.expire_producers(expires);
     }
@@ -73,7 +76,8 @@ impl ClusterClock {
         (self.ages.advances().0.len(), self.ages.advanced_ms())
     }
 
-    /// Whether sessions are held, which means that members stay in their groups even after their timeouts expire.
+    /// Whether sessions are held, which means that members stay in their groups even after their timeouts
+    /// expire.
     pub fn holds_sessions(&self) -> bool {
         self.ages.holds_sessions()
     }
@@ -99,7 +103,8 @@ impl ClusterClock {
 /// A job that applies a clock advance. All brokers finish one job before any of them starts the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AgeJob {
-    /// Waits up to this long for events that would precede any timeout in real time: pending transaction markers are written, and group members reconnect.
+    /// Waits up to this long for events that would precede any timeout in real time: pending transaction
+    /// markers are written, and group members reconnect.
     Prepare(Duration),
     /// Expires the sessions of disconnected group members.
     Sessions,
@@ -111,7 +116,8 @@ pub enum AgeJob {
     Retention,
     /// Aborts timed-out transactions, and deletes expired transactional ids.
     Transactions,
-    /// Expires committed offsets. This runs after [`Self::Transactions`], whose aborts discard pending offsets.
+    /// Expires committed offsets. This runs after [`Self::Transactions`], whose aborts discard pending
+    /// offsets.
     Offsets,
     /// Applies retention on follower replicas, and removes the files that are scheduled for deletion.
     Files,
@@ -147,7 +153,8 @@ pub struct AgeReport {
 type Report = Arc<Mutex<AgeReport>>;
 
 impl BrokerService {
-    /// Runs this broker's part of a job. Must be called on the broker's runtime. The job may wait indefinitely for a disk, a replica or the controller.
+    /// Runs this broker's part of a job. Must be called on the broker's runtime. The job may wait
+    /// indefinitely for a disk, a replica or the controller.
     pub async fn run_age_job(self: Arc<Self>, job: AgeJob, report: Arc<Mutex<AgeReport>>) {
         let ctx = self.ctx.clone();
         match job {
@@ -190,7 +197,8 @@ impl BrokerService {
         Some(self.ctx.replicas.by_id(topic, index).ok()?.high_watermark())
     }
 
-    /// Rolls a replica's active segment and compacts its log. Returns the number of removed records, which only a leader counts, or the reason for a failure.
+    /// Rolls a replica's active segment and compacts its log. Returns the number of removed records, which
+    /// only a leader counts, or the reason for a failure.
     pub async fn compact(self: Arc<Self>, (topic, index): (Uuid, i32)) -> Result<u64, &'static str> {
         const UNAVAILABLE: &str = "its log is offline, damaged or being moved; see the cluster's log";
         let ctx = self.ctx.clone();
@@ -205,7 +213,8 @@ impl BrokerService {
                 return Err("the topic's cleanup.policy does not include compact");
             }
 
-            // Complete the delayed fetches of followers, so that they learn the current high watermark before their own logs are compacted.
+            // Complete the delayed fetches of followers, so that they learn the current high watermark before
+            // their own logs are compacted.
             partition.waiters.complete_follower_fetches();
             cleaner::roll_and_clean(ctx, cancel, &partition).ok_or(UNAVAILABLE)
         };
@@ -234,13 +243,16 @@ async fn age_transactions(ctx: &Context, report: &Report) {
     }
 }
 
-/// Applies retention and expires producer ids in one log. Returns the numbers of deleted segments and of expired producer ids.
+/// Applies retention and expires producer ids in one log. Returns the numbers of deleted segments and of
+/// expired producer ids.
 fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
-    // Refresh the ages of the log's records, because another replica may have recorded a higher end offset for an advance.
+    // Refresh the ages of the log's records, because another replica may have recorded a higher end offset
+    // for an advance.
     replicas.record_ages(partition);
 
     let files = partition.files.try_lock_for(JOB_TIMEOUT);
-    // Periodic retention skips a slow directory and tries again later. This job runs only once, so it waits for the lock.
+    // Periodic retention skips a slow directory and tries again later. This job runs only once, so it waits
+    // for the lock.
     let Ok(mut state) = partition.lock_unless_offline() else { return (0, 0) };
     let producers = state.without_activating().log.expire_producers(clock::now_ms());
     (maintenance::apply_retention_locked(replicas, partition, files, state), producers)
@@ -269,7 +281,8 @@ fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
 
 /// Waits until this broker's in-sync replicas have reached the log start offsets of their leaders.
 ///
-/// A follower may not know yet that its last records are committed. Retention would then keep those records, and they would reappear if the follower became the leader.
+/// A follower may not know yet that its last records are committed. Retention would then keep those records,
+/// and they would reappear if the follower became the leader.
 async fn wait_for_log_starts(ctx: &Context, report: &Report) {
     let listener = ChangeListener::subscribe();
     let log_starts = report.lock().log_starts.clone();
@@ -301,7 +314,8 @@ fn age_followed_logs(replicas: &ReplicaManager) {
 
 /// Moves the expiry times of delegation tokens earlier by the time that the clock has advanced.
 ///
-/// A token does not record when it was last renewed, so its age cannot be derived from a timestamp. Instead, this sends ExpireDelegationToken on behalf of each token's owner.
+/// A token does not record when it was last renewed, so its age cannot be derived from a timestamp. Instead,
+/// this sends ExpireDelegationToken on behalf of each token's owner.
 async fn age_tokens(ctx: &Context, report: &Report) {
     let (Some(ages), Some(tokens)) = (ctx.replicas.ages.get(), &ctx.tokens) else { return };
     let image = ctx.metadata.image();

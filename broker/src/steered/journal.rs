@@ -1,8 +1,8 @@
 //! The request log: a ring buffer with the latest requests of all brokers in a cluster.
 //!
-//! Every request under `dev` passes through here, and takes the lock briefly. The requests that a connection handles in
-//! one turn (before it sends their responses) share their clock readings, and take the lock once more to complete their
-//! entries. Readers hold the lock only to copy a few entries at a time.
+//! Every request under `dev` passes through here, and takes the lock briefly. The requests that a connection
+//! handles in one turn (before it sends their responses) share their clock readings, and take the lock once
+//! more to complete their entries. Readers hold the lock only to copy a few entries at a time.
 //!
 //! Invariants:
 //! - An entry is created when its request arrives, and is complete before the response is sent.
@@ -44,7 +44,8 @@ const COPY_STEP: usize = 128;
 pub struct Fired {
     /// The id of the rule.
     pub rule: u64,
-    /// The error that the rule injects, if any. The rule then counts as affecting only the parts of the request that get this error.
+    /// The error that the rule injects, if any. The rule then counts as affecting only the parts of the
+    /// request that get this error.
     pub error: Option<ErrorCode>,
 }
 
@@ -55,7 +56,8 @@ pub struct Ending {
     pub took: Duration,
     /// The first error in the response, even if the response was never sent.
     pub error: ErrorCode,
-    /// The size of the response. 0 if the request needs no response, and `None` if the connection closed first.
+    /// The size of the response. 0 if the request needs no response, and `None` if the connection closed
+    /// first.
     pub response_bytes: Option<usize>,
 }
 
@@ -192,7 +194,8 @@ pub enum Gap {
 #[derive(Default)]
 struct Ring {
     entries: VecDeque<Entry>,
-    /// The entries below this sequence number were evicted. Entries removed by [`Journal::clear`] do not count as evicted.
+    /// The entries below this sequence number were evicted. Entries removed by [`Journal::clear`] do not
+    /// count as evicted.
     dropped: u64,
     /// The sequence number of the next entry.
     next: u64,
@@ -215,12 +218,14 @@ impl Ring {
 pub struct Journal {
     ring: Mutex<Ring>,
     changed: Arc<Notify>,
-    /// The same instant on the monotonic clock and on the wall clock. With this pair, a request needs to read only the monotonic clock.
+    /// The same instant on the monotonic clock and on the wall clock. With this pair, a request needs to read
+    /// only the monotonic clock.
     origin: (Instant, i64),
 }
 
 impl Journal {
-    /// Creates an empty request log. It notifies `changed` whenever requests have been handled, or a parked request has completed.
+    /// Creates an empty request log. It notifies `changed` whenever requests have been handled, or a parked
+    /// request has completed.
     pub fn new(changed: Arc<Notify>) -> Arc<Self> {
         Arc::new(Self { ring: Mutex::default(), changed, origin: (Instant::now(), net::wall_ms()) })
     }
@@ -230,11 +235,13 @@ impl Journal {
         self.origin.1 + (arrived - self.origin.0).as_millis() as i64
     }
 
-    /// Copies the entries whose sequence number is at least `since`. Also returns the sequence number of the next entry.
+    /// Copies the entries whose sequence number is at least `since`. Also returns the sequence number of the
+    /// next entry.
     fn copy(&self, mut since: u64) -> (Vec<Entry>, u64) {
         let (mut entries, next) = (Vec::new(), self.ring.lock().next);
 
-        // Copy in steps, and let waiting requests take the lock in between. Reserve the memory before taking the lock.
+        // Copy in steps, and let waiting requests take the lock in between. Reserve the memory before taking
+        // the lock.
         while since < next {
             entries.reserve(COPY_STEP);
             let ring = self.ring.lock();
@@ -279,8 +286,8 @@ impl Journal {
         ring.dropped = 0;
     }
 
-    /// Makes the selected parked fetches on `nodes` respond immediately with the available data, and returns their sequence
-    /// numbers. A fetch keeps waiting if it is reserved by one of the `exempt_rules`.
+    /// Makes the selected parked fetches on `nodes` respond immediately with the available data, and returns
+    /// their sequence numbers. A fetch keeps waiting if it is reserved by one of the `exempt_rules`.
     pub fn complete_parked_fetches(
         &self,
         selector: &Selector,
@@ -311,7 +318,8 @@ impl Journal {
         }
     }
 
-    /// Stores the outcomes of requests. Notifies the waiters even if `ends` is empty, because a request without an entry may have changed something.
+    /// Stores the outcomes of requests. Notifies the waiters even if `ends` is empty, because a request
+    /// without an entry may have changed something.
     fn end(&self, ends: &[Completion]) {
         if !ends.is_empty() {
             let (now, mut ring) = (Instant::now(), self.ring.lock());
@@ -353,7 +361,8 @@ struct OpenEntry {
 }
 
 impl OpenEntry {
-    /// Runs `write`, and stores the errors and offsets that the handler reports. Also returns the first error.
+    /// Runs `write`, and stores the errors and offsets that the handler reports. Also returns the first
+    /// error.
     fn observe<T>(&self, write: impl FnOnce() -> T) -> (T, ErrorCode) {
         observe(self.contents.clone(), self.image.clone(), write)
     }
@@ -364,22 +373,26 @@ pub struct Recorder {
     journal: Arc<Journal>,
     broker: Arc<BrokerService>,
     node: i32,
-    /// The node that opened the connection, or `None` for a client. A node's request gets an entry only if a rule matches it.
+    /// The node that opened the connection, or `None` for a client. A node's request gets an entry only if a
+    /// rule matches it.
     from: Option<i32>,
     /// See [`Entry::connection`].
     connection: Arc<()>,
-    /// Whether any request was handled in this turn. Requests without an entry count too, because a follower's fetch can commit records that a waiter is interested in.
+    /// Whether any request was handled in this turn. Requests without an entry count too, because a
+    /// follower's fetch can commit records that a waiter is interested in.
     has_served: bool,
     /// The arrival time that all requests of this turn share.
     arrived: Option<Instant>,
     /// The requests that have completed in this turn.
     ends: Vec<Completion>,
-    /// The request that got [`RequestOutcome::Early`] and will be dispatched again: its first bytes (API key, version and correlation id), and its entry.
+    /// The request that got [`RequestOutcome::Early`] and will be dispatched again: its first bytes (API key,
+    /// version and correlation id), and its entry.
     early: Option<([u8; 8], Option<OpenEntry>)>,
 }
 
 impl Recorder {
-    /// Creates a recorder for a connection to the broker `node`. `from` is the node that opened the connection, or `None` for a client.
+    /// Creates a recorder for a connection to the broker `node`. `from` is the node that opened the
+    /// connection, or `None` for a client.
     pub fn new(journal: Arc<Journal>, broker: Arc<BrokerService>, node: i32, from: Option<i32>) -> Self {
         Self {
             journal,
@@ -425,7 +438,8 @@ impl Recorder {
             (None, _) => (self.broker.call(connection, frame, out), ErrorCode::NONE),
         };
 
-        // A finished request is queued for `turn_ended`, which completes all entries of the turn under one lock. The entry of any other request stays open.
+        // A finished request is queued for `turn_ended`, which completes all entries of the turn under one
+        // lock. The entry of any other request stays open.
         let response_bytes = match outcome {
             RequestOutcome::Responded | RequestOutcome::NoResponse => {
                 Some(out.len().saturating_sub(len_before))
@@ -450,7 +464,8 @@ impl Recorder {
         }
     }
 
-    /// Creates the entry for a request. Returns `None` if the header is malformed, or if another node sent the request and no rule matches it.
+    /// Creates the entry for a request. Returns `None` if the header is malformed, or if another node sent
+    /// the request and no rule matches it.
     fn begin(&mut self, frame: &[u8], interceptor: Option<&dyn Interceptor>) -> Option<OpenEntry> {
         if self.from.is_some() && interceptor.is_none() {
             return None;
@@ -502,7 +517,7 @@ impl Recorder {
     ) -> RequestOutcome {
         let Some(open) = open else { return outcome };
 
-        // Store the handle with which `Journal::hurry` completes a parked fetch early.
+        // Store the handle with which `Journal::complete_parked_fetches` completes a parked fetch early.
         if wait.is_some()
             && let Some(entry) = self.journal.ring.lock().entry(open.seq)
         {
@@ -539,7 +554,8 @@ struct Parked {
     /// `None` once the entry is complete.
     journal: Option<Arc<Journal>>,
     open: OpenEntry,
-    /// The first error so far. It can be known before the last poll, because a rule may delay a response that is already built.
+    /// The first error so far. It can be known before the last poll, because a rule may delay a response that
+    /// is already built.
     error: ErrorCode,
     response: PendingResponse,
 }
@@ -571,7 +587,8 @@ impl Drop for Parked {
     }
 }
 
-/// The `acks` of a Produce request. `None` for `acks=all`, for other APIs, and for transactional requests, which always use `acks=all`.
+/// The `acks` of a Produce request. `None` for `acks=all`, for other APIs, and for transactional requests,
+/// which always use `acks=all`.
 pub fn weak_acks(header: &HeaderView, frame: &[u8]) -> Option<i16> {
     // `acks` follows the transactional id, which exists from version 3. These are its encodings for null.
     let no_transactional_id: &[u8] = match (header.api_key, header.api_version) {
@@ -585,7 +602,8 @@ pub fn weak_acks(header: &HeaderView, frame: &[u8]) -> Option<i16> {
 }
 
 fn reads_uncommitted(header: &HeaderView, frame: &[u8]) -> bool {
-    // The isolation level follows `max_wait_ms`, `min_bytes` and `max_bytes`. Before version 15, the replica id precedes them.
+    // The isolation level follows `max_wait_ms`, `min_bytes` and `max_bytes`. Before version 15, the replica
+    // id precedes them.
     let position = match (header.api_key, header.api_version) {
         (ApiKey::FETCH, ..4) => return true,
         (ApiKey::FETCH, 4..15) => 16,

@@ -1,4 +1,5 @@
-//! Per-API support for rules and the request log: the resources that a request names, and injected error responses.
+//! Per-API support for rules and the request log: the resources that a request names, and injected error
+//! responses.
 
 mod keys;
 mod subjects;
@@ -23,19 +24,20 @@ use crate::wire::TopicKey;
 const PARTIAL_FAILURE_APIS: [i16; 5] =
     [ApiKey::PRODUCE, ApiKey::FETCH, ApiKey::LIST_OFFSETS, ApiKey::OFFSET_COMMIT, ApiKey::METADATA];
 
-/// A predicate that selects partitions by topic name and index. The index is -1 if the request names only the topic.
+/// A predicate that selects partitions by topic name and index. The index is -1 if the request names only the
+/// topic.
 pub type Partitions<'a> = &'a dyn Fn(&str, i32) -> bool;
 
 /// See [`BrokerService::deferred_error`].
 pub type DeferredError = Box<dyn FnOnce(ErrorCode) -> PendingResponse + Send>;
 
 impl BrokerService {
-    /// Calls `found` with each resource that a request names. `frame` is the request without its size field, and must not
-    /// have been handled yet. `found` must not call the broker.
+    /// Calls `found` with each resource that a request names. `frame` is the request without its size field,
+    /// and must not have been handled yet. `found` must not call the broker.
     ///
-    /// Topic ids are translated to names, and unknown ids are omitted. An incremental fetch also names all partitions of its
-    /// session. A partition may be reported twice, in which case its first offset applies. For a malformed request, some or
-    /// all resources are missing.
+    /// Topic ids are translated to names, and unknown ids are omitted. An incremental fetch also names all
+    /// partitions of its session. A partition may be reported twice, in which case its first offset applies.
+    /// For a malformed request, some or all resources are missing.
     pub fn subjects(&self, frame: &[u8], found: &mut dyn FnMut(Subject<'_>)) {
         if let Ok(header) = HeaderView::parse(frame) {
             self.subjects_with_header(&header, frame, found);
@@ -55,13 +57,15 @@ impl BrokerService {
 
     /// Like [`net::Service::call`], but responds with the error `code` instead of executing the request.
     ///
-    /// With `only`, a Produce, Fetch, ListOffsets or OffsetCommit request fails just for the selected partitions, and a Metadata
-    /// request just for the selected topics. The rest of the request is handled normally. All other APIs fail as a whole.
+    /// With `only`, a Produce, Fetch, ListOffsets or OffsetCommit request fails just for the selected
+    /// partitions, and a Metadata request just for the selected topics. The rest of the request is handled
+    /// normally. All other APIs fail as a whole.
     ///
-    /// A Produce request with acks=0 closes the connection. After [`RequestOutcome::Early`], the caller must pass the same
-    /// frame to this method again.
+    /// A Produce request with acks=0 closes the connection. After [`RequestOutcome::Early`], the caller must
+    /// pass the same frame to this method again.
     ///
-    /// `code` may be NONE only for a Produce without a transactional id, whose records are then silently discarded.
+    /// `code` may be NONE only for a Produce without a transactional id, whose records are then silently
+    /// discarded.
     pub fn inject_error(
         &self,
         connection: &mut ConnectionState,
@@ -72,17 +76,20 @@ impl BrokerService {
     ) -> RequestOutcome {
         let can_be_split =
             frame.first_chunk().is_some_and(|key| PARTIAL_FAILURE_APIS.contains(&i16::from_be_bytes(*key)));
-        // REBOOTSTRAP_REQUIRED concerns the whole connection, and clients do not look for it in the result of a topic.
+        // REBOOTSTRAP_REQUIRED concerns the whole connection, and clients do not look for it in the result of
+        // a topic.
         let can_be_split = can_be_split && code != ErrorCode::REBOOTSTRAP_REQUIRED;
 
-        // The handlers find the error in the connection's state. If `only` selects nothing, the request is handled normally.
+        // The handlers find the error in the connection's state. If `only` selects nothing, the request is
+        // handled normally.
         let only =
             only.filter(|_| can_be_split).map(|is_selected| self.selected_partitions(frame, is_selected));
         if only.as_ref().is_none_or(|only| !only.is_empty()) {
             connection.injected_error = Some(Arc::new(InjectedError { code, only }));
         }
 
-        // Use the normal entry point, so that quotas, metrics and the translation of old versions apply as usual.
+        // Use the normal entry point, so that quotas, metrics and the translation of old versions apply as
+        // usual.
         let outcome = self.call(connection, frame, out);
         connection.injected_error = None;
         outcome
@@ -98,7 +105,8 @@ impl BrokerService {
         Box::new(move |code| {
             connection.injected_error = Some(Arc::new(InjectedError { code, only: None }));
 
-            // Dispatch a copy of the request directly, which bypasses quotas and metrics. `None` closes the connection.
+            // Dispatch a copy of the request directly, which bypasses quotas and metrics. `None` closes the
+            // connection.
             Box::pin(async move {
                 loop {
                     let mut out = Outbox::new();
@@ -115,7 +123,8 @@ impl BrokerService {
         })
     }
 
-    /// The selected partitions of a request. Each topic is listed under both its name and its id, because the key that a handler uses depends on the API version.
+    /// The selected partitions of a request. Each topic is listed under both its name and its id, because the
+    /// key that a handler uses depends on the API version.
     fn selected_partitions(
         &self,
         frame: &[u8],
@@ -139,10 +148,11 @@ impl BrokerService {
     }
 }
 
-/// Raises the throttle time in a response to at least `throttle_ms`. Returns `false` if this version has no throttle time.
-/// The connection is not muted.
+/// Raises the throttle time in a response to at least `throttle_ms`. Returns `false` if this version has no
+/// throttle time. The connection is not muted.
 ///
-/// `response` is the part of [`Outbox::buffer`] that starts at the response's size field. It must not contain any other response.
+/// `response` is the part of [`Outbox::buffer`] that starts at the response's size field. It must not contain
+/// any other response.
 pub fn set_throttle(api_key: i16, version: i16, response: &mut [u8], throttle_ms: i32) -> bool {
     // Skip the size and the correlation id. A flexible header has one more byte, for its tagged fields.
     let start = 8 + usize::from(versions::response_header_version(api_key, version) == 1);

@@ -1,4 +1,5 @@
-//! Supports the control API in moving leaders and coordinators, and in clearing disk faults. These methods must run on the broker's runtime.
+//! Supports the control API in moving leaders and coordinators, and in clearing disk faults. These methods
+//! must run on the broker's runtime.
 
 use uuid::Uuid;
 
@@ -8,15 +9,17 @@ use crate::replica::partition::Role;
 use crate::server::BrokerService;
 
 impl BrokerService {
-    /// Whether this broker leads the partition, but cannot serve all requests for it yet. A new leader does not report offsets
-    /// until the fetches of its followers have shown which records are committed.
+    /// Whether this broker leads the partition, but cannot serve all requests for it yet. A new leader does
+    /// not report offsets until the fetches of its followers have shown which records are committed.
     pub fn is_taking_over(&self, topic_id: Uuid, partition: i32) -> bool {
         let Ok(partition) = self.ctx.replicas.by_id(topic_id, partition) else { return false };
-        // The lock is unavailable if the log directory is stalled. That is a separate fault, and not part of a takeover.
+        // The lock is unavailable if the log directory is stalled. That is a separate fault, and not part of
+        // a takeover.
         let Some(state) = partition.lock_unless_stalled() else { return false };
         match &state.role {
             Role::Leader(leadership) => {
-                // Below `min.insync.replicas`, the high watermark cannot advance, so the takeover would never seem to end.
+                // Below `min.insync.replicas`, the high watermark cannot advance, so the takeover would never
+                // seem to end.
                 partition.high_watermark() < leadership.epoch_start_offset
                     && state.isr.len() >= state.min_isr()
             }
@@ -32,8 +35,8 @@ impl BrokerService {
         }
     }
 
-    /// The topic and partition whose leader coordinates a group. If the topic does not exist, this requests its creation, and
-    /// returns `None` if it still does not exist afterwards.
+    /// The topic and partition whose leader coordinates a group. If the topic does not exist, this requests
+    /// its creation, and returns `None` if it still does not exist afterwards.
     pub async fn partition_of_group(&self, group: &str) -> Option<(&'static str, i32)> {
         let exists = || self.image().topics.by_name(GROUP_METADATA_TOPIC).is_some();
         if !exists() {
@@ -42,7 +45,8 @@ impl BrokerService {
         exists().then(|| (GROUP_METADATA_TOPIC, self.ctx.groups.partition_for(group)))
     }
 
-    /// The other groups in the same partition of `__consumer_offsets` as `group`. `None` unless this broker has loaded that partition.
+    /// The other groups in the same partition of `__consumer_offsets` as `group`. `None` unless this broker
+    /// has loaded that partition.
     pub fn groups_in_same_partition(&self, group: &str) -> Option<Vec<String>> {
         let groups = &self.ctx.groups;
         if !groups.is_loaded(groups.partition_for(group)) {

@@ -32,7 +32,8 @@ pub struct RequestInfo<'a> {
     pub node: i32,
     /// The client id. Empty if there is none.
     pub client: &'a str,
-    /// Lists the request's resources. It is called only if a selector needs them, because most requests must be decoded first.
+    /// Lists the request's resources. It is called only if a selector needs them, because most requests must
+    /// be decoded first.
     pub subjects: Subjects<'a>,
 }
 
@@ -49,7 +50,8 @@ pub struct Selector {
     pub group: Option<NamePattern>,
     /// The request names a matching transactional id.
     pub transaction: Option<NamePattern>,
-    /// The request names a matching topic. If `group` or `transaction` is set, the topic must belong to the matching group or transaction.
+    /// The request names a matching topic. If `group` or `transaction` is set, the topic must belong to the
+    /// matching group or transaction.
     pub topic: Option<NamePattern>,
     /// The request names this partition. If `topic` is set, the partition must belong to a matching topic.
     pub partition: Option<i32>,
@@ -64,7 +66,8 @@ impl Selector {
             return fits_header;
         }
 
-        // A topic belongs to the group and transactional id that precede it. Track whether those match, so that all conditions are checked against the same part of the request.
+        // A topic belongs to the group and transactional id that precede it. Track whether those match, so
+        // that all conditions are checked against the same part of the request.
         let (mut in_group, mut in_transaction) = (self.group.is_none(), self.transaction.is_none());
         let mut is_match = false;
         (request.subjects)(&mut |subject| {

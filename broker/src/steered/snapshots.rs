@@ -12,8 +12,8 @@ impl BrokerService {
         &self.ctx.config.cluster_id
     }
 
-    /// Calls `copy` with the log and the leader epoch of a partition that this broker leads. The log's files do not change
-    /// during the call. This blocks.
+    /// Calls `copy` with the log and the leader epoch of a partition that this broker leads. The log's files
+    /// do not change during the call. This blocks.
     ///
     /// # Errors
     ///
@@ -33,8 +33,9 @@ impl BrokerService {
         Ok(copy(&mut state.log, leader_epoch))
     }
 
-    /// Whether this broker is serving every partition that it leads according to its metadata. For a coordinator's topic, the
-    /// partition's state must be loaded. In ZooKeeper mode, a broker may receive the metadata before it is assigned its roles.
+    /// Whether this broker is serving every partition that it leads according to its metadata. For a
+    /// coordinator's topic, the partition's state must be loaded. In ZooKeeper mode, a broker may receive the
+    /// metadata before it is assigned its roles.
     pub fn serves_all_it_leads(&self) -> bool {
         let (ctx, image) = (&self.ctx, self.image());
         let serves = |topic: &str, index: i32| match topic {
@@ -52,8 +53,8 @@ impl BrokerService {
         })
     }
 
-    /// Resigns as the leader of all partitions, so that parked requests complete. The controller is not notified, so the node
-    /// must be killed next. This blocks.
+    /// Resigns as the leader of all partitions, so that parked requests complete. The controller is not
+    /// notified, so the node must be killed next. This blocks.
     pub fn resign_as_leader(&self) {
         for partition in self.ctx.replicas.all() {
             partition.resign();

@@ -1,4 +1,5 @@
-//! The metadata applier. It applies each committed metadata change to the replicas and the coordinators, and then publishes the new image to the API handlers.
+//! The metadata applier. It applies each committed metadata change to the replicas and the coordinators, and
+//! then publishes the new image to the API handlers.
 
 use std::sync::Arc;
 
@@ -16,7 +17,9 @@ use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION
 use crate::replica::manager::LeadershipChange;
 use crate::replica::partition::Partition;
 
-/// Applies one change on a blocking thread. If that thread hangs in a log directory, it is abandoned once the directory is marked as skipped or goes offline. A new thread then applies the same change without that directory.
+/// Applies one change on a blocking thread. If that thread hangs in a log directory, it is abandoned once the
+/// directory is marked as skipped or goes offline. A new thread then applies the same change without that
+/// directory.
 pub(crate) async fn apply_on_blocking_thread(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) {
     loop {
         let hangs = ctx.replicas.applier_hangs();
@@ -28,7 +31,8 @@ pub(crate) async fn apply_on_blocking_thread(ctx: &Arc<Context>, delta: &Arc<Met
     }
 }
 
-/// Returns the current image as a delta from the empty image. Applying it retries the replica changes that have failed or were postponed.
+/// Returns the current image as a delta from the empty image. Applying it retries the replica changes that
+/// have failed or were postponed.
 pub(crate) fn full_delta(ctx: &Context) -> Arc<MetadataDelta> {
     let image = MetadataImage::clone(&ctx.metadata.image());
     let mut delta = MetadataDelta::between(MetadataImage::empty(), image);
@@ -45,7 +49,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     // Revoke the previous thread's permission to apply metadata, in case that thread is still hung.
     let attempt = ctx.replicas.begin_attempt();
 
-    // Announce the image before the replicas and coordinators act on it. For example, a group shard that is loaded below checks its offsets against the topics in this image.
+    // Announce the image before the replicas and coordinators act on it. For example, a group shard that is
+    // loaded below checks its offsets against the topics in this image.
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
     ctx.groups.metadata_coming(image.clone());
@@ -64,7 +69,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         ctx.bounds.quotas.set(quotas);
     }
 
-    // Reload the keystores. The node reloads those of the controller listeners itself, because they are needed before the broker starts, and on nodes without a broker.
+    // Reload the keystores. The node reloads those of the controller listeners itself, because they are
+    // needed before the broker starts, and on nodes without a broker.
     for stores in ctx.config.stores.iter().filter(|stores| !stores.is_controller_listener) {
         stores.follow(ctx.config.node_id, &ctx.config.properties, delta);
     }
@@ -87,13 +93,15 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     }
     ctx.transactions.set_version(image.features.level(TRANSACTION_VERSION));
 
-    // Create and delete replicas, and change their roles. Stop if a disk hung and another thread has taken over, because that thread applies the whole change again.
+    // Create and delete replicas, and change their roles. Stop if a disk hung and another thread has taken
+    // over, because that thread applies the whole change again.
     let changes = ctx.replicas.apply(delta, &attempt);
     if attempt.is_superseded() {
         return;
     }
 
-    // Load or unload the coordinator shards whose partitions changed leader. Also unload the share group state of the partitions that this broker has stopped leading.
+    // Load or unload the coordinator shards whose partitions changed leader. Also unload the share group
+    // state of the partitions that this broker has stopped leading.
     for change in &changes {
         update_coordinator(ctx, change);
     }
@@ -112,11 +120,13 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
 
     if !delta.changes.brokers.is_empty() {
         ctx.lifecycle.report_fencing(delta);
-        // A fenced broker cannot join an ISR, so writes stop waiting for it to catch up. This may let high watermarks advance.
+        // A fenced broker cannot join an ISR, so writes stop waiting for it to catch up. This may let high
+        // watermarks advance.
         ctx.replicas.active().iter().for_each(|partition| partition.commit());
     }
 
-    // Complete the delayed requests of deleted replicas, now that the published image shows the deletion. Then let the coordinators drop their state for the deleted topics.
+    // Complete the delayed requests of deleted replicas, now that the published image shows the deletion.
+    // Then let the coordinators drop their state for the deleted topics.
     for change in changes.iter().filter(|change| change.is_deleted) {
         change.partition.complete_delayed_requests();
     }
@@ -141,7 +151,9 @@ pub(crate) fn propagate_settings(ctx: &Context) {
     }
 }
 
-/// Logs an error for each changed configuration that is invalid, and therefore suspends retention and compaction. Skips missing or unreadable configurations (`gaps`), which the metadata source has already logged.
+/// Logs an error for each changed configuration that is invalid, and therefore suspends retention and
+/// compaction. Skips missing or unreadable configurations (`gaps`), which the metadata source has already
+/// logged.
 fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
     let image = delta.after();
     for resource in delta.changes.configs.iter().filter(|resource| !image.gaps.configs.contains(*resource)) {
@@ -155,7 +167,8 @@ fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
     }
 }
 
-/// Logs each changed dynamic property that has no effect in minikafka. Such properties are accepted so that automation does not fail, but operators should know that they are ignored.
+/// Logs each changed dynamic property that has no effect in minikafka. Such properties are accepted so that
+/// automation does not fail, but operators should know that they are ignored.
 fn log_ineffective_properties(ctx: &Context, delta: &MetadataDelta) {
     let layers = Layers::of(&ctx.config.properties);
     for resource in [ConfigResource::broker(ctx.config.node_id), ConfigResource::cluster_default()] {
@@ -170,7 +183,8 @@ fn log_ineffective_properties(ctx: &Context, delta: &MetadataDelta) {
     }
 }
 
-/// Called when a leader has completed its recovery and starts serving. If the partition belongs to a coordinator's internal topic, loads the coordinator's state.
+/// Called when a leader has completed its recovery and starts serving. If the partition belongs to a
+/// coordinator's internal topic, loads the coordinator's state.
 pub(crate) fn on_leader_recovered(ctx: &Context, partition: &Arc<Partition>) {
     update_coordinator(
         ctx,
@@ -178,7 +192,8 @@ pub(crate) fn on_leader_recovered(ctx: &Context, partition: &Arc<Partition>) {
     );
 }
 
-/// Updates the coordinator if the partition belongs to its internal topic. The leader of such a partition is the coordinator for the groups or transactions stored in it.
+/// Updates the coordinator if the partition belongs to its internal topic. The leader of such a partition is
+/// the coordinator for the groups or transactions stored in it.
 fn update_coordinator(ctx: &Context, change: &LeadershipChange) {
     if &*change.partition.name.topic == GROUP_METADATA_TOPIC {
         load_or_resign(ctx, &ctx.groups, change);
@@ -202,7 +217,9 @@ fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, ch
     };
 
     if !change.leads {
-        // The partition was deleted, has another leader, or must recover before this broker leads it. A recovering leader later loads the shard in this same epoch, so resign with the previous epoch. After a deletion, pass no epoch, because a new topic with the same name may start at epoch 0.
+        // The partition was deleted, has another leader, or must recover before this broker leads it. A
+        // recovering leader later loads the shard in this same epoch, so resign with the previous epoch.
+        // After a deletion, pass no epoch, because a new topic with the same name may start at epoch 0.
         let last_epoch = if is_elected { epoch - 1 } else { epoch };
         let epoch_may_restart = change.is_deleted || epoch < 0;
         coordinator.resign(index, (!epoch_may_restart).then_some(last_epoch));
@@ -222,7 +239,9 @@ fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, ch
     }
 }
 
-/// Returns the partition count of a coordinator's topic, and logs an error if it has grown. minikafka's controller rejects adding partitions to these topics, but Apache Kafka's allows it, and a tool can write them to ZooKeeper.
+/// Returns the partition count of a coordinator's topic, and logs an error if it has grown. minikafka's
+/// controller rejects adding partitions to these topics, but Apache Kafka's allows it, and a tool can write
+/// them to ZooKeeper.
 fn coordinator_partitions(delta: &MetadataDelta, name: &str) -> Option<i32> {
     let topic = delta.after().topics.by_name(name)?;
     let (before, now) = (

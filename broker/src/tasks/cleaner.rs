@@ -1,8 +1,11 @@
 //! The log cleaner. It compacts the logs of topics with `cleanup.policy` compact, the dirtiest log first.
 //!
-//! It has `log.cleaner.threads` workers, which sleep while no topic is compacted. Otherwise each worker checks the logs every `log.cleaner.backoff.ms`, and keeps cleaning as long as any log is due. The work runs on blocking threads, and holds a partition's lock only briefly ([`storage::compaction`]).
+//! It has `log.cleaner.threads` workers, which sleep while no topic is compacted. Otherwise each worker
+//! checks the logs every `log.cleaner.backoff.ms`, and keeps cleaning as long as any log is due. The work
+//! runs on blocking threads, and holds a partition's lock only briefly ([`storage::compaction`]).
 //!
-//! Retention skips a log that is being cleaned. Otherwise it could keep deleting the segments that a long cleaning is about to replace. The worker applies retention itself afterwards.
+//! Retention skips a log that is being cleaned. Otherwise it could keep deleting the segments that a long
+//! cleaning is about to replace. The worker applies retention itself afterwards.
 
 mod replicated;
 mod schedule;
@@ -39,14 +42,17 @@ use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::partition::{LockedLog, Partition};
 use crate::tasks::maintenance;
 
-/// The longest single sleep for `log.cleaner.io.max.bytes.per.second`. The worker reads the property again after each sleep.
+/// The longest single sleep for `log.cleaner.io.max.bytes.per.second`. The worker reads the property again
+/// after each sleep.
 const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(100);
 /// The shortest sleep for throttling. Shorter pauses accumulate until they reach this.
 const MIN_THROTTLE_SLEEP: Duration = Duration::from_millis(2);
-/// How long a follower waits for confirmation of the ISR. After a timeout, it cleans the log but keeps all tombstones and transaction markers.
+/// How long a follower waits for confirmation of the ISR. After a timeout, it cleans the log but keeps all
+/// tombstones and transaction markers.
 const ISR_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Keeps `log.cleaner.threads` workers running until the tasks are cancelled. Returns immediately if `log.cleaner.enable` is false.
+/// Keeps `log.cleaner.threads` workers running until the tasks are cancelled. Returns immediately if
+/// `log.cleaner.enable` is false.
 pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
     if !ctx.settings().log_cleaner_enable {
         return;
@@ -55,7 +61,8 @@ pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
     let cancel = tasks.cancelled();
     let cleaner = Arc::new(Cleaner::new(ctx.clone(), cancel.clone()));
     loop {
-        // The thread count can change with the metadata. Missing workers are started here, and surplus workers exit by themselves.
+        // The thread count can change with the metadata. Missing workers are started here, and surplus
+        // workers exit by themselves.
         let mut configs = ctx.metadata.changed();
         while cleaner.try_add_worker() {
             tasks.spawn(cleaner.clone().work());
@@ -67,8 +74,8 @@ pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
     }
 }
 
-/// Cleans each log that is due, without waiting for `log.cleaner.backoff.ms`. Internal topics are left to the workers.
-/// Returns the logs that this broker leads and from which records were removed. This blocks.
+/// Cleans each log that is due, without waiting for `log.cleaner.backoff.ms`. Internal topics are left to the
+/// workers. Returns the logs that this broker leads and from which records were removed. This blocks.
 pub(crate) fn clean_due(ctx: Arc<Context>, cancel: CancellationToken) -> Vec<LogId> {
     let mut logs = ctx.replicas.compacted.members();
     logs.retain(|log| {
@@ -80,8 +87,8 @@ pub(crate) fn clean_due(ctx: Arc<Context>, cancel: CancellationToken) -> Vec<Log
     logs.iter().map(|log| id_of(log)).collect()
 }
 
-/// Rolls the active segment and cleans the log, whatever its dirty ratio is. Returns the same as [`Cleaner::clean_now`].
-/// This blocks.
+/// Rolls the active segment and cleans the log, whatever its dirty ratio is. Returns the same as
+/// [`Cleaner::clean_now`]. This blocks.
 pub(crate) fn roll_and_clean(
     ctx: Arc<Context>,
     cancel: CancellationToken,
@@ -163,7 +170,8 @@ impl Cleaner {
                 return;
             }
 
-            // Clean until no log is due. If a hung directory goes offline, stop waiting for the current thread, which may be blocked in it, and continue with the next log.
+            // Clean until no log is due. If a hung directory goes offline, stop waiting for the current
+            // thread, which may be blocked in it, and continue with the next log.
             let mut cleaned = true;
             while cleaned && !self.cancel.is_cancelled() {
                 let cleaner = self.clone();
@@ -192,7 +200,9 @@ impl Cleaner {
         cleanable(&self.ctx, partition)
     }
 
-    /// Cleans a log if `needs_cleaning` returns true, in as many passes as the size of the offset map requires. Returns the number of removed records (always 0 on a follower), or `None` if the log cannot be cleaned.
+    /// Cleans a log if `needs_cleaning` returns true, in as many passes as the size of the offset map
+    /// requires. Returns the number of removed records (always 0 on a follower), or `None` if the log cannot
+    /// be cleaned.
     fn clean_now(&self, partition: &Arc<Partition>, needs_cleaning: fn(&Cleanable) -> bool) -> Option<u64> {
         let mut removed = 0;
         loop {
@@ -211,11 +221,13 @@ impl Cleaner {
         }
     }
 
-    /// Syncs the log, cleans it, and applies retention. Returns `None` if the cleaning has failed or was stopped.
+    /// Syncs the log, cleans it, and applies retention. Returns `None` if the cleaning has failed or was
+    /// stopped.
     fn clean_claimed(&self, claim: &Claim, cleanable: &Cleanable) -> Option<Cleaned> {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
 
-        // A record must be durable before the older record with the same key is removed. The same holds for the marker that commits or aborts it, which can be anywhere below the high watermark.
+        // A record must be durable before the older record with the same key is removed. The same holds for
+        // the marker that commits or aborts it, which can be anywhere below the high watermark.
         let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
         let cleaned =
@@ -257,7 +269,8 @@ impl Cleaner {
         // A replicated offset of 0 keeps all tombstones and transaction markers.
         let replicated_offset = if self.is_isr_confirmed(claim) { claim.replicated_offset } else { 0 };
 
-        // Keep retention and directory moves from changing the files, and let the stall detector monitor the work.
+        // Keep retention and directory moves from changing the files, and let the stall detector monitor the
+        // work.
         let _files = partition.files.lock();
         let work = replicas.stall_detector().work(partition.log_dir());
         // This is called after every batch, and during pauses.
@@ -266,7 +279,8 @@ impl Cleaner {
             self.cancel.is_cancelled() || partition.is_deleted() || is_moving(replicas, partition)
         };
 
-        // Claim memory before each large allocation. The claim is released by the next claim or the next batch.
+        // Claim memory before each large allocation. The claim is released by the next claim or the next
+        // batch.
         let space = SpaceGuard::new(&replicas.dirs()[partition.log_dir()], &partition.name);
         let memory = Cell::new(MemoryClaim::default());
         let args = CleanArgs {
@@ -288,7 +302,8 @@ impl Cleaner {
         };
         let lock = || LockedLog(partition.lock());
 
-        // If the directory has reserved space, delete replaced segments without delay, so that they do not use up the reserve.
+        // If the directory has reserved space, delete replaced segments without delay, so that they do not
+        // use up the reserve.
         let has_reserve = replicas.reserve_of(partition).is_enabled();
         let delay_ms = if has_reserve { 0 } else { partition.settings().log.file_delete_delay_ms };
         let remove = |old: PendingDeletion| {
@@ -317,7 +332,8 @@ impl Cleaner {
         Ok(cleaned)
     }
 
-    /// Whether the claim's replicated offset can be trusted. A follower knows the ISR only from its metadata, which may be stale, so the metadata source must confirm that all replicas are in sync.
+    /// Whether the claim's replicated offset can be trusted. A follower knows the ISR only from its metadata,
+    /// which may be stale, so the metadata source must confirm that all replicas are in sync.
     fn is_isr_confirmed(&self, claim: &Claim) -> bool {
         if claim.replicated_offset == 0 {
             return true;
@@ -359,7 +375,8 @@ impl Cleaner {
         }
     }
 
-    /// Sleeps until `bytes` more bytes fit within `log.cleaner.io.max.bytes.per.second`. Returns true if the cleaning must stop.
+    /// Sleeps until `bytes` more bytes fit within `log.cleaner.io.max.bytes.per.second`. Returns true if the
+    /// cleaning must stop.
     fn throttle(&self, bytes: usize, must_stop: &dyn Fn() -> bool) -> bool {
         let mut moved = bytes;
         loop {
@@ -404,7 +421,8 @@ fn is_moving(replicas: &ReplicaManager, partition: &Partition) -> bool {
     replicas.move_of(partition).is_some()
 }
 
-/// Returns the part of the log that can be cleaned, and the replica's view of the replication state. Returns `None` if the log is not compacted, is being moved, or is unavailable.
+/// Returns the part of the log that can be cleaned, and the replica's view of the replication state. Returns
+/// `None` if the log is not compacted, is being moved, or is unavailable.
 fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> {
     let replicas = &ctx.replicas;
     if is_moving(replicas, partition) {

@@ -30,7 +30,8 @@ impl Queued for DirAssignment {
     }
 
     fn log_retry(count: usize, pause_ms: i64, why: &str) {
-        // Warn only once the backoff has reached its maximum, so that a controller failover causes no warning.
+        // Warn only once the backoff has reached its maximum, so that a controller failover causes no
+        // warning.
         if pause_ms == Self::RETRY_MAX_MS {
             tracing::warn!("cannot report the directories of {count} replicas, trying again: {why}");
         }

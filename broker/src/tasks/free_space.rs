@@ -1,4 +1,5 @@
-//! Measures the free space of a log directory that has a [reserve](crate::replica::reserve), and logs when it is reached.
+//! Measures the free space of a log directory that has a [reserve](crate::replica::reserve), and logs when it
+//! is reached.
 //!
 //! Each directory has its own task, so a hung disk delays no other.
 
@@ -14,7 +15,8 @@ use crate::replica::manager::ReplicaManager;
 
 /// The time between two measurements while the free space does not change.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// The time between two measurements while the free space is changing. Counting appends is not enough, because other writers may share the volume.
+/// The time between two measurements while the free space is changing. Counting appends is not enough,
+/// because other writers may share the volume.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of stray directories that one log message lists.
 const NAMED_STRAYS_MAX: usize = 10;
@@ -34,7 +36,8 @@ async fn watch(replicas: Arc<ReplicaManager>, log_dir: usize) {
         let measured = blocking(move || shared.dirs()[log_dir].update_reserve()).await;
 
         if let Some(space) = measured.filter(|space| space.usable <= dir.reserve.bytes(*space)) {
-            // Directories can become strays later, so list them each time, and log again if the list has changed.
+            // Directories can become strays later, so list them each time, and log again if the list has
+            // changed.
             let path = dir.dir.path().to_owned();
             let strays = blocking(move || stray_dirs(&path)).await;
             if reported.as_ref() != Some(&strays) {

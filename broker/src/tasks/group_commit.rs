@@ -1,6 +1,7 @@
 //! Runs the syncs that `flush.messages` requires. The rules are in `replica/partition/syncing.rs`.
 //!
-//! A partition has a task only while its log needs syncs. The task runs one sync at a time, on a blocking thread. Different partitions sync concurrently.
+//! A partition has a task only while its log needs syncs. The task runs one sync at a time, on a blocking
+//! thread. Different partitions sync concurrently.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,7 +16,8 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{NextSync, Partition};
 use crate::tasks::maintenance;
 
-/// The maximum number of concurrent syncs in one log directory, so that a hung disk cannot occupy all blocking threads.
+/// The maximum number of concurrent syncs in one log directory, so that a hung disk cannot occupy all
+/// blocking threads.
 const SYNCS_PER_DIR: usize = 32;
 /// The backoff after a sync has failed for a temporary reason, such as too many open files.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -63,7 +65,8 @@ async fn sync_while_needed(
         let next = blocking(move || sync(&replicas, &synced)).await;
         drop(permit);
 
-        // Lingering lets one sync cover more appends. It holds no permit, so other partitions can sync meanwhile.
+        // Lingering lets one sync cover more appends. It holds no permit, so other partitions can sync
+        // meanwhile.
         match next {
             Ok(NextSync::None) => return,
             Ok(NextSync::Now) => {}

@@ -84,7 +84,8 @@ impl Queued for IsrProposal {
     fn handle_response(batch: &mut Vec<Self>, response: &AlterPartitionResponse) -> Result<(), String> {
         let code = ErrorCode(response.error_code);
         if code.is_error() {
-            // Retry the whole batch. This includes STALE_BROKER_EPOCH, because the next registration brings a new epoch.
+            // Retry the whole batch. This includes STALE_BROKER_EPOCH, because the next registration brings a
+            // new epoch.
             return Err(code.name().to_owned());
         }
 
@@ -125,7 +126,8 @@ fn handle_result(proposal: &IsrProposal, result: &PartitionResponse) -> bool {
             partition.handle_isr_response(epoch, proposal.partition_epoch, Some(committed));
             true
         }
-        // The controller rejected the change. The committed ISR stays, and the follower can try to join again.
+        // The controller rejected the change. The committed ISR stays, and the follower can try to join
+        // again.
         ErrorCode::OPERATION_NOT_ATTEMPTED | ErrorCode::INELIGIBLE_REPLICA => {
             partition.handle_isr_response(epoch, proposal.partition_epoch, None);
             true

@@ -1,4 +1,5 @@
-//! Completes the recovery of leaders whose log may be missing records, such as leaders elected from outside the ISR ([`crate::replica::recovery`]).
+//! Completes the recovery of leaders whose log may be missing records, such as leaders elected from outside
+//! the ISR ([`crate::replica::recovery`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +41,8 @@ pub(crate) async fn run(
             recovering.push(partition);
         }
 
-        // A step may access the disk, so it runs on a blocking thread. Keep the partitions that are still recovering.
+        // A step may access the disk, so it runs on a blocking thread. Keep the partitions that are still
+        // recovering.
         let (thread_ctx, mut partitions) = (ctx.clone(), std::mem::take(&mut recovering));
         recovering = blocking(move || {
             partitions.retain(|partition| !take_step(&thread_ctx, partition));

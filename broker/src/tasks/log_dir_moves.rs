@@ -6,8 +6,8 @@
 //!
 //! A move that is blocked goes to the back of the queue.
 //!
-//! A crash leaves either the old log and a partial copy, from which the move resumes, or the new log. A partition is
-//! not compacted while it is being moved.
+//! A crash leaves either the old log and a partial copy, from which the move resumes, or the new log. A
+//! partition is not compacted while it is being moved.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -47,7 +47,8 @@ pub(crate) async fn run(
             let Some((next, mut reported_at)) = waiting.pop_front() else { continue };
             let Err(reason) = run_move(&ctx, &next).await else { continue };
 
-            // The move is blocked. Queue it behind all others, including new ones, so that it does not hold them up.
+            // The move is blocked. Queue it behind all others, including new ones, so that it does not hold
+            // them up.
             if reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 tracing::warn!(
                     "{}: the move to another directory has to wait: {reason}",
@@ -63,10 +64,12 @@ pub(crate) async fn run(
     cancel.run_until_cancelled(work).await;
 }
 
-/// Runs a move until it is complete or aborted. An error is the reason why it is blocked and must be resumed later.
+/// Runs a move until it is complete or aborted. An error is the reason why it is blocked and must be resumed
+/// later.
 async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> {
     while !must_abort(ctx, moving) {
-        // Pause the move if the target directory is low on space. Skip this check once the controller has stored the new directory, because only the last records are then left to copy.
+        // Pause the move if the target directory is low on space. Skip this check once the controller has
+        // stored the new directory, because only the last records are then left to copy.
         let reserve = &ctx.replicas.dirs()[moving.to].reserve;
         let is_optional = !moving.is_assigned.load(Ordering::Acquire);
         if is_optional && reserve.is_reached() {
@@ -79,7 +82,8 @@ async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> 
             continue;
         }
 
-        // Copy the next chunk. If the thread hangs in a directory that goes offline, abandon it and abort the move.
+        // Copy the next chunk. If the thread hangs in a directory that goes offline, abandon it and abort the
+        // move.
         let (replicas, step) = (ctx.replicas.clone(), moving.clone());
         let copy = move || {
             let has_space = !is_optional || replicas.dirs()[step.to].admits_copy(0);
@@ -127,7 +131,8 @@ async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> 
     Ok(())
 }
 
-/// Whether the move cannot complete: it was aborted, the replica was deleted, or one of the two directories has failed.
+/// Whether the move cannot complete: it was aborted, the replica was deleted, or one of the two directories
+/// has failed.
 fn must_abort(ctx: &Context, moving: &Move) -> bool {
     let partition = &moving.partition;
     moving.is_aborted()
@@ -136,7 +141,8 @@ fn must_abort(ctx: &Context, moving: &Move) -> bool {
         || ctx.replicas.dirs()[moving.to].is_offline()
 }
 
-/// Completes when the move must be aborted. The condition is checked again whenever a hung directory goes offline.
+/// Completes when the move must be aborted. The condition is checked again whenever a hung directory goes
+/// offline.
 async fn hung_and_must_abort(ctx: &Context, moving: &Move) {
     while !must_abort(ctx, moving) {
         ctx.replicas.hangs().await;
@@ -148,7 +154,8 @@ async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     let (topic_id, partition) = (moving.partition.topic_id, moving.partition.name.partition);
     let dir = ctx.replicas.dirs()[moving.to].id;
 
-    // Set this before sending, because the controller may store the directory even if its response is lost. An abort must then report the old directory again.
+    // Set this before sending, because the controller may store the directory even if its response is lost.
+    // An abort must then report the old directory again.
     moving.was_reported.store(true, Ordering::Release);
     let result = controller_requests::send_now(ctx, vec![DirAssignment { topic_id, partition, dir }]).await;
     result.map_err(|error| format!("cannot notify the controller: {error}"))?;
@@ -156,14 +163,16 @@ async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     Ok(())
 }
 
-/// Handles an error by aborting the move. A shortage of file descriptors or memory is returned as an error instead, so that the move is retried.
+/// Handles an error by aborting the move. A shortage of file descriptors or memory is returned as an error
+/// instead, so that the move is retried.
 fn failed(ctx: &Context, moving: &Move, error: &MoveError) -> Result<(), String> {
     if is_shortage(error) {
         ctx.replicas.io_failed(moving.to, error);
         return Err(error.to_string());
     }
 
-    // A read error concerns the source directory. Invalid records and name clashes are not disk failures. Any other error is a failure of the target directory.
+    // A read error concerns the source directory. Invalid records and name clashes are not disk failures. Any
+    // other error is a failure of the target directory.
     match error {
         MoveError::Read(error) => {
             ctx.replicas.read_failed(&moving.partition, error);

@@ -1,8 +1,11 @@
 //! Background work: syncs of finished segments, checkpoints, retention, and the removal of deleted files.
 //!
-//! A single task does this for the whole node. File operations run on blocking threads, so a slow disk delays neither requests nor other tasks.
+//! A single task does this for the whole node. File operations run on blocking threads, so a slow disk delays
+//! neither requests nor other tasks.
 //!
-//! Records and producers also expire in idle logs, so the checks for retention and producer expiration visit every replica. For an idle log, only the first check reads files. All other work visits only the active replicas.
+//! Records and producers also expire in idle logs, so the checks for retention and producer expiration visit
+//! every replica. For an idle log, only the first check reads files. All other work visits only the active
+//! replicas.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -60,7 +63,8 @@ impl PendingRemovals {
     }
 }
 
-/// Runs until cancelled. `removed` receives the files and directories to remove, each with its `file.delete.delay.ms`.
+/// Runs until cancelled. `removed` receives the files and directories to remove, each with its
+/// `file.delete.delay.ms`.
 pub(crate) async fn run(
     ctx: Arc<Context>,
     mut flushes: mpsc::Receiver<FlushRequest>,
@@ -120,7 +124,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Opens and checks, in the background, the logs that were left closed at startup. Requests may open some of them first.
+/// Opens and checks, in the background, the logs that were left closed at startup. Requests may open some of
+/// them first.
 pub(crate) async fn open_logs(replicas: Arc<ReplicaManager>, cancel: CancellationToken) {
     while replicas.has_unopened() && !cancel.is_cancelled() {
         let (thread_replicas, stop) = (replicas.clone(), cancel.clone());
@@ -134,7 +139,8 @@ pub(crate) async fn open_logs(replicas: Arc<ReplicaManager>, cancel: Cancellatio
     }
 }
 
-/// Flushes the logs of topics that set `flush.ms`. This is a separate task because it checks the logs often. It sleeps while no topic sets the property.
+/// Flushes the logs of topics that set `flush.ms`. This is a separate task because it checks the logs often.
+/// It sleeps while no topic sets the property.
 pub(crate) async fn flush_by_time(ctx: Arc<Context>, cancel: CancellationToken) {
     let due = || async {
         ctx.replicas.flushed_by_time.wait_for_member().await;
@@ -164,7 +170,8 @@ async fn until(deadline: Option<Instant>) {
     }
 }
 
-/// Runs file operations on a blocking thread, and waits for at most [`JOB_WAIT_TIMEOUT`]. The timeout keeps one hung directory from blocking maintenance in the others.
+/// Runs file operations on a blocking thread, and waits for at most [`JOB_WAIT_TIMEOUT`]. The timeout keeps
+/// one hung directory from blocking maintenance in the others.
 async fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
     // After the timeout, the work continues in the background.
     let _ = tokio::time::timeout(JOB_WAIT_TIMEOUT, blocking(work)).await;
@@ -178,9 +185,11 @@ pub(crate) fn flush(replicas: &ReplicaManager, request: &FlushRequest) {
     }
 }
 
-/// Syncs the log below `up_to`, without holding the partition's lock during the sync. An IO error may take the directory offline.
+/// Syncs the log below `up_to`, without holding the partition's lock during the sync. An IO error may take
+/// the directory offline.
 ///
-/// `watch` is called with the index of the log directory. The guard that it returns is held while this thread waits for the disk.
+/// `watch` is called with the index of the log directory. The guard that it returns is held while this thread
+/// waits for the disk.
 pub(crate) fn sync_log<Guard>(
     replicas: &ReplicaManager,
     partition: &Partition,
@@ -242,7 +251,8 @@ fn apply_retention(replicas: &ReplicaManager) {
     replicas.all().iter().for_each(|partition| apply_retention_to(replicas, partition));
 }
 
-/// Removes the old segments of a log, unless it is being compacted. Also closes the files and drops the indexes that earlier reads have loaded.
+/// Removes the old segments of a log, unless it is being compacted. Also closes the files and drops the
+/// indexes that earlier reads have loaded.
 pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partition) {
     if partition.is_offline() {
         return;
@@ -253,7 +263,8 @@ pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partitio
     }
 }
 
-/// Like [`apply_retention_to`], but the caller has taken the locks. If `files` is `None`, no segments are removed. Returns the number of removed segments.
+/// Like [`apply_retention_to`], but the caller has taken the locks. If `files` is `None`, no segments are
+/// removed. Returns the number of removed segments.
 pub(crate) fn apply_retention_locked(
     replicas: &ReplicaManager,
     partition: &Partition,
@@ -270,7 +281,8 @@ pub(crate) fn apply_retention_locked(
     let log = &mut state.without_activating().log;
     let mut removed = log.release_idle().and_then(|()| match files {
         Some(_) => {
-            // Once the reserve is reached, no append arrives to roll the active segment. If all its records are deleted, roll it here so that its space can be freed.
+            // Once the reserve is reached, no append arrives to roll the active segment. If all its records
+            // are deleted, roll it here so that its space can be freed.
             if replicas.reserve_of(partition).is_reached() && log_start == log.log_end_offset() {
                 log.roll(clock::now_ms())?;
             }
@@ -283,7 +295,8 @@ pub(crate) fn apply_retention_locked(
         removed = removed.and_then(|deleted_files| log.release().map(|()| deleted_files));
     }
 
-    // If the log has changed, the periodic tasks must visit it, and delayed requests must see the new log start offset.
+    // If the log has changed, the periodic tasks must visit it, and delayed requests must see the new log
+    // start offset.
     if state.log.first_segment_base_offset() != first_segment || removed.is_err() {
         state.mark_active();
     }

@@ -1,7 +1,9 @@
-//! Sends the markers of decided transactions to the leaders of their partitions (WriteTxnMarkers). Partitions that this
-//! broker leads need no request.
+//! Sends the markers of decided transactions to the leaders of their partitions (WriteTxnMarkers). Partitions
+//! that this broker leads need no request.
 //!
-//! There is usually one request in flight to each broker. Markers that are added in the meantime go into the next request, so many transactions share few requests. The leader responds once all markers of a request are committed. If one slow partition delays the response, the next request is sent without waiting for it.
+//! There is usually one request in flight to each broker. Markers that are added in the meantime go into the
+//! next request, so many transactions share few requests. The leader responds once all markers of a request
+//! are committed. If one slow partition delays the response, the next request is sent without waiting for it.
 //!
 //! Source: Kafka's `TransactionMarkerChannelManager`.
 
@@ -51,7 +53,8 @@ impl ConnectionPool {
     }
 }
 
-/// The result of one WriteTxnMarkers request. A successful result includes the connection, so that it can be reused.
+/// The result of one WriteTxnMarkers request. A successful result includes the connection, so that it can be
+/// reused.
 struct CompletedRequest {
     broker: i32,
     pieces: Vec<Piece>,
@@ -83,7 +86,8 @@ pub(crate) async fn run(
     loop {
         sender.send();
 
-        // Wait for new transactions, a response or the next retry. Take all queued transactions at once, so that they share requests.
+        // Wait for new transactions, a response or the next retry. Take all queued transactions at once, so
+        // that they share requests.
         tokio::select! {
             () = cancel.cancelled() => return,
             Some(transaction) = transactions_rx.recv() => {
@@ -124,7 +128,8 @@ impl Sender {
         self.markers.are_waiting() || !self.unwritten.is_empty()
     }
 
-    /// Looks up the leaders again for the markers that have failed, and retries the unwritten completion records.
+    /// Looks up the leaders again for the markers that have failed, and retries the unwritten completion
+    /// records.
     fn try_again(&mut self) {
         let ctx = &self.ctx;
         let route = |topic: &str, partition| route(ctx, topic, partition);

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! There is one fetcher for each leading broker and log directory, so a hung disk does not delay the others.
-//! Each is a task on the data runtime, and appends the records unchanged. Another task for each leader keeps the
-//! [`high_watermarks`] current for the consumers that read from this node.
+//! Each is a task on the data runtime, and appends the records unchanged. Another task for each leader keeps
+//! the [`high_watermarks`] current for the consumers that read from this node.
 //!
 //! Source: Kafka's `ReplicaFetcherManager`, `AbstractFetcherThread`; KIP-227, KIP-595 (truncation on fetch).
 

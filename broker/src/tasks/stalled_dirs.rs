@@ -1,8 +1,12 @@
 //! Handles stalled log directories, so that clients of other directories are not affected.
 //!
-//! A directory is marked as stalled once its disk has hung for a second. Spare threads then take over the connections of the blocked threads, and no other thread uses the directory. Requests for it wait as futures, without occupying a thread, and fetches omit its partitions. Normal operation resumes when the disk responds again.
+//! A directory is marked as stalled once its disk has hung for a second. Spare threads then take over the
+//! connections of the blocked threads, and no other thread uses the directory. Requests for it wait as
+//! futures, without occupying a thread, and fetches omit its partitions. Normal operation resumes when the
+//! disk responds again.
 //!
-//! If the disk hangs for `replica.lag.time.max.ms`, but at least 10 s, the directory goes offline. Background work that is still blocked on it, such as applying metadata, is restarted on another thread.
+//! If the disk hangs for `replica.lag.time.max.ms`, but at least 10 s, the directory goes offline. Background
+//! work that is still blocked on it, such as applying metadata, is restarted on another thread.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,15 +18,16 @@ use tokio::runtime::Handle;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::stall_detector::{CHECK_INTERVAL, DirHealth, HUNG_AFTER};
 
-/// For this long after a directory stalls, requests for other directories are woken at each check: a blocked thread may
-/// have been about to wake them.
+/// For this long after a directory stalls, requests for other directories are woken at each check: a blocked
+/// thread may have been about to wake them.
 const WAKE_OTHERS_FOR: Duration = Duration::from_millis(100);
 /// The spare threads keep running until nothing has hung for this long.
 const SPARE_WORKER_LINGER: Duration = Duration::from_secs(1);
 /// The shortest hang that takes a directory offline, even if `replica.lag.time.max.ms` is shorter.
 const MIN_OFFLINE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Monitors the directories until `tasks` are cancelled. `data` is the runtime whose threads may hang, so this function must run on a different runtime.
+/// Monitors the directories until `tasks` are cancelled. `data` is the runtime whose threads may hang, so
+/// this function must run on a different runtime.
 pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Tasks) {
     let cancelled = tasks.cancelled();
     let stall_detector = replicas.stall_detector();
@@ -35,7 +40,8 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
     let mut last_hang = last;
 
     loop {
-        // While the probe task on the data runtime has not run, its workers may be hung, so check at a fixed interval. Otherwise let the stall detector schedule the next check.
+        // While the probe task on the data runtime has not run, its workers may be hung, so check at a fixed
+        // interval. Otherwise let the stall detector schedule the next check.
         tokio::select! {
             () = cancelled.cancelled() => return,
             () = tokio::time::sleep(CHECK_INTERVAL), if spares.may_be_missed() => {}

@@ -15,8 +15,8 @@ pub(crate) enum Permit {
     Append(Option<VerificationGuard>),
     /// The batch is rejected with this error, and optionally a custom error message.
     Rejected(ErrorCode, Option<String>),
-    /// The client is not authorized to write to the partition, or an error was injected. The error is returned
-    /// without revealing whether the topic exists.
+    /// The client is not authorized to write to the partition, or an error was injected. The error is
+    /// returned without revealing whether the topic exists.
     Forbidden(ErrorCode),
 }
 
@@ -65,8 +65,8 @@ impl Permits {
 
 /// Converts an error from the coordinator to a rejection for the producer.
 ///
-/// Some old clients do not retry correctly after coordinator errors, so these become NOT_ENOUGH_REPLICAS. Clients
-/// retry that error without refreshing their metadata.
+/// Some old clients do not retry correctly after coordinator errors, so these become NOT_ENOUGH_REPLICAS.
+/// Clients retry that error without refreshing their metadata.
 fn rejection(code: ErrorCode, protocol: Protocol) -> Permit {
     match code {
         ErrorCode::INVALID_TXN_STATE => {

@@ -2,8 +2,8 @@
 //!
 //! The client has about 70 request types, so only encoding and decoding are generic. The async code that
 //! connects, sends and backs off is compiled only once. It returns boxed futures, because the body of an
-//! `async fn` is compiled again in every crate that awaits it, and deep nesting would bring applications close
-//! to the compiler's recursion limit.
+//! `async fn` is compiled again in every crate that awaits it, and deep nesting would bring applications
+//! close to the compiler's recursion limit.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -166,8 +166,8 @@ impl Exchange {
             let response = self.connection.begin(encoded?).await.map_err(failed)?;
 
             // Await the response in a separate task, so that the request timeout fires even if the caller is
-            // cancelled. Otherwise the connection to an unresponsive node would stay open, and every later call
-            // would choose that node.
+            // cancelled. Otherwise the connection to an unresponsive node would stay open, and every later
+            // call would choose that node.
             let body = match net::tasks::spawn(response).await.unwrap_or(Err(ClientError::Disconnected)) {
                 Ok(body) => body,
                 Err(error) => {
@@ -178,8 +178,8 @@ impl Exchange {
             };
             client.health().responded(&self.node);
 
-            // An ApiVersions response does not prove that `security.protocol` is correct, because a SASL listener
-            // sends one without authentication.
+            // An ApiVersions response does not prove that `security.protocol` is correct, because a SASL
+            // listener sends one without authentication.
             client.shared.is_understood.fetch_or(self.key != ApiKey::API_VERSIONS, Ordering::Relaxed);
             Ok(body)
         })

@@ -1,7 +1,8 @@
 //! The task that fetches a client's metadata.
 //!
-//! Callers only add their topics to the next round. The task sends one request for all of them, and stores the response
-//! in the cache whether or not anybody still waits. It runs only while there is something to look up.
+//! Callers only add their topics to the next round. The task sends one request for all of them, and stores
+//! the response in the cache whether or not anybody still waits. It runs only while there is something to
+//! look up.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -123,8 +124,8 @@ impl Task {
 }
 
 impl Client {
-    /// Refreshes the nodes and these topics with a request that is sent after this call. Cancelling the call does not
-    /// cancel the refresh.
+    /// Refreshes the nodes and these topics with a request that is sent after this call. Cancelling the call
+    /// does not cancel the refresh.
     pub(super) fn look_up<'a>(&'a self, topics: &'a [&'a str], absent: Absent) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             loop {
@@ -167,8 +168,8 @@ impl Client {
         Ok(Answer { node, version, body: MetadataResponse::default() })
     }
 
-    /// Sends a request that is safe to repeat to any node, and to further ones while all are silent. Returns the first
-    /// response.
+    /// Sends a request that is safe to repeat to any node, and to further ones while all are silent. Returns
+    /// the first response.
     pub(super) async fn send_to_any<Q: Ask>(
         &self,
         request: &(impl Fn(i16) -> Q + Sync),

@@ -1,5 +1,5 @@
-//! Remembers which nodes have failed to respond, on any connection of a client. Requests for any node avoid them, and
-//! the log mentions each at a limited rate. No IO.
+//! Remembers which nodes have failed to respond, on any connection of a client. Requests for any node avoid
+//! them, and the log mentions each at a limited rate. No IO.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use crate::node::Node;
 /// The least time between two warnings about one address.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
-/// After this many refreshes without news, another node is asked. A broker that is cut off from the controller still
-/// responds, but never learns of a new leader.
+/// After this many refreshes without news, another node is asked. A broker that is cut off from the
+/// controller still responds, but never learns of a new leader.
 const MAX_FRUITLESS_REFRESHES: u8 = 3;
 
 #[derive(Debug, Default)]
@@ -51,7 +51,8 @@ impl Health {
         self.update(node, |record| record.failed_at = Some(now));
     }
 
-    /// Records whether a node had news when it was asked for the leaders that the client could not find or reach.
+    /// Records whether a node had news when it was asked for the leaders that the client could not find or
+    /// reach.
     pub(crate) fn refreshed(&self, node: &Node, has_news: bool, now: Instant) {
         self.update(node, |record| {
             record.fruitless_refreshes = if has_news { 0 } else { record.fruitless_refreshes + 1 };
@@ -67,8 +68,8 @@ impl Health {
         }
     }
 
-    /// The best of these nodes: one that has not failed and is connected, or else any that has not failed, or else the
-    /// one whose failure is the oldest.
+    /// The best of these nodes: one that has not failed and is connected, or else any that has not failed, or
+    /// else the one whose failure is the oldest.
     pub(crate) fn choose(
         &self,
         mut nodes: Vec<Arc<Node>>,

@@ -13,8 +13,8 @@ use crate::partition::TopicPartition;
 
 /// The consumers that have handed out credentials, by member id.
 ///
-/// [`GroupCredentials`] has only public fields and must keep them, and the producer often belongs to another client. So
-/// the member id is the only thing that leads from a transaction to its consumer.
+/// [`GroupCredentials`] has only public fields and must keep them, and the producer often belongs to another
+/// client. So the member id is the only thing that leads from a transaction to its consumer.
 static MEMBERS: Mutex<BTreeMap<String, Weak<Shared>>> = Mutex::new(BTreeMap::new());
 
 /// A consumer's group metadata, from [`Consumer::credentials`].
@@ -76,8 +76,8 @@ impl Consumer {
     /// # Errors
     ///
     /// Fails if the coordinator rejects the commit or does not respond in time. If a rebalance has moved the
-    /// partitions, their new owner reads the uncommitted records again. The consumer remains usable, so you can
-    /// log the error and keep polling.
+    /// partitions, their new owner reads the uncommitted records again. The consumer remains usable, so you
+    /// can log the error and keep polling.
     pub async fn commit(&mut self) -> Result<()> {
         self.start();
         let (offsets, tenure) = self.update(|state| (state.uncommitted(), state.tenure()));
@@ -87,8 +87,8 @@ impl Consumer {
     /// Returns the group metadata for [`Producer::send_offsets`](crate::Producer::send_offsets). It changes
     /// with every rebalance, so get it again for each transaction.
     ///
-    /// A consumer that has lost its partitions keeps the old member id and generation until it has a new assignment, so
-    /// its transactions are refused.
+    /// A consumer that has lost its partitions keeps the old member id and generation until it has a new
+    /// assignment, so its transactions are refused.
     pub fn credentials(&self) -> GroupCredentials {
         let Credentials { member_id, generation } = self.shared.update(|state| {
             state.is_transactional = true;

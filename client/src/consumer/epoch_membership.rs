@@ -34,7 +34,7 @@ pub(super) type Partitions = BTreeSet<(Uuid, i32)>;
 /// What the member must do now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum EpochStep {
-    /// Send a heartbeat, and call [`EpochMembership::beaten`], [`EpochMembership::refused`] or
+    /// Send a heartbeat, and call [`EpochMembership::beaten`], [`EpochMembership::rejected`] or
     /// [`EpochMembership::failed`].
     Heartbeat(HeartbeatFields),
     /// Send a heartbeat with this epoch, and call [`EpochMembership::left`].

@@ -1,8 +1,8 @@
-//! The task that fetches from one broker. It keeps the connection and the fetch session, and lives as long as its
-//! consumer.
+//! The task that fetches from one broker. It keeps the connection and the fetch session, and lives as long as
+//! its consumer.
 //!
-//! After each response it changes the state itself, which usually orders the next fetch at once. So records reach the
-//! application without a detour through another task.
+//! After each response it changes the state itself, which usually orders the next fetch at once. So records
+//! reach the application without a detour through another task.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -43,8 +43,8 @@ pub(super) struct Fetcher {
     connection: Option<(Arc<Node>, Connection)>,
     session: Session,
     rack: StrBytes,
-    /// The last partition that has returned records. A broker fills its response in the order of the request, so the
-    /// next request starts after this one (KIP-74).
+    /// The last partition that has returned records. A broker fills its response in the order of the request,
+    /// so the next request starts after this one (KIP-74).
     last_served: Option<Arc<TopicPartition>>,
     /// The latest response, in the order of the wanted partitions.
     parts: Vec<Option<PartitionData>>,

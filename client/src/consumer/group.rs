@@ -83,7 +83,8 @@ impl ConsumerChannel {
         Ok(())
     }
 
-    /// Like [`Self::report`], and then sleeps. There is no retry limit, so a member survives an outage of any length.
+    /// Like [`Self::report`], and then sleeps. There is no retry limit, so a member survives an outage of any
+    /// length.
     async fn back_off(&self, error: Error) -> Result<()> {
         self.report(error.clone())?;
         if self.warnings.is_over(tokio::time::Instant::now()) {

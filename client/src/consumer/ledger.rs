@@ -1,7 +1,7 @@
 //! Tracks which returned records are not committed yet, and which assignment they came from. No IO.
 //!
-//! Offsets are plain numbers, so the coordinator cannot tell that a member is committing a record of an earlier
-//! assignment with its new generation. Another member may have processed that record in between.
+//! Offsets are plain numbers, so the coordinator cannot tell that a member is committing a record of an
+//! earlier assignment with its new generation. Another member may have processed that record in between.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -36,7 +36,8 @@ enum Stage {
     /// The partition is being revoked, and its records can still be committed.
     Revoking,
     Ended,
-    /// The application has been refused or has sought back, so it has given the records up once it receives again.
+    /// The application has been refused or has sought back, so it has given the records up once it receives
+    /// again.
     Dismissed,
     /// The records no longer block transactions, but their offsets still cannot be committed.
     GivenUp,
@@ -49,8 +50,8 @@ impl Earlier {
 }
 
 impl Ledger {
-    /// Records the committed offset that a new assignment has found. Returns the offset of a rewind that has waited for
-    /// it.
+    /// Records the committed offset that a new assignment has found. Returns the offset of a rewind that has
+    /// waited for it.
     pub(super) fn found(&mut self, partition: &TopicPartition, committed: Option<i64>) -> Option<i64> {
         if let Some(committed) = committed {
             self.starts.insert(partition.clone(), committed);
@@ -129,14 +130,16 @@ impl Ledger {
 
     /// Returns a partition because of which a transaction with these offsets must be refused.
     ///
-    /// The offsets do not show all that a transaction contains, so any record that has not been given up is a reason.
+    /// The offsets do not show all that a transaction contains, so any record that has not been given up is a
+    /// reason.
     pub(super) fn reject(
         &mut self,
         offsets: &BTreeMap<TopicPartition, i64>,
         position: impl Fn(&TopicPartition) -> Option<i64>,
     ) -> Option<TopicPartition> {
         let is_reason = |(partition, earlier): &(&TopicPartition, &Earlier)| {
-            // An application that commits its positions repeats an offset until the partition has new records.
+            // An application that commits its positions repeats an offset until the partition has new
+            // records.
             let is_excused = |next| earlier.acknowledged == Some(next) && position(partition) == Some(next);
             let is_void = |next: &i64| self.is_outdated(partition, *next) && !is_excused(*next);
             earlier.blocks_transactions() || offsets.get(partition).is_some_and(is_void)
@@ -152,8 +155,9 @@ impl Ledger {
         Some(reason)
     }
 
-    /// Where a transactional application's seek to `offset` must go. A seek to a record of an ended assignment does not
-    /// go behind what the group has committed since. `None` if that is not known yet: see [`Ledger::found`].
+    /// Where a transactional application's seek to `offset` must go. A seek to a record of an ended
+    /// assignment does not go behind what the group has committed since. `None` if that is not known yet: see
+    /// [`Ledger::found`].
     pub(super) fn rewind(
         &mut self,
         partition: &TopicPartition,

@@ -260,8 +260,8 @@ impl Membership {
         }
     }
 
-    /// Handles a JoinGroup response. `members` is empty unless this member is the leader. Returns the errors that
-    /// rejoining does not resolve.
+    /// Handles a JoinGroup response. `members` is empty unless this member is the leader. Returns the errors
+    /// that rejoining does not resolve.
     pub(super) fn joined(
         &mut self,
         code: ErrorCode,

@@ -309,7 +309,8 @@ impl Positions {
                 }
                 FetchState::Find(at) => requests.list_offsets.push((requested, at)),
                 FetchState::At { mut position, mut fetch_from, topic: known } => {
-                    // A new position needs the current topic id. Any other goes on while the metadata is refreshed.
+                    // A new position needs the current topic id. Any other goes on while the metadata is
+                    // refreshed.
                     let leader = leader(tracked);
                     if leader.as_ref().is_none_or(|leader| leader.is_stale) {
                         requests.lost.insert(tracked.name.topic.clone());
@@ -428,9 +429,9 @@ impl Positions {
         }
     }
 
-    /// Clears the preferred read replica after the fetch `requested` has failed, so that the next fetch goes to
-    /// the leader. Returns true if the caller can ignore the failure, because the fetch is stale or went to
-    /// that replica.
+    /// Clears the preferred read replica after the fetch `requested` has failed, so that the next fetch goes
+    /// to the leader. Returns true if the caller can ignore the failure, because the fetch is stale or went
+    /// to that replica.
     pub(super) fn return_to_leader(&mut self, requested: &RequestedPartition) -> bool {
         let Some(tracked) = self.current(requested) else { return true };
         let had_one = tracked.preferred_replica.take().is_some();

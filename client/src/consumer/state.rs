@@ -1,9 +1,10 @@
 //! All that a consumer knows: its assignment, positions, buffered records and commits. No IO.
 //!
-//! The application, the consumer's task and the fetchers change it under one lock, and it responds with [`Effect`]s.
+//! The application, the consumer's task and the fetchers change it under one lock, and it responds with
+//! [`Effect`]s.
 //!
-//! Invariant: whatever takes partitions or buffered records away happens in [`State::between_records`]. Only there is it
-//! known that the application has processed the records that it has received.
+//! Invariant: whatever takes partitions or buffered records away happens in [`State::between_records`]. Only
+//! there is it known that the application has processed the records that it has received.
 
 mod commits;
 mod rebalances;
@@ -79,7 +80,8 @@ pub(super) struct State {
     to_create: BTreeSet<String>,
     /// Where the leader's log ends before a fetch offset: the offset and its epoch.
     truncations: Vec<(RequestedPartition, i64, i32)>,
-    /// Errors for the application. One about a position is dropped if the application has moved that position.
+    /// Errors for the application. One about a position is dropped if the application has moved that
+    /// position.
     failures: VecDeque<(Option<RequestedPartition>, Error)>,
     /// A panic of the listener, for the application to resume.
     panic: Option<Box<dyn Any + Send>>,
@@ -184,8 +186,8 @@ impl State {
         }
     }
 
-    /// Called when the application asks for a record, and so has processed all earlier ones. Applies what has waited for
-    /// that, and returns the next error or chunk.
+    /// Called when the application asks for a record, and so has processed all earlier ones. Applies what has
+    /// waited for that, and returns the next error or chunk.
     pub(super) fn between_records(&mut self) -> Result<Option<Buffered>> {
         self.resume_panic();
         self.ledger.receives();

@@ -1,5 +1,5 @@
-//! The consumer's task. It keeps the membership, sends the commits, looks up positions, and runs the timers, however
-//! fast or slowly the application receives.
+//! The consumer's task. It keeps the membership, sends the commits, looks up positions, and runs the timers,
+//! however fast or slowly the application receives.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -137,8 +137,8 @@ async fn look_up(shared: &Shared, job: Job) {
     }
 }
 
-/// Sends the commits in their order. One that nobody waits for gives way to the next, because its retry would move the
-/// group back to older offsets. A request that it has already sent stays ahead on the connection.
+/// Sends the commits in their order. One that nobody waits for gives way to the next, because its retry would
+/// move the group back to older offsets. A request that it has already sent stays ahead on the connection.
 async fn run_commits(shared: &Shared, mut commits: mpsc::UnboundedReceiver<Commit>) {
     let mut next = commits.recv().await;
     while let Some(mut commit) = next {
@@ -167,7 +167,8 @@ async fn run_commits(shared: &Shared, mut commits: mpsc::UnboundedReceiver<Commi
     }
 }
 
-/// During a rebalance, retries with the latest generation or member epoch for as long as the assignment lasts.
+/// During a rebalance, retries with the latest generation or member epoch for as long as the assignment
+/// lasts.
 async fn send_commit(shared: &Shared, commit: &Commit) -> Result<()> {
     let (config, start) = (shared.client.config(), Instant::now());
     loop {

@@ -181,8 +181,8 @@ impl Accumulator {
         self.topics.keys()
     }
 
-    /// Puts the topic's waiting records up to the turn `last` into batches. Returns whether to wake the sender, and
-    /// whether the last of them was taken.
+    /// Puts the topic's waiting records up to the turn `last` into batches. Returns whether to wake the
+    /// sender, and whether the last of them was taken.
     pub(super) fn append_waiting(
         &mut self,
         topic: &str,

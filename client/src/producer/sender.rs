@@ -366,7 +366,8 @@ impl Sender {
         }
     }
 
-    /// Fails a request that could not be sent. That is an event like a response, so that a new plan follows it.
+    /// Fails a request that could not be sent. That is an event like a response, so that a new plan follows
+    /// it.
     fn fail(&mut self, node: i32, batches: Vec<Taken>, error: ClientError) {
         let error = Error::connection(&self.node(node), error);
         self.events.push(Box::pin(std::future::ready(Event::Response(node, batches, Err(error)))));

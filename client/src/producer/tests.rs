@@ -1,4 +1,5 @@
-//! The rules of the producer against a model of brokers that lose requests, lose responses, refuse, and forget.
+//! The rules of the producer against a model of brokers that lose requests, lose responses, refuse, and
+//! forget.
 
 use std::collections::{HashSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -223,8 +224,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..120)
 }
 
-/// Runs the steps, and then until everything has a result. Returns the records that were acknowledged with their
-/// partition and offset.
+/// Runs the steps, and then until everything has a result. Returns the records that were acknowledged with
+/// their partition and offset.
 fn run(world: &mut World, steps: Vec<Step>) -> Vec<(u64, usize, i64)> {
     let mut deliveries = Vec::new();
     let mut next = 0;
@@ -256,7 +257,8 @@ fn run(world: &mut World, steps: Vec<Step>) -> Vec<(u64, usize, i64)> {
         .collect()
 }
 
-/// The halves of later batches must not push a batch without a response out of the five that the broker remembers.
+/// The halves of later batches must not push a batch without a response out of the five that the broker
+/// remembers.
 #[test]
 fn batch_is_written_once_even_if_its_retry_is_also_lost() {
     use Fate::{Fine, Invalid, Lost, Unanswered};

@@ -275,8 +275,8 @@ impl Producer {
     /// Returns [`Error::Transaction`] if no transaction is open. Also fails if a coordinator does not respond
     /// in time or rejects the offsets, for example after a rebalance. The transaction must then be aborted.
     ///
-    /// Returns [`Error::NotAssigned`] if the consumer has given up a partition since it returned uncommitted records from
-    /// it, even if it has that partition again. Another member may have processed those records.
+    /// Returns [`Error::NotAssigned`] if the consumer has given up a partition since it returned uncommitted
+    /// records from it, even if it has that partition again. Another member may have processed those records.
     pub async fn send_offsets<P: Into<TopicPartition>>(
         &self,
         offsets: impl IntoIterator<Item = (P, i64)>,

@@ -117,7 +117,8 @@ mod tests {
     /// The first and the last offset, and the kinds of acknowledgement.
     type Acknowledged = (i64, i64, Vec<i8>);
 
-    /// Reads batches of one record each. Returns the offsets that the caller gets, the errors, and the acknowledgements.
+    /// Reads batches of one record each. Returns the offsets that the caller gets, the errors, and the
+    /// acknowledgements.
     fn outcome(offsets: &[i64], damaged: i64, last_offset: i64) -> (Vec<i64>, usize, Vec<Acknowledged>) {
         let bytes = offsets.iter().flat_map(|offset| {
             let mut batch = BatchBuilder::new(*offset);

@@ -1,5 +1,5 @@
-//! DescribeAcls (key 29) on the controller listener (KIP-919). [`crate::decide`] has the rules for CreateAcls and
-//! DeleteAcls.
+//! DescribeAcls (key 29) on the controller listener (KIP-919). [`crate::decide`] has the rules for CreateAcls
+//! and DeleteAcls.
 
 use bytes::Bytes;
 use metadata::acls;

@@ -1,11 +1,11 @@
 //! ApiVersions (key 18), versions 0-5, on the controller listener.
 //!
 //! - A request of an unsupported version gets UNSUPPORTED_VERSION in the format of version 0.
-//! - v3: adds the client's software name and version (KIP-511), and the features (KIP-584). A malformed name or version
-//!   gets INVALID_REQUEST.
+//! - v3: adds the client's software name and version (KIP-511), and the features (KIP-584). A malformed name
+//!   or version gets INVALID_REQUEST.
 //! - v4: features with a minimum of 0 are included (KIP-1022).
-//! - v5: the request has the cluster id and the node id that the client expects (KIP-1242). A controller does not check
-//!   them.
+//! - v5: the request has the cluster id and the node id that the client expects (KIP-1242). A controller does
+//!   not check them.
 
 use bytes::{Bytes, BytesMut};
 use protocol::ErrorCode;
@@ -38,7 +38,8 @@ pub(super) fn handle(
         let finalized: Vec<_> = finalized.map(|(name, level)| FinalizedFeature { name, level }).collect();
         let finalized_epoch = image.provenance.last_offset;
         let features = FeatureLevels { supported: &FEATURES, finalized: &finalized, finalized_epoch };
-        // Also advertise the two SASL APIs. They are not in the API table, because the listener handles them itself.
+        // Also advertise the two SASL APIs. They are not in the API table, because the listener handles them
+        // itself.
         let has = |key| is_served(key) || [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE].contains(&key);
         put_api_versions(Listener::Controller, version, correlation_id, has, &features, &mut out);
     }

@@ -1,4 +1,5 @@
-//! Authorizes each resource of a request. Unauthorized ones are removed from the request, and get an error in the response.
+//! Authorizes each resource of a request. Unauthorized ones are removed from the request, and get an error in
+//! the response.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;
@@ -38,7 +39,8 @@ pub(crate) struct Check<'a> {
 /// Whether the sender may perform `operation` on the cluster.
 ///
 /// A denied ClusterAction is also logged, with the sender's principal. Only the cluster's own nodes need that
-/// permission, so a denial is probably a configuration error, and the error response does not name the principal.
+/// permission, so a denial is probably a configuration error, and the error response does not name the
+/// principal.
 pub(super) fn may_with_cluster(access: &Access, operation: Operation) -> bool {
     static WARNED: LazyLock<LogPause> = LazyLock::new(LogPause::default);
     let may = access.may(operation, Resource::CLUSTER);
@@ -56,8 +58,8 @@ pub(super) fn may_with_cluster(access: &Access, operation: Operation) -> bool {
     may
 }
 
-/// Requires the Create permission on the cluster or on the topic. The response includes a new topic's configuration
-/// only if the sender also has the DescribeConfigs permission on that topic.
+/// Requires the Create permission on the cluster or on the topic. The response includes a new topic's
+/// configuration only if the sender also has the DescribeConfigs permission on that topic.
 pub(super) fn create_topics(
     check: &Check<'_>,
     request: &mut CreateTopicsRequest,
@@ -90,9 +92,9 @@ pub(super) fn create_topics(
     })
 }
 
-/// Requires the Delete permission on the topic. Delete on the cluster is enough too if `cluster_right_deletes_topics`
-/// is set. If the sender lacks the Describe permission on a topic, the response does not reveal whether that topic
-/// exists.
+/// Requires the Delete permission on the topic. Delete on the cluster is enough too if
+/// `cluster_right_deletes_topics` is set. If the sender lacks the Describe permission on a topic, the
+/// response does not reveal whether that topic exists.
 pub(super) fn delete_topics(
     check: &Check<'_>,
     request: &mut DeleteTopicsRequest,
@@ -139,8 +141,8 @@ pub(super) fn delete_topics(
         let (is_described, is_allowed) = match (&topic.name, found) {
             (Some(name), _) => rights(name),
             (None, Some(found)) => rights(&found.name),
-            // No topic has this id, so there is nothing to hide. Keep the entry, and let the controller report the
-            // unknown id.
+            // No topic has this id, so there is nothing to hide. Keep the entry, and let the controller
+            // report the unknown id.
             (None, None) => (true, true),
         };
         if !(is_described && is_allowed) {

@@ -1,8 +1,9 @@
-//! ControlledShutdown: in ZooKeeper mode, a broker asks the controller to move its leaderships before it stops.
+//! ControlledShutdown: in ZooKeeper mode, a broker asks the controller to move its leaderships before it
+//! stops.
 //!
-//! The request is translated into a KRaft heartbeat with `WantShutDown`, and the response is sent as soon as the broker
-//! may stop. If that takes longer than [`PROPAGATION_TIMEOUT`], the response lists the partitions that the broker still
-//! leads.
+//! The request is translated into a KRaft heartbeat with `WantShutDown`, and the response is sent as soon as
+//! the broker may stop. If that takes longer than [`PROPAGATION_TIMEOUT`], the response lists the partitions
+//! that the broker still leads.
 
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
 /// The longest time that the response waits for the other brokers to learn the new leaders.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often the translated heartbeat is repeated. Polling is needed because the result depends on the progress and
-/// liveness of all other brokers.
+/// How often the translated heartbeat is repeated. Polling is needed because the result depends on the
+/// progress and liveness of all other brokers.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(super) async fn handle(
@@ -43,8 +44,8 @@ pub(super) async fn handle(
         let heartbeat = BrokerHeartbeatRequest::default()
             .with_broker_id(BrokerId(broker))
             .with_broker_epoch(epoch)
-            // Claim the highest possible metadata offset, so that the controller never waits for this stopping broker
-            // to catch up.
+            // Claim the highest possible metadata offset, so that the controller never waits for this
+            // stopping broker to catch up.
             .with_current_metadata_offset(i64::MAX)
             .with_want_shut_down(true);
         let decided = controller.decide(0, heartbeat.into()).await;

@@ -1,8 +1,9 @@
-//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41).
+//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to
+//! 41).
 //!
-//! [`crate::decide`] has the rules for creating, renewing and expiring tokens, and [`metadata::tokens`] describes them.
-//! This module authorizes the requests. It also attaches the sender's principal and the wall-clock time, which the
-//! decisions need.
+//! [`crate::decide`] has the rules for creating, renewing and expiring tokens, and [`metadata::tokens`]
+//! describes them. This module authorizes the requests. It also attaches the sender's principal and the
+//! wall-clock time, which the decisions need.
 
 use bytes::Bytes;
 use metadata::authorizer::Access;

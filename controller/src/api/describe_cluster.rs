@@ -1,4 +1,5 @@
-//! DescribeCluster (key 60), versions 0-2, on the controller listener. The response lists the controllers (KIP-919).
+//! DescribeCluster (key 60), versions 0-2, on the controller listener. The response lists the controllers
+//! (KIP-919).
 //!
 //! - v1: endpoint type. A controller accepts only the type "controllers", and answers
 //!   MISMATCHED_ENDPOINT_TYPE otherwise.
@@ -29,8 +30,8 @@ pub(super) fn handle(
     let version = image.features.finalized_metadata_version;
 
     let error = match request.endpoint_type {
-        // At this metadata version, controllers cannot register, so the list would be empty. Return an error instead,
-        // because an empty list makes the client retry until its timeout.
+        // At this metadata version, controllers cannot register, so the list would be empty. Return an error
+        // instead, because an empty list makes the client retry until its timeout.
         CONTROLLERS if version.is_some_and(|version| !version.is_controller_registration_supported()) => {
             let message = "Clients can connect to controllers only with metadata.version 3.7-IV0 or later.";
             Some(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message))

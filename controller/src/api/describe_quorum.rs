@@ -45,7 +45,8 @@ pub(super) async fn handle(
                 .with_leader_epoch(leader.epoch)
         }
         Some(mut quorum) => {
-            // Clients measure the other replicas against these times, and Raft's clock stands still while it is idle.
+            // Clients measure the other replicas against these times, and Raft's clock stands still while it
+            // is idle.
             let now_ms = net::monotonic_ms();
             for leader in quorum.voters.iter_mut().filter(|voter| voter.key.id == quorum.leader_id) {
                 (leader.last_fetch_timestamp_ms, leader.last_caught_up_timestamp_ms) = (now_ms, now_ms);
@@ -96,7 +97,8 @@ fn replica_state(version: i16, replica: &ReplicaDescription, clock_step_ms: i64)
         .with_replica_id(BrokerId(replica.key.id))
         .with_log_end_offset(replica.log_end_offset);
     if version >= 1 {
-        // Raft's clock does not follow steps of the system clock, with which clients compare these times. -1 means unknown.
+        // Raft's clock does not follow steps of the system clock, with which clients compare these times. -1
+        // means unknown.
         let shown = |at_ms: i64| if at_ms < 0 { at_ms } else { at_ms + clock_step_ms };
         state.last_fetch_timestamp = shown(replica.last_fetch_timestamp_ms);
         state.last_caught_up_timestamp = shown(replica.last_caught_up_timestamp_ms);

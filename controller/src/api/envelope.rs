@@ -1,11 +1,12 @@
 //! Envelope (key 58), version 0: a request that a broker forwards for a client (KIP-590).
 //!
 //! - The sender needs ClusterAction. The inner request is authorized with the client's principal and address.
-//! - The inner request is handled as if the client had sent it directly. The inner response, including its header, is
-//!   returned in the data field of the Envelope response.
-//! - If the inner request fails with NOT_CONTROLLER, the Envelope response has that error and no data. This makes the
-//!   broker look for the active controller and retry.
-//! - An inner request that cannot be read gets UNSUPPORTED_VERSION. The broker then closes the client's connection.
+//! - The inner request is handled as if the client had sent it directly. The inner response, including its
+//!   header, is returned in the data field of the Envelope response.
+//! - If the inner request fails with NOT_CONTROLLER, the Envelope response has that error and no data. This
+//!   makes the broker look for the active controller and retry.
+//! - An inner request that cannot be read gets UNSUPPORTED_VERSION. The broker then closes the client's
+//!   connection.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,8 +31,8 @@ pub(super) async fn handle(
     let reject = |code: ErrorCode| encode(header, &EnvelopeResponse::default().with_error_code(code.code()));
 
     let shared = controller.shared();
-    // Respond with NOT_CONTROLLER unless this node is the leader and has loaded its ACLs. Without the ACLs, the client
-    // would be denied, whereas NOT_CONTROLLER makes the broker retry.
+    // Respond with NOT_CONTROLLER unless this node is the leader and has loaded its ACLs. Without the ACLs,
+    // the client would be denied, whereas NOT_CONTROLLER makes the broker retry.
     let lacks_acls = shared.authorizer.is_some() && !shared.publisher.is_caught_up();
     if lacks_acls || shared.leader.borrow().leader_id != Some(shared.node_id) {
         return reject(ErrorCode::NOT_CONTROLLER);

@@ -1,13 +1,13 @@
 //! Fetch (key 1), versions 13-18, of the metadata log: how followers and observers replicate (KIP-595).
 //!
-//! - Only partition 0 of `__cluster_metadata` exists here, and requests name it by topic id. Versions up to 12 have no
-//!   topic id, so they are not served.
-//! - `PartitionMaxBytes` and `MinBytes` are ignored. The partition's response names the current leader, even if it has
-//!   an error.
-//! - v15: the replica id moves into the `ReplicaState` field. v17: adds the directory id and the leader's endpoint
-//!   (KIP-853).
-//! - v18: adds the replica's high watermark. If the leader's high watermark is higher, the leader responds without
-//!   waiting for new records (KIP-1166).
+//! - Only partition 0 of `__cluster_metadata` exists here, and requests name it by topic id. Versions up to
+//!   12 have no topic id, so they are not served.
+//! - `PartitionMaxBytes` and `MinBytes` are ignored. The partition's response names the current leader, even
+//!   if it has an error.
+//! - v15: the replica id moves into the `ReplicaState` field. v17: adds the directory id and the leader's
+//!   endpoint (KIP-853).
+//! - v18: adds the replica's high watermark. If the leader's high watermark is higher, the leader responds
+//!   without waiting for new records (KIP-1166).
 
 use bytes::Bytes;
 use metadata::directory::METADATA_TOPIC_ID;
@@ -103,8 +103,8 @@ fn partition_data(fetched: &message::FetchResponse) -> PartitionData {
     data
 }
 
-/// Converts a request from the local Raft node to its wire format, for version 13 or later. Fields that Apache Kafka
-/// leaves at zero are zero here too.
+/// Converts a request from the local Raft node to its wire format, for version 13 or later. Fields that
+/// Apache Kafka leaves at zero are zero here too.
 pub(crate) fn request(version: i16, raft_request: &message::FetchRequest) -> FetchRequest {
     let mut partition = FetchPartition::default()
         .with_partition(0)

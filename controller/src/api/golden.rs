@@ -1,5 +1,5 @@
-//! Tests with recorded frames of Apache Kafka 4.1.2 and 3.9.2, from static and dynamic quorums. Each frame is decoded
-//! and encoded again, and must give the same bytes. The responses of other nodes must pass the guard.
+//! Tests with recorded frames of Apache Kafka 4.1.2 and 3.9.2, from static and dynamic quorums. Each frame is
+//! decoded and encoded again, and must give the same bytes. The responses of other nodes must pass the guard.
 
 use bytes::{Bytes, BytesMut};
 use protocol::messages::{

@@ -1,5 +1,5 @@
-//! IncrementalAlterConfigs for this controller's loggers. Log levels are not stored, so the controller need not be
-//! active.
+//! IncrementalAlterConfigs for this controller's loggers. Log levels are not stored, so the controller need
+//! not be active.
 
 use metadata::authorizer::Access;
 use metadata::config::alter::ResourceType;
@@ -8,8 +8,8 @@ use protocol::messages::incremental_alter_configs_response::AlterConfigsResource
 use protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use protocol::{ErrorCode, StrBytes};
 
-/// Changes the log levels if the request has only logger resources, and returns `None` for any other request. Clients
-/// send logger changes in a separate request, directly to the node whose loggers they change.
+/// Changes the log levels if the request has only logger resources, and returns `None` for any other request.
+/// Clients send logger changes in a separate request, directly to the node whose loggers they change.
 pub(super) fn alter(
     node_id: i32,
     access: &Access,

@@ -1,6 +1,7 @@
-//! The common code of BeginQuorumEpoch and EndQuorumEpoch: their responses, and how a node handles the requests.
+//! The common code of BeginQuorumEpoch and EndQuorumEpoch: their responses, and how a node handles the
+//! requests.
 
-/// Defines `answer`, `response` and `read_response` for the API `$api`, whose response type is `$response`.
+/// Defines `handle`, `response` and `read_response` for the API `$api`, whose response type is `$response`.
 ///
 /// The module that uses the macro must have `read_request`, and must import `PartitionData`, `TopicData` and
 /// `NodeEndpoint` of the response.

@@ -1,5 +1,5 @@
-//! Helpers for the wire formats of the Raft APIs. Most of these APIs name a single partition, the metadata log, and
-//! report the current leader in their responses.
+//! Helpers for the wire formats of the Raft APIs. Most of these APIs name a single partition, the metadata
+//! log, and report the current leader in their responses.
 
 use protocol::messages::{BrokerId, TopicName};
 use protocol::{ErrorCode, StrBytes};
@@ -26,8 +26,8 @@ pub(super) fn leader_id(leader: &CurrentLeader) -> BrokerId {
     BrokerId(leader.id.unwrap_or(-1))
 }
 
-/// Extracts the only partition of a request or response. Evaluates to `None` unless the message names partition 0 of
-/// the metadata topic and nothing else.
+/// Extracts the only partition of a request or response. Evaluates to `None` unless the message names
+/// partition 0 of the metadata topic and nothing else.
 macro_rules! only_partition {
     ($request:expr, $name:ident, $index:ident) => {
         match $request.topics.as_slice() {
@@ -42,8 +42,8 @@ macro_rules! only_partition {
     };
 }
 
-/// Builds the `NodeEndpoints` list of a response, with the leader's endpoint as a `$type`. The list is empty if the
-/// leader or its endpoint is unknown, or if `$version` is below `$least`.
+/// Builds the `NodeEndpoints` list of a response, with the leader's endpoint as a `$type`. The list is empty
+/// if the leader or its endpoint is unknown, or if `$version` is below `$least`.
 macro_rules! node_endpoints {
     ($type:ty, $leader:expr, $least:expr, $version:expr) => {{
         let leader: &raft::message::CurrentLeader = $leader;
@@ -58,8 +58,8 @@ macro_rules! node_endpoints {
     }};
 }
 
-/// Extracts the current leader from a response. The leader's endpoint is taken to be for `$listener`, the listener that
-/// the request was sent to.
+/// Extracts the current leader from a response. The leader's endpoint is taken to be for `$listener`, the
+/// listener that the request was sent to.
 macro_rules! current_leader {
     ($listener:expr, $id:expr, $epoch:expr, $endpoints:expr) => {{
         let id = Some($id.0).filter(|id| *id >= 0);

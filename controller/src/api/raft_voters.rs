@@ -1,9 +1,10 @@
-//! AddRaftVoter (key 80), RemoveRaftVoter (key 81) and UpdateRaftVoter (key 82), which change the voters of the quorum
-//! (KIP-853).
+//! AddRaftVoter (key 80), RemoveRaftVoter (key 81) and UpdateRaftVoter (key 82), which change the voters of
+//! the quorum (KIP-853).
 //!
-//! - With AddRaftVoter version 1, a controller that adds itself can get the response before the change is committed
-//!   (KIP-1186).
-//! - As in Apache Kafka, a successful response to AddRaftVoter or RemoveRaftVoter has the error message `NONE`.
+//! - With AddRaftVoter version 1, a controller that adds itself can get the response before the change is
+//!   committed (KIP-1186).
+//! - As in Apache Kafka, a successful response to AddRaftVoter or RemoveRaftVoter has the error message
+//!   `NONE`.
 
 use bytes::Bytes;
 use protocol::messages::update_raft_voter_request::{KRaftVersionFeature, Listener};

@@ -69,8 +69,8 @@ pub(super) fn response(version: i16, vote: &message::VoteResponse) -> VoteRespon
     ))
 }
 
-/// Converts a request from the local Raft node to its wire format. Fields that `version` lacks are dropped, so the
-/// caller must choose a version that has all the fields that the request needs.
+/// Converts a request from the local Raft node to its wire format. Fields that `version` lacks are dropped,
+/// so the caller must choose a version that has all the fields that the request needs.
 pub(crate) fn request(version: i16, vote: &message::VoteRequest) -> VoteRequest {
     let mut partition = AskedPartition::default()
         .with_replica_epoch(vote.epoch)

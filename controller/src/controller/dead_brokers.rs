@@ -17,8 +17,8 @@ pub(super) fn grace_ms(leniency: &Leniency) -> i64 {
 }
 
 impl<S: MetadataStore> Controller<S> {
-    /// Renews the session of every broker with an open connection, as if it had sent a heartbeat. This happens only
-    /// while the cluster is configured to tolerate slow nodes instead of fencing them.
+    /// Renews the session of every broker with an open connection, as if it had sent a heartbeat. This
+    /// happens only while the cluster is configured to tolerate slow nodes instead of fencing them.
     pub(super) fn renew_connected_sessions(&mut self) {
         let Some(until_ms) = self.setup.leniency.silence_excused_until(net::monotonic_ms()) else { return };
         let own_id = self.setup.rules.node_id;
@@ -40,9 +40,9 @@ impl<S: MetadataStore> Controller<S> {
         self.learner.follow(others.map(|broker| BrokerProcess::of(broker)).collect(), &self.setup.addresses);
     }
 
-    /// Probes the brokers that `is_selected` accepts, to find out whether their process has ended. Fenced brokers and
-    /// brokers with a connection to this controller are skipped. So is this node's own broker, because it runs in the
-    /// same process as the controller.
+    /// Probes the brokers that `is_selected` accepts, to find out whether their process has ended. Fenced
+    /// brokers and brokers with a connection to this controller are skipped. So is this node's own broker,
+    /// because it runs in the same process as the controller.
     pub(super) fn start_probe(&mut self, is_selected: impl Fn(i32) -> bool) {
         let Some(active) = &mut self.active else { return };
 
@@ -60,7 +60,8 @@ impl<S: MetadataStore> Controller<S> {
     pub(super) fn on_probe_result(&mut self, probe: Probe) -> Result<(), String> {
         let Probe { broker, epoch, has_ended, is_stale } = probe;
 
-        // Another probe was requested while this one was running, so the broker may have died or restarted since.
+        // Another probe was requested while this one was running, so the broker may have died or restarted
+        // since.
         if is_stale {
             self.start_probe(|id| id == broker);
         }
@@ -80,9 +81,9 @@ impl<S: MetadataStore> Controller<S> {
 
     /// Speeds up the registration of a broker that has restarted.
     ///
-    /// The registration is rejected while the broker's previous process is unfenced and has a session. If the new
-    /// process has taken its place, that session is shortened, so that the new one does not have to wait for the full
-    /// session timeout.
+    /// The registration is rejected while the broker's previous process is unfenced and has a session. If the
+    /// new process has taken its place, that session is shortened, so that the new one does not have to wait
+    /// for the full session timeout.
     pub(super) fn check_previous_process(&mut self, request: &Request) -> Result<(), String> {
         let (Request::BrokerRegistration(request), Some(active)) = (request, &self.active) else {
             return Ok(());
@@ -96,8 +97,8 @@ impl<S: MetadataStore> Controller<S> {
     }
 }
 
-/// Whether another process registers with a log directory or the listeners of `previous`. Only one process at a time
-/// can have those, whereas the same id may be a mistake in another node's configuration.
+/// Whether another process registers with a log directory or the listeners of `previous`. Only one process at
+/// a time can have those, whereas the same id may be a mistake in another node's configuration.
 fn is_restart(previous: &BrokerRegistration, request: &BrokerRegistrationRequest) -> bool {
     let old_addresses = previous.listeners.iter().map(|listener| (&*listener.host, listener.port));
     let new_addresses = request.listeners.iter().map(|listener| (&*listener.host, listener.port));

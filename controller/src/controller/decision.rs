@@ -1,5 +1,6 @@
-//! How the controller's loop handles one event. It computes a decision from the latest image (the "tip", which includes
-//! uncommitted records). It then appends the decision's records, replays them on that image, and queues the response.
+//! How the controller's loop handles one event. It computes a decision from the latest image (the "tip",
+//! which includes uncommitted records). It then appends the decision's records, replays them on that image,
+//! and queues the response.
 
 use std::time::Instant;
 
@@ -17,16 +18,16 @@ use crate::liveness::LivenessUpdate;
 use crate::store::{AppendError, MAX_RECORDS_PER_BATCH, MetadataStore, UpgradeError};
 
 impl<S: MetadataStore> Controller<S> {
-    /// Computes the decision for `event`, appends its records to the store, and replays them on the latest image. The
-    /// response is sent to `reply` once the records are committed.
+    /// Computes the decision for `event`, appends its records to the store, and replays them on the latest
+    /// image. The response is sent to `reply` once the records are committed.
     pub(super) fn decide(
         &mut self,
         event: &Event,
         reply: Option<oneshot::Sender<DecidedResponse>>,
     ) -> Result<(), String> {
         loop {
-            // Compute the decision from the latest metadata image. First advance that image past any control records,
-            // so that it ends at the log end offset.
+            // Compute the decision from the latest metadata image. First advance that image past any control
+            // records, so that it ends at the log end offset.
             self.skip_control_records();
             let now_ms = net::monotonic_ms();
             let Some(active) = &self.active else { return Ok(()) };
@@ -40,7 +41,8 @@ impl<S: MetadataStore> Controller<S> {
             };
             let mut decision = decide(view, &mut self.setup.entropy, event);
 
-            // The Raft layer stores `kraft.version`, so it is upgraded separately, before the records are appended.
+            // The Raft layer stores `kraft.version`, so it is upgraded separately, before the records are
+            // appended.
             if let Some((level, validate_only)) = decision.kraft_version
                 && let Err(error) = self.upgrade_kraft_version(level, validate_only)
             {
@@ -53,9 +55,9 @@ impl<S: MetadataStore> Controller<S> {
             let batches = split(std::mem::take(&mut decision.records), decision.atomic);
             match self.append(&batches) {
                 Ok(()) => return self.apply_decision(event, decision, &batches, reply),
-                // The store has written control records since the decision was computed, so the decision's records
-                // would get different offsets. Compute the decision again, because a record may contain its own offset,
-                // as a broker registration does.
+                // The store has written control records since the decision was computed, so the decision's
+                // records would get different offsets. Compute the decision again, because a record may
+                // contain its own offset, as a broker registration does.
                 Err(AppendError::Overtaken) if decision.kraft_version.is_none() => {}
                 Err(error) => {
                     reject_unwritten(event, error, reply);
@@ -101,8 +103,8 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Applies a decision whose records have been appended. Updates the latest image and the broker sessions, and
-    /// queues the response.
+    /// Applies a decision whose records have been appended. Updates the latest image and the broker sessions,
+    /// and queues the response.
     fn apply_decision(
         &mut self,
         event: &Event,
@@ -135,15 +137,15 @@ impl<S: MetadataStore> Controller<S> {
             active.liveness.retain(active.tip.image());
             active.idle_at = self.setup.periods.idle_ms.map(|period| now_ms + period);
             if rest.is_some() {
-                // The change affects too many partitions to be written at once. Remember the last partition that was
-                // changed, so that the next step resumes after it.
+                // The change affects too many partitions to be written at once. Remember the last partition
+                // that was changed, so that the next step resumes after it.
                 active.resume_at = last_changed(batches);
             }
             log_decision(event, batches.iter().flatten(), first_offset);
         }
 
-        // If the change has more partitions to process, queue its follow-up event. Queue the response channel along
-        // with that event, unless the response has already been produced.
+        // If the change has more partitions to process, queue its follow-up event. Queue the response channel
+        // along with that event, unless the response has already been produced.
         let outgoing = match (rest, response) {
             (None, response) => reply.zip(response),
             (Some(rest), Some(response)) => {
@@ -156,8 +158,8 @@ impl<S: MetadataStore> Controller<S> {
             }
         };
 
-        // Queue the records and the response until they are committed. Even a response without records of its own must
-        // wait, because it may be based on earlier records that are not committed yet.
+        // Queue the records and the response until they are committed. Even a response without records of its
+        // own must wait, because it may be based on earlier records that are not committed yet.
         if wrote || outgoing.is_some() {
             debug_assert!(
                 active.pending.back().is_none_or(|previous| previous.last_offset <= last_offset),

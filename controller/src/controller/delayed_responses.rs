@@ -1,19 +1,20 @@
 //! Delays the response to a topic change until every live broker has the new metadata.
 //!
-//! A client that has created a topic may ask any broker for it next. A broker reports its metadata high watermark in
-//! Fetch requests, and its applied offset in heartbeats. minikafka brokers send a heartbeat right after applying a
-//! topic change.
+//! A client that has created a topic may ask any broker for it next. A broker reports its metadata high
+//! watermark in Fetch requests, and its applied offset in heartbeats. minikafka brokers send a heartbeat
+//! right after applying a topic change.
 //!
 //! Every wait is bounded:
 //!
 //! - If a broker does not fetch the records, because it is dead or partitioned, the response waits for
 //!   [`FETCH_TIMEOUT_MS`].
-//! - If a broker has fetched the records but not applied them, for example because its disk is slow, the response waits
-//!   for [`APPLY_TIMEOUT_MS`]. The broker is then marked as late. Later responses wait for a late broker to fetch the
-//!   records, but not to apply them.
+//! - If a broker has fetched the records but not applied them, for example because its disk is slow, the
+//!   response waits for [`APPLY_TIMEOUT_MS`]. The broker is then marked as late. Later responses wait for a
+//!   late broker to fetch the records, but not to apply them.
 //!
-//! Apache Kafka brokers usually end up marked as late, because they send a heartbeat only every two seconds. In
-//! ZooKeeper mode, all brokers report their progress promptly, so the mark is cleared when a broker catches up.
+//! Apache Kafka brokers usually end up marked as late, because they send a heartbeat only every two seconds.
+//! In ZooKeeper mode, all brokers report their progress promptly, so the mark is cleared when a broker
+//! catches up.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -21,8 +22,8 @@ use tokio::sync::oneshot;
 
 use crate::event::{DecidedResponse, Response};
 
-/// How long a response waits for a broker to fetch the records that the response depends on. A broker syncs its
-/// metadata log before its next fetch, which can take more than 100 ms on a busy disk.
+/// How long a response waits for a broker to fetch the records that the response depends on. A broker syncs
+/// its metadata log before its next fetch, which can take more than 100 ms on a busy disk.
 const FETCH_TIMEOUT_MS: i64 = 500;
 /// How long a response waits for a broker to apply the records that it has fetched.
 const APPLY_TIMEOUT_MS: i64 = 2_000;
@@ -58,12 +59,13 @@ impl DelayedResponse {
 #[derive(Default)]
 pub(crate) struct DelayedResponses {
     responses: VecDeque<DelayedResponse>,
-    /// The offset of the last change that added or removed partitions. Brokers send a heartbeat immediately after they
-    /// apply such a change, but not after other records. Responses therefore never wait for a later offset than this
-    /// one.
+    /// The offset of the last change that added or removed partitions. Brokers send a heartbeat immediately
+    /// after they apply such a change, but not after other records. Responses therefore never wait for a
+    /// later offset than this one.
     last_change: i64,
-    /// The brokers that are marked as late, because they took longer than [`APPLY_TIMEOUT_MS`] to apply some records.
-    /// The value is the offset of those records. Responses do not wait for a late broker to apply records.
+    /// The brokers that are marked as late, because they took longer than [`APPLY_TIMEOUT_MS`] to apply some
+    /// records. The value is the offset of those records. Responses do not wait for a late broker to apply
+    /// records.
     late: BTreeMap<i32, i64>,
 }
 
@@ -101,8 +103,8 @@ impl DelayedResponses {
         live: &[i32],
         mut progress: impl FnMut(i32, i64) -> Progress,
     ) {
-        // Responses do not wait for a broker that is marked as late. Clear that mark once the broker is fenced, so that
-        // responses wait for the broker again when it comes back.
+        // Responses do not wait for a broker that is marked as late. Clear that mark once the broker is
+        // fenced, so that responses wait for the broker again when it comes back.
         self.late.retain(|broker, _| live.contains(broker));
 
         // Responses are sent in order, so the first one that must wait holds back the rest.
@@ -129,8 +131,8 @@ impl DelayedResponses {
         }
     }
 
-    /// Removes the brokers that have caught up from the late brokers, so that responses wait for them again. `applied`
-    /// returns a broker's applied offset.
+    /// Removes the brokers that have caught up from the late brokers, so that responses wait for them again.
+    /// `applied` returns a broker's applied offset.
     pub(crate) fn forget_lateness(&mut self, applied: impl Fn(i32) -> i64) {
         self.late.retain(|broker, offset| applied(*broker) < *offset);
     }
@@ -160,8 +162,8 @@ mod tests {
 
     use super::*;
 
-    /// Whether a response is sent after `waited_ms`, if broker 1 has applied its records and broker 2 has made
-    /// `progress`.
+    /// Whether a response is sent after `waited_ms`, if broker 1 has applied its records and broker 2 has
+    /// made `progress`.
     fn is_sent(delayed: &mut DelayedResponses, waited_ms: i64, progress: Progress) -> bool {
         let (reply, mut response) = oneshot::channel();
         delayed.partitions_changed(7);

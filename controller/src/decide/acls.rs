@@ -26,7 +26,8 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
         return Decision::response(cannot_create(request));
     }
 
-    // Collect the existing ACLs that could be duplicates: those with a resource name and a principal from the request.
+    // Collect the existing ACLs that could be duplicates: those with a resource name and a principal from the
+    // request.
     let names: BTreeSet<_> =
         request.creations.iter().map(|creation| creation.resource_name.as_str()).collect();
     let principals: BTreeSet<_> =
@@ -71,8 +72,8 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
     Decision::atomic(records, response)
 }
 
-/// Validates the host of an ACL, which may be a CIDR range (KIP-1276). In ZooKeeper mode, any string is accepted, as in
-/// Apache Kafka.
+/// Validates the host of an ACL, which may be a CIDR range (KIP-1276). In ZooKeeper mode, any string is
+/// accepted, as in Apache Kafka.
 fn check_host(view: View<'_>, host: &str) -> Result<(), ApiError> {
     if host.is_empty() && view.rules.has_features {
         Err(ApiError::new(ErrorCode::INVALID_REQUEST, "The host is empty. Use * for all hosts."))

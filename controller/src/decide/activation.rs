@@ -8,8 +8,8 @@ use protocol::records::{
 use super::{View, features};
 use crate::event::{Decision, Event};
 
-/// Aborts a metadata transaction that the previous controller left open, or writes the bootstrap records to an empty
-/// log.
+/// Aborts a metadata transaction that the previous controller left open, or writes the bootstrap records to
+/// an empty log.
 pub(super) fn activate(view: View<'_>, bootstrap: &[Record], in_transaction: bool) -> Decision {
     if in_transaction {
         let reason = Some("failover".to_owned());
@@ -18,13 +18,13 @@ pub(super) fn activate(view: View<'_>, bootstrap: &[Record], in_transaction: boo
     }
 
     if view.image.features.finalized_metadata_version.is_some() || !view.image.topics.is_empty() {
-        // The log is not empty, so no bootstrap is needed. Check for leaderless partitions instead, because the
-        // previous controller may have died halfway through a series of elections.
+        // The log is not empty, so no bootstrap is needed. Check for leaderless partitions instead, because
+        // the previous controller may have died halfway through a series of elections.
         return Decision::step(Vec::new(), Event::ElectionDue);
     }
 
-    // If the bootstrap records have no metadata version, add the default one. If they enable eligible leader replicas
-    // (ELR), add the cluster-wide `min.insync.replicas` that ELR requires.
+    // If the bootstrap records have no metadata version, add the default one. If they enable eligible leader
+    // replicas (ELR), add the cluster-wide `min.insync.replicas` that ELR requires.
     let mut records = bootstrap.to_vec();
     let level = |name: &str| {
         bootstrap.iter().find_map(|record| match record {

@@ -1,14 +1,16 @@
 //! AlterPartition: a leader proposes a new ISR.
 //!
-//! minikafka has a second use for this request, which Apache Kafka rejects. After the metadata was restored from a
-//! backup, a broker's log may have a higher leader epoch than the metadata. The broker reports that leader epoch in a
-//! request with partition epoch -1, a value that no leader ever sends. The controller then raises the partition's
-//! leader epoch above the reported one.
+//! minikafka has a second use for this request, which Apache Kafka rejects. After the metadata was restored
+//! from a backup, a broker's log may have a higher leader epoch than the metadata. The broker reports that
+//! leader epoch in a request with partition epoch -1, a value that no leader ever sends. The controller then
+//! raises the partition's leader epoch above the reported one.
 //!
-//! Each restore also has its own range of producer ids ([`metadata::restore`]). A report advances the next producer id
-//! to that range, even if the reported partition does not exist. Repeating a report has no effect.
+//! Each restore also has its own range of producer ids ([`metadata::restore`]). A report advances the next
+//! producer id to that range, even if the reported partition does not exist. Repeating a report has no
+//! effect.
 //!
-//! A leader that is short of disk space uses [`HANDOVER_PARTITION_EPOCH`] to ask for an ordinary election within the ISR.
+//! A leader that is short of disk space uses [`HANDOVER_PARTITION_EPOCH`] to ask for an ordinary election
+//! within the ISR.
 
 use metadata::partition::{
     HANDOVER_PARTITION_EPOCH, LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration,
@@ -55,12 +57,13 @@ pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionReques
     Decision::write(records, response)
 }
 
-/// After the metadata was restored from a backup, returns a record that advances the next producer id, so that no id is
-/// allocated twice.
+/// After the metadata was restored from a backup, returns a record that advances the next producer id, so
+/// that no id is allocated twice.
 ///
-/// Each restore has its own range of leader epochs, and its own range of producer ids. A broker reports the leader
-/// epochs in its logs with partition epoch -1, and the highest of these epochs shows which restore applies. Returns
-/// `None` if the request has no such report, or if the next producer id has already reached that restore's range.
+/// Each restore has its own range of leader epochs, and its own range of producer ids. A broker reports the
+/// leader epochs in its logs with partition epoch -1, and the highest of these epochs shows which restore
+/// applies. Returns `None` if the request has no such report, or if the next producer id has already reached
+/// that restore's range.
 fn skip_producer_ids(view: View<'_>, request: &AlterPartitionRequest) -> Option<Record> {
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     let reports =
@@ -87,8 +90,8 @@ fn alter_one(
     let id = request.partition_index;
     let partition = rules.topic.partition(id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
 
-    // A request with partition epoch -1 does not change the ISR. A broker sends it to report that its log has a higher
-    // leader epoch than the metadata, which happens after the metadata was restored from a backup.
+    // A request with partition epoch -1 does not change the ISR. A broker sends it to report that its log has
+    // a higher leader epoch than the metadata, which happens after the metadata was restored from a backup.
     if request.partition_epoch == -1 && request.leader_epoch > partition.leader_epoch {
         let after = exceed_reported_epoch(view, broker, partition, request.leader_epoch)
             .ok_or(ErrorCode::INVALID_REQUEST)?;
@@ -123,8 +126,8 @@ fn alter_one(
         if let Record::PartitionChange(change) = &record {
             after = partition.merge(change).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
             if change.leader != NO_LEADER_CHANGE && change.leader != broker {
-                // The new ISR completed a reassignment that moves the leadership. The record is written even though the
-                // old leader gets an error.
+                // The new ISR completed a reassignment that moves the leadership. The record is written even
+                // though the old leader gets an error.
                 records.push(record);
                 return Err(ErrorCode::NEW_LEADER_ELECTED);
             }
@@ -134,8 +137,8 @@ fn alter_one(
     Ok(state_of(&after))
 }
 
-/// Elects the first of `successors`, in assignment order, that can be elected cleanly. The old leader leaves the ISR, so that
-/// a preferred election cannot bring it back without the records that it has no room for.
+/// Elects the first of `successors`, in assignment order, that can be elected cleanly. The old leader leaves
+/// the ISR, so that a preferred election cannot bring it back without the records that it has no room for.
 fn hand_over(
     view: View<'_>,
     rules: &TopicRules<'_>,
@@ -156,12 +159,12 @@ fn hand_over(
     })
 }
 
-/// Returns the partition's new state after `broker` has reported a leader epoch that is higher than the one in the
-/// metadata. The new state has a leader epoch above `reported`.
+/// Returns the partition's new state after `broker` has reported a leader epoch that is higher than the one
+/// in the metadata. The new state has a leader epoch above `reported`.
 ///
-/// The metadata was restored from a backup, so its ISR does not show which replicas have the newest records. `broker`
-/// is therefore elected as in an unclean election. If another replica turns out to have more records, `broker` hands
-/// the leadership over to that replica.
+/// The metadata was restored from a backup, so its ISR does not show which replicas have the newest records.
+/// `broker` is therefore elected as in an unclean election. If another replica turns out to have more
+/// records, `broker` hands the leadership over to that replica.
 fn exceed_reported_epoch(
     view: View<'_>,
     broker: i32,
@@ -193,8 +196,8 @@ fn state_of(partition: &PartitionRegistration) -> PartitionResult {
 
 /// Whether the request repeats a change that is already written, possibly with an outdated partition epoch.
 ///
-/// A leader sends such a request if the response to its first attempt was lost. The repetition must succeed, because in
-/// ZooKeeper mode only the response tells the leader the new partition epoch (Kafka's
+/// A leader sends such a request if the response to its first attempt was lost. The repetition must succeed,
+/// because in ZooKeeper mode only the response tells the leader the new partition epoch (Kafka's
 /// `LeaderAndIsr.equalsAllowStalePartitionEpoch`).
 fn is_repeated(
     broker: i32,
@@ -209,8 +212,8 @@ fn is_repeated(
         && isr.iter().map(|state| &state.broker_id.0).eq(&partition.isr)
 }
 
-/// The proposed ISR, with the broker epoch of each member. Requests before version 3 have no broker epochs, so these
-/// are set to -1.
+/// The proposed ISR, with the broker epoch of each member. Requests before version 3 have no broker epochs,
+/// so these are set to -1.
 fn proposed_isr(version: i16, request: &PartitionData) -> Vec<BrokerState> {
     if version >= 3 {
         return request.new_isr_with_epochs.clone();
@@ -262,8 +265,8 @@ fn validate(
         return Err(ErrorCode::INVALID_REQUEST);
     }
 
-    // Every member of the new ISR must be active, and the leader must know its current broker epoch. An older epoch
-    // means that the broker has restarted since the leader saw it in sync, so it may have lost records.
+    // Every member of the new ISR must be active, and the leader must know its current broker epoch. An older
+    // epoch means that the broker has restarted since the leader saw it in sync, so it may have lost records.
     let is_eligible = |state: &BrokerState| {
         let registration = view.image.cluster.broker(state.broker_id.0);
         registration.is_some_and(|known| {

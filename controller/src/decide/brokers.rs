@@ -50,7 +50,8 @@ pub(super) fn register(view: View<'_>, version: i16, request: &BrokerRegistratio
     }
 }
 
-/// Removes a restarted broker from the ISR of these partitions, as if it had registered after an unclean shutdown.
+/// Removes a restarted broker from the ISR of these partitions, as if it had registered after an unclean
+/// shutdown.
 pub(super) fn restarted(view: View<'_>, broker: i32, replicas: &[(Uuid, i32)]) -> Decision {
     let change = |(topic, id): &(Uuid, i32)| {
         let rules = TopicRules::of(view, view.image.topics.by_id(*topic)?);
@@ -63,9 +64,9 @@ pub(super) fn restarted(view: View<'_>, broker: i32, replicas: &[(Uuid, i32)]) -
     Decision { records: replicas.iter().filter_map(change).collect(), ..Decision::default() }
 }
 
-/// Bumps the leader epochs of the partitions in a LeaderAndIsr request that a broker has rejected. The controller then
-/// sends those partitions again, with the new epochs. A plain retry would not work: the broker may have recorded the
-/// old epochs before it failed, and ignores epochs that it already knows.
+/// Bumps the leader epochs of the partitions in a LeaderAndIsr request that a broker has rejected. The
+/// controller then sends those partitions again, with the new epochs. A plain retry would not work: the
+/// broker may have recorded the old epochs before it failed, and ignores epochs that it already knows.
 pub(super) fn renew_roles(view: View<'_>, (broker, epoch): (i32, i64), replicas: &[(Uuid, i32)]) -> Decision {
     if view.broker_with_epoch(broker, epoch).is_err() {
         return Decision::default();
@@ -88,11 +89,12 @@ pub(super) fn renew_roles(view: View<'_>, (broker, epoch): (i32, i64), replicas:
 
 /// The outcome of a valid registration request.
 enum Registration {
-    /// Records that remove the broker's previous process from some of its partitions. There are too many partitions to
-    /// change at once, so the controller appends these records, and then handles the same request again.
+    /// Records that remove the broker's previous process from some of its partitions. There are too many
+    /// partitions to change at once, so the controller appends these records, and then handles the same
+    /// request again.
     CleanupStep(Vec<Record>),
-    /// The records that complete the registration, and the broker epoch. The records remove the previous process from
-    /// its remaining partitions, and end with the RegisterBrokerRecord.
+    /// The records that complete the registration, and the broker epoch. The records remove the previous
+    /// process from its remaining partitions, and end with the RegisterBrokerRecord.
     Complete(Vec<Record>, i64),
 }
 
@@ -109,9 +111,9 @@ fn registration_records(
         return Err(ApiError::new(ErrorCode::INCONSISTENT_CLUSTER_ID, message));
     }
 
-    // Reject the registration if another process with this broker id is unfenced and still has a session. The broker in
-    // the controller's own process is never rejected for this reason. It holds the lock on the log directories, which
-    // proves that the previous process is gone.
+    // Reject the registration if another process with this broker id is unfenced and still has a session. The
+    // broker in the controller's own process is never rejected for this reason. It holds the lock on the log
+    // directories, which proves that the previous process is gone.
     let existing = view.image.cluster.broker(broker);
     let same_process = existing.is_some_and(|old| old.incarnation_id == request.incarnation_id);
     let alive = existing.is_some_and(|old| !old.fenced)
@@ -147,8 +149,8 @@ fn registration_records(
 
     // If the same process is retrying its registration, keep its state and its broker epoch.
     //
-    // If this is a new process, first remove the previous process from its partitions. The previous process shut down
-    // cleanly if its broker epoch matches the request's `previous_broker_epoch`.
+    // If this is a new process, first remove the previous process from its partitions. The previous process
+    // shut down cleanly if its broker epoch matches the request's `previous_broker_epoch`.
     let mut records = Vec::new();
     match existing {
         Some(old) if same_process => {
@@ -175,8 +177,8 @@ fn registration_records(
     Ok(Registration::Complete(records, epoch))
 }
 
-/// The partition changes that remove a broker's previous process from the ISRs and move its leaderships. `clean` is
-/// whether that process shut down cleanly.
+/// The partition changes that remove a broker's previous process from the ISRs and move its leaderships.
+/// `clean` is whether that process shut down cleanly.
 fn shutdown_changes(view: View<'_>, broker: i32, clean: bool) -> Changes {
     let in_isr = |partition: &PartitionRegistration| partition.isr.contains(&broker);
     if clean || !view.image.features.metadata_version().is_elr_supported() {

@@ -1,7 +1,7 @@
 //! AlterClientQuotas: quotas for users, client ids and IP addresses (KIP-546, KIP-612).
 //!
-//! - The changes to one entity succeed or fail together. If the request lists an entity twice, the response has one
-//!   result for it, with the last error that occurred.
+//! - The changes to one entity succeed or fail together. If the request lists an entity twice, the response
+//!   has one result for it, with the last error that occurred.
 //! - No record is written for an unchanged value.
 //! - KRaft mode and ZooKeeper mode accept different quotas ([`AcceptedQuotas`]).
 
@@ -27,7 +27,8 @@ const IP: &str = "ip";
 #[derive(Clone, Copy)]
 enum Range {
     Any,
-    /// Only whole numbers. The fields are the maximum value, and the name of the Java type for the error message.
+    /// Only whole numbers. The fields are the maximum value, and the name of the Java type for the error
+    /// message.
     Whole(f64, &'static str),
 }
 
@@ -50,8 +51,8 @@ pub struct AcceptedQuotas {
     not_an_address: &'static str,
     /// Whether a quota of 0 is accepted.
     zero: bool,
-    /// Whether a quota that must be a whole number is converted like a Java cast to an integer, which turns NaN into 0.
-    /// If this is false, NaN and infinite values are rejected.
+    /// Whether a quota that must be a whole number is converted like a Java cast to an integer, which turns
+    /// NaN into 0. If this is false, NaN and infinite values are rejected.
     converted: bool,
 }
 
@@ -65,9 +66,9 @@ pub(super) const OF_ANY_HOST: AcceptedQuotas = AcceptedQuotas {
 
 /// What ZooKeeper mode accepts. An `ip` entity must be an IPv4 address.
 ///
-/// An Apache Kafka 3.9 broker resolves the name of each `ip` znode, and fails to start if it cannot. It cannot resolve
-/// an IPv6 address, because the colons are escaped in the znode name. A host name might not resolve on the broker's
-/// machine.
+/// An Apache Kafka 3.9 broker resolves the name of each `ip` znode, and fails to start if it cannot. It
+/// cannot resolve an IPv6 address, because the colons are escaped in the znode name. A host name might not
+/// resolve on the broker's machine.
 pub(super) const OF_IPV4_ADDRESSES: AcceptedQuotas = AcceptedQuotas {
     is_address: |name| name.parse::<Ipv4Addr>().is_ok(),
     not_an_address: "is not an IPv4 address. Only IPv4 addresses can have quotas here.",
@@ -210,8 +211,8 @@ fn keys_of(
     }
 }
 
-/// Whether `name` is an IP address or a plausible host name. Kafka resolves the name, but a decision cannot wait for
-/// DNS, so this checks only the syntax. Names ending in `.invalid` never resolve (RFC 6761).
+/// Whether `name` is an IP address or a plausible host name. Kafka resolves the name, but a decision cannot
+/// wait for DNS, so this checks only the syntax. Names ending in `.invalid` never resolve (RFC 6761).
 fn is_host(name: &str) -> bool {
     let is_label = |label: &str| {
         !label.is_empty()

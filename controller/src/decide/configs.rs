@@ -1,10 +1,10 @@
 //! AlterConfigs and IncrementalAlterConfigs, and the configuration values that decisions depend on.
 //!
-//! [`metadata::config`] validates the values. This module adds the checks that depend on the cluster's state, such as
-//! whether the topic exists. The changes to one resource succeed or fail together.
+//! [`metadata::config`] validates the values. This module adds the checks that depend on the cluster's state,
+//! such as whether the topic exists. The changes to one resource succeed or fail together.
 //!
-//! A change to `min.insync.replicas` also clears the eligible leader replicas (ELR) of the affected partitions
-//! (KIP-966).
+//! A change to `min.insync.replicas` also clears the eligible leader replicas (ELR) of the affected
+//! partitions (KIP-966).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,8 +37,8 @@ pub(super) fn to_api_error(error: ConfigError) -> ApiError {
     ApiError::new(ErrorCode(error.code()), error.to_string())
 }
 
-/// Calls `f` with this node's broker configuration, from which topics inherit their defaults. Its layers are the
-/// dynamic values for this node, the dynamic cluster-wide values, and the static values.
+/// Calls `f` with this node's broker configuration, from which topics inherit their defaults. Its layers are
+/// the dynamic values for this node, the dynamic cluster-wide values, and the static values.
 pub(super) fn with_layers<T>(view: View<'_>, f: impl FnOnce(&Layers<'_>) -> T) -> T {
     let resources = &view.image.configs.resources;
     let broker = resources.get(&ConfigResource::broker(view.rules.node_id));
@@ -183,8 +183,8 @@ fn replace(view: View<'_>, request: &LegacyResource) -> Result<Vec<Record>, ApiE
     check_and_write(view, kind, &resource, &current, changes)
 }
 
-/// Validates the resource's configuration as it would be after `changes`, and returns the records for those changes.
-/// The values are validated first. Only then does this check that the topic or broker exists.
+/// Validates the resource's configuration as it would be after `changes`, and returns the records for those
+/// changes. The values are validated first. Only then does this check that the topic or broker exists.
 fn check_and_write(
     view: View<'_>,
     kind: ResourceType,
@@ -199,16 +199,16 @@ fn check_and_write(
     // Validate the new values together with the unchanged ones.
     let mut all = alter::merged(current, &changes);
     if kind == ResourceType::Topic {
-        // Skip stored keys that this release does not know, unless the request changes them. Another Kafka version may
-        // have written such a key, and it must not block changes to other keys.
+        // Skip stored keys that this release does not know, unless the request changes them. Another Kafka
+        // version may have written such a key, and it must not block changes to other keys.
         all.retain(|key, value| view.rules.fixed.topic_key(key).is_some() || current.get(key) != Some(value));
     }
     let name = resource.name.as_str();
     with_layers(view, |layers| {
         alter::validate(kind, name, &all, layers)?;
-        // For a change to this node's own broker configuration or to the cluster-wide defaults, also run the broker's
-        // validation. A broker does that before it forwards a request, but this request may have come directly to the
-        // controller.
+        // For a change to this node's own broker configuration or to the cluster-wide defaults, also run the
+        // broker's validation. A broker does that before it forwards a request, but this request may have
+        // come directly to the controller.
         let own = name.is_empty() || name == view.rules.node_id.to_string();
         match kind {
             ResourceType::Broker if own => alter::broker_change(view.rules.node_id, name, &all, layers),
@@ -240,7 +240,8 @@ fn check_and_write(
     Ok(changes.into_iter().map(|change| config_record(resource, change.name, change.value)).collect())
 }
 
-/// Rejects a value that is too long for a ConfigRecord. APPEND operations can build such a value from short parts.
+/// Rejects a value that is too long for a ConfigRecord. APPEND operations can build such a value from short
+/// parts.
 fn check_length(value: &str) -> Result<(), ApiError> {
     if i16::try_from(value.len()).is_ok() {
         return Ok(());
@@ -249,8 +250,8 @@ fn check_length(value: &str) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::INVALID_CONFIG, message))
 }
 
-/// Whether the change sets a dead-letter topic. The caller rejects that below `share.version` 2. Apache Kafka accepts
-/// it there, but then silently drops the dead-letter records.
+/// Whether the change sets a dead-letter topic. The caller rejects that below `share.version` 2. Apache Kafka
+/// accepts it there, but then silently drops the dead-letter records.
 fn sets_dead_letter_topic(change: &Change) -> bool {
     change.name == "errors.deadletterqueue.topic.name"
         && change.value.as_ref().is_some_and(|name| !name.trim().is_empty())
@@ -283,8 +284,9 @@ fn check_broker(view: View<'_>, name: &str, changes: &[Change]) -> Result<(), Ap
         );
     }
 
-    // With eligible leader replicas (ELR), the leaders and the controller must use the same `min.insync.replicas`. So
-    // it may not be set for a single broker, and its cluster-wide value may not be removed.
+    // With eligible leader replicas (ELR), the leaders and the controller must use the same
+    // `min.insync.replicas`. So it may not be set for a single broker, and its cluster-wide value may not be
+    // removed.
     let min_isr = changes.iter().find(|change| change.name == MIN_INSYNC_REPLICAS);
     let Some(min_isr) = min_isr.filter(|_| elr_enabled(view)) else { return Ok(()) };
     if !name.is_empty() {

@@ -1,5 +1,5 @@
-//! ControllerRegistration records a controller's listeners and supported features (KIP-919). UnregisterController
-//! removes the registration (KIP-1312).
+//! ControllerRegistration records a controller's listeners and supported features (KIP-919).
+//! UnregisterController removes the registration (KIP-1312).
 
 use protocol::ErrorCode;
 use protocol::messages::{
@@ -50,7 +50,8 @@ pub(super) fn unregister(view: View<'_>, request: &UnregisterControllerRequest) 
     let (code, message) = if controller_id == view.rules.node_id {
         (ErrorCode::INVALID_REQUEST, "Controller cannot unregister itself while it is active.".to_owned())
     } else if view.rules.quorum.contains(&controller_id) {
-        // Without its registration, a feature upgrade could pass a voter that does not support it (KAFKA-20865).
+        // Without its registration, a feature upgrade could pass a voter that does not support it
+        // (KAFKA-20865).
         let message =
             format!("Cannot unregister controller {controller_id} because it is part of the voter set.");
         (ErrorCode::INVALID_REQUEST, message)

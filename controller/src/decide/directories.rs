@@ -1,7 +1,8 @@
 //! AssignReplicasToDirs: a broker reports which log directory holds each replica (KIP-858).
 //!
-//! In ZooKeeper mode, a broker does not report directories, but only which of its replicas are offline. The controller
-//! assigns those replicas to the special directory `LOST` until the broker reports them online again.
+//! In ZooKeeper mode, a broker does not report directories, but only which of its replicas are offline. The
+//! controller assigns those replicas to the special directory `LOST` until the broker reports them online
+//! again.
 
 use metadata::directory::{LOST, MIGRATING};
 use metadata::image::BrokerRegistration;
@@ -116,8 +117,8 @@ fn assign_topic(
     response_types::TopicData::default().with_topic_id(request.topic_id).with_partitions(partitions)
 }
 
-/// Whether the broker is recreating its replica as an empty log in another directory. That is the case if the replica's
-/// previous directory is no longer online, and the ISR consists of other brokers.
+/// Whether the broker is recreating its replica as an empty log in another directory. That is the case if the
+/// replica's previous directory is no longer online, and the ISR consists of other brokers.
 ///
 /// Such a replica must not become the leader until it has fetched the committed records from the ISR.
 fn is_recreated_empty(partition: &PartitionRegistration, registration: &BrokerRegistration) -> bool {

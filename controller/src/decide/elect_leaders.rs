@@ -16,7 +16,8 @@ use crate::api_error::{ApiError, code_and_message};
 use crate::error_response::reject_elections;
 use crate::event::{Decision, Event};
 
-/// The maximum number of preferred leader elections in one decision, so that a large cluster is rebalanced gradually.
+/// The maximum number of preferred leader elections in one decision, so that a large cluster is rebalanced
+/// gradually.
 const MAX_ELECTIONS_PER_ROUND: usize = 1_000;
 
 pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> Decision {
@@ -25,8 +26,8 @@ pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> De
         1 => Election::Unclean,
         other => {
             let error = ApiError::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {other}"));
-            // Build the error response as for version 1, which has a top-level error code. Version 0 cannot get here,
-            // because it has no election type.
+            // Build the error response as for version 1, which has a top-level error code. Version 0 cannot
+            // get here, because it has no election type.
             return Decision::response(reject_elections(1, request, &error));
         }
     };
@@ -123,11 +124,12 @@ fn elect(
     })
 }
 
-/// Chooses a broker to lead the partition with an empty log, if the partition's data is gone everywhere. That is the
-/// case if all of the partition's brokers are active, and none of them has the log directory that held its replica.
+/// Chooses a broker to lead the partition with an empty log, if the partition's data is gone everywhere. That
+/// is the case if all of the partition's brokers are active, and none of them has the log directory that held
+/// its replica.
 ///
-/// Only an explicit ElectLeaders request does this. `unclean.leader.election.enable` is not enough, because the disks
-/// may simply not be mounted.
+/// Only an explicit ElectLeaders request does this. `unclean.leader.election.enable` is not enough, because
+/// the disks may simply not be mounted.
 fn replica_to_recreate(view: View<'_>, state: &PartitionRegistration) -> Option<i32> {
     let has_lost_directory = |id: &i32| {
         let known = view.image.cluster.broker(*id).zip(state.directory(*id));
@@ -167,8 +169,8 @@ pub(super) fn elect_uncleanly_where_allowed(view: View<'_>) -> Decision {
     one_round(changes, Event::UncleanElectionDue)
 }
 
-/// Elects leaders for leaderless partitions, and removes unregistered brokers from every ISR. In ZooKeeper mode, a
-/// broker's registration can disappear without the broker being fenced first.
+/// Elects leaders for leaderless partitions, and removes unregistered brokers from every ISR. In ZooKeeper
+/// mode, a broker's registration can disappear without the broker being fenced first.
 pub(super) fn elect_where_there_is_no_leader(view: View<'_>) -> Decision {
     let counts = view.image.topics.counts();
     let gone: Vec<i32> = counts.brokers_in_sync().filter(|id| !is_registered(view, *id)).collect();
@@ -200,8 +202,8 @@ fn with_election<'a>(
     change
 }
 
-/// Builds the decision for one batch of elections. If more partitions need an election, `again` becomes the follow-up
-/// event, which the controller's loop handles later to elect the next batch.
+/// Builds the decision for one batch of elections. If more partitions need an election, `again` becomes the
+/// follow-up event, which the controller's loop handles later to elect the next batch.
 fn one_round(Changes { records, is_last }: Changes, again: Event) -> Decision {
     Decision { records, rest: (!is_last).then_some(again), ..Decision::default() }
 }

@@ -73,8 +73,9 @@ pub(super) fn update(view: View<'_>, version: i16, request: &UpdateFeaturesReque
     let kraft_version = updates.get(KRAFT_VERSION).filter(|level| **level > view.rules.kraft_version);
     let kraft_version = kraft_version.filter(|_| code == 0).map(|level| (*level, request.validate_only));
     if kraft_version.is_some_and(|(_, validate_only)| !validate_only) {
-        // Add a NoOp record, so that the response waits until the upgrade is committed. The Raft layer writes the
-        // upgrade as control records, which are not part of this decision, and the NoOp record follows them in the log.
+        // Add a NoOp record, so that the response waits until the upgrade is committed. The Raft layer writes
+        // the upgrade as control records, which are not part of this decision, and the NoOp record follows
+        // them in the log.
         records.push(Record::NoOp(NoOpRecord::default()));
     }
     Decision { kraft_version, ..Decision::atomic(records, response) }
@@ -82,8 +83,8 @@ pub(super) fn update(view: View<'_>, version: i16, request: &UpdateFeaturesReque
 
 /// Whether to skip this update, and report it as successful.
 ///
-/// With `feature.accept.outdated.upgrades`, an upgrade to the highest level of Kafka 4.1 is skipped if the cluster is
-/// already at a higher level. It would otherwise be rejected as a downgrade.
+/// With `feature.accept.outdated.upgrades`, an upgrade to the highest level of Kafka 4.1 is skipped if the
+/// cluster is already at a higher level. It would otherwise be rejected as a downgrade.
 fn is_outdated_upgrade(view: View<'_>, version: i16, update: &FeatureUpdateKey) -> bool {
     let (name, level) = (update.feature.as_str(), update.max_version_level);
     view.rules.accepts_4_1_upgrades
@@ -204,7 +205,8 @@ fn check_metadata_version(view: View<'_>, level: i16, kind: UpgradeType) -> Resu
 
 /// The reason why some node does not support the level; `None` if all nodes do.
 fn reason_not_supported(view: View<'_>, name: &str, level: i16) -> Option<String> {
-    // Check this controller and the brokers. The other controllers can be checked only if they are able to register.
+    // Check this controller and the brokers. The other controllers can be checked only if they are able to
+    // register.
     let local = feature(name).map(|feature| (feature.min, feature.max));
     let node_id = view.rules.node_id;
     let local = unsupported_by(&format!("Local controller {node_id}"), level, local);
@@ -265,8 +267,8 @@ fn feature_records(view: View<'_>, update: &FeatureUpdateKey) -> Vec<Record> {
     if name == ELR_VERSION && feature_level > 0 {
         records.extend(elr_min_isr_record(view));
 
-        // Remove all per-broker values of `min.insync.replicas`. A leader with a lower value than the controller's
-        // could commit records that the eligible leader replicas do not have.
+        // Remove all per-broker values of `min.insync.replicas`. A leader with a lower value than the
+        // controller's could commit records that the eligible leader replicas do not have.
         let overrides = view.image.configs.resources.iter().filter(|(resource, values)| {
             resource.kind == resource_type::BROKER
                 && !resource.name.is_empty()
@@ -284,8 +286,8 @@ fn feature_records(view: View<'_>, update: &FeatureUpdateKey) -> Vec<Record> {
     records
 }
 
-/// Returns a record that sets the cluster-wide `min.insync.replicas` to this controller's static value, or `None` if a
-/// cluster-wide value already exists. Eligible leader replicas (ELR) require one.
+/// Returns a record that sets the cluster-wide `min.insync.replicas` to this controller's static value, or
+/// `None` if a cluster-wide value already exists. Eligible leader replicas (ELR) require one.
 pub(super) fn elr_min_isr_record(view: View<'_>) -> Option<Record> {
     let default = metadata::image::ConfigResource::cluster_default();
     if view.image.configs.value(&default, configs::MIN_INSYNC_REPLICAS).is_some() {

@@ -7,9 +7,9 @@
 //!     └──────────────────── leads nothing, others caught up: shut down now ─────────────┘
 //! ```
 //!
-//! Fencing a broker with many partitions takes several decisions, called steps. Once fencing has begun, it is completed
-//! even if the broker sends a heartbeat in between. If that leaves partitions without a leader, they elect the broker
-//! again when it is unfenced.
+//! Fencing a broker with many partitions takes several decisions, called steps. Once fencing has begun, it is
+//! completed even if the broker sends a heartbeat in between. If that leaves partitions without a leader,
+//! they elect the broker again when it is unfenced.
 
 use metadata::image::BrokerRegistration;
 use metadata::partition::{NO_LEADER, PartitionRegistration};
@@ -50,8 +50,9 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
             State::Fenced | State::ShutdownNow => fence(view, broker),
             State::ControlledShutdown => enter_controlled_shutdown(view, broker),
             State::Unfenced => {
-                // If there are too many elections for one decision, the remaining ones run later as a separate event.
-                // The broker is already unfenced by these records, so the response does not wait for that event.
+                // If there are too many elections for one decision, the remaining ones run later as a
+                // separate event. The broker is already unfenced by these records, so the response does not
+                // wait for that event.
                 let Changes { records, is_last } = unfence(view, broker);
                 rest = (!is_last).then_some(Event::ElectionDue);
                 Changes { records, is_last: true }
@@ -59,8 +60,8 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
         };
     }
 
-    // Handle failed and cordoned log directories. If fencing or shutting down the broker still has partitions left to
-    // change, this is postponed until those are done.
+    // Handle failed and cordoned log directories. If fencing or shutting down the broker still has partitions
+    // left to change, this is postponed until those are done.
     let has_directories = view.image.features.metadata_version().is_directory_assignment_supported();
     if has_directories && changes.is_last && !request.offline_log_dirs.is_empty() {
         let offline = take_directories_offline(view, broker, &request.offline_log_dirs);
@@ -71,8 +72,8 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
         changes.records.extend(cordon(view, broker, request.cordoned_log_dirs.clone()));
     }
 
-    // If there are too many partitions to change at once, have the loop handle the same heartbeat again later, and
-    // respond only then. Renew the broker's session now.
+    // If there are too many partitions to change at once, have the loop handle the same heartbeat again
+    // later, and respond only then. Renew the broker's session now.
     let metadata_offset = request.current_metadata_offset;
     let touch = |fenced| LivenessUpdate::Touch { broker: id, fenced, metadata_offset };
     if !changes.is_last {
@@ -149,8 +150,8 @@ fn leads_anything(view: View<'_>, broker: i32) -> bool {
     view.image.topics.counts().of(broker).leads > 0
 }
 
-/// Removes the broker from every ISR, and then fences it. With many partitions this takes several calls, and only the
-/// last one returns the record that fences the broker.
+/// Removes the broker from every ISR, and then fences it. With many partitions this takes several calls, and
+/// only the last one returns the record that fences the broker.
 fn fence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
     let id = broker.id;
     let epoch = broker.epoch;
@@ -201,8 +202,8 @@ fn enter_controlled_shutdown(view: View<'_>, broker: &BrokerRegistration) -> Cha
     let in_isr = |partition: &PartitionRegistration| partition.isr.contains(&broker.id);
     let mut changes = leader_and_isr_updates(view, transition, in_isr);
 
-    // Put the record that sets `in_controlled_shutdown` before the partition changes. Those changes may take several
-    // decisions, and the broker must not be elected again in between.
+    // Put the record that sets `in_controlled_shutdown` before the partition changes. Those changes may take
+    // several decisions, and the broker must not be elected again in between.
     let has_flag = view.image.features.metadata_version().is_in_controlled_shutdown_supported();
     if has_flag && !broker.in_controlled_shutdown {
         let entered = Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
@@ -216,7 +217,8 @@ fn enter_controlled_shutdown(view: View<'_>, broker: &BrokerRegistration) -> Cha
     changes
 }
 
-/// Moves leaderships away from the failed log directories, then removes the directories from the registration.
+/// Moves leaderships away from the failed log directories, then removes the directories from the
+/// registration.
 fn take_directories_offline(view: View<'_>, broker: &BrokerRegistration, offline: &[Uuid]) -> Changes {
     let newly_offline: Vec<Uuid> =
         broker.directories.iter().copied().filter(|id| offline.contains(id)).collect();
@@ -241,8 +243,8 @@ fn take_directories_offline(view: View<'_>, broker: &BrokerRegistration, offline
     changes
 }
 
-/// The record that updates the broker's cordoned log directories, which get no new replicas. `None` if they are
-/// unchanged.
+/// The record that updates the broker's cordoned log directories, which get no new replicas. `None` if they
+/// are unchanged.
 fn cordon(view: View<'_>, broker: &BrokerRegistration, reported: Option<Vec<Uuid>>) -> Option<Record> {
     if !view.image.features.metadata_version().is_cordoned_log_dirs_supported() {
         return None;
@@ -272,8 +274,8 @@ pub(super) fn suspect(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     }
 }
 
-/// Fences the broker whose session expired first, if there is one. Brokers are fenced one at a time, so that each
-/// decision sees the result of the previous one.
+/// Fences the broker whose session expired first, if there is one. Brokers are fenced one at a time, so that
+/// each decision sees the result of the previous one.
 pub(super) fn fence_one_silent_broker(view: View<'_>) -> Decision {
     let due = view.liveness.next_expiry(view.image, view.rules.session_timeout_ms);
     let broker =
@@ -281,10 +283,12 @@ pub(super) fn fence_one_silent_broker(view: View<'_>) -> Decision {
     broker.map_or_else(Decision::default, |broker| expire(view, broker.id, broker.epoch))
 }
 
-/// Fences a broker whose session has expired. If the broker has many partitions, they are updated in several steps.
+/// Fences a broker whose session has expired. If the broker has many partitions, they are updated in several
+/// steps.
 ///
-/// The fencing is completed even if the broker sends a heartbeat between two steps. Earlier steps may have left
-/// partitions without a leader, and the broker is elected for those only when it changes from fenced to unfenced.
+/// The fencing is completed even if the broker sends a heartbeat between two steps. Earlier steps may have
+/// left partitions without a leader, and the broker is elected for those only when it changes from fenced to
+/// unfenced.
 pub(super) fn expire(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     let Some(registered) = view.broker_with_epoch(broker, epoch).ok().filter(|known| !known.fenced) else {
         return Decision::default();

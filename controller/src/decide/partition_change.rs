@@ -1,11 +1,11 @@
 //! Builds the change record for one partition, including its leader election and eligible leader replicas.
 //!
-//! Every partition change goes through [`PartitionChange::build`], whatever its cause. It computes the parts of the
-//! change in the same order as Kafka's `PartitionChangeBuilder`.
+//! Every partition change goes through [`PartitionChange::build`], whatever its cause. It computes the parts
+//! of the change in the same order as Kafka's `PartitionChangeBuilder`.
 //!
-//! While the ISR is smaller than `min.insync.replicas`, the high watermark does not advance. A replica that leaves such
-//! an ISR therefore still has every committed record. It becomes an eligible leader replica (ELR, KIP-966), and can be
-//! elected when the ISR is empty.
+//! While the ISR is smaller than `min.insync.replicas`, the high watermark does not advance. A replica that
+//! leaves such an ISR therefore still has every committed record. It becomes an eligible leader replica (ELR,
+//! KIP-966), and can be elected when the ISR is empty.
 
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use protocol::records::{PartitionChangeRecord, Record};
@@ -14,15 +14,16 @@ use uuid::Uuid;
 use super::View;
 use super::topic_rules::{Election, TopicRules};
 
-/// The changes to broker states that are part of the same decision as a partition change. The image does not show them
-/// yet, so they are passed separately.
+/// The changes to broker states that are part of the same decision as a partition change. The image does not
+/// show them yet, so they are passed separately.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Transition {
     /// A broker that is removed from the ISR and may not lead.
     pub(super) leaving: Option<i32>,
     /// A broker that is being unfenced, and is already treated as active.
     pub(super) arriving: Option<i32>,
-    /// A broker that may have lost records in an unclean shutdown. It is removed from both the ISR and the ELR.
+    /// A broker that may have lost records in an unclean shutdown. It is removed from both the ISR and the
+    /// ELR.
     pub(super) unclean: Option<i32>,
 }
 
@@ -106,13 +107,14 @@ impl<'a> PartitionChange<'a> {
         self.update_elr();
         self.elect(&mut record);
 
-        // Removing a replica requires a new leader epoch. Setting the leader, even to the current one, bumps it.
+        // Removing a replica requires a new leader epoch. Setting the leader, even to the current one, bumps
+        // it.
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, &self.partition.replicas) {
             record.leader = self.partition.leader;
         }
 
-        // Add the fields that have changed to the record. Without eligible leader replicas (ELR), an empty ISR is never
-        // written. The last member stays in the ISR instead, so that it can be elected again.
+        // Add the fields that have changed to the record. Without eligible leader replicas (ELR), an empty
+        // ISR is never written. The last member stays in the ISR instead, so that it can be elected again.
         self.write_elr(&mut record);
         let isr_may_be_written = self.elr_enabled || !self.isr.is_empty();
         if record.isr.is_none() && isr_may_be_written && self.isr != self.partition.isr {
@@ -128,8 +130,8 @@ impl<'a> PartitionChange<'a> {
             return None;
         }
 
-        // In ZooKeeper mode, a broker ignores a partition update without a new leader epoch. Bump the epoch by setting
-        // the leader, unless the leader learns of the change in another way.
+        // In ZooKeeper mode, a broker ignores a partition update without a new leader epoch. Bump the epoch
+        // by setting the leader, unless the leader learns of the change in another way.
         if record.leader == NO_LEADER_CHANGE && !self.is_seen_by_leader(&record) {
             record.leader = self.partition.leader;
         }
@@ -176,11 +178,12 @@ impl<'a> PartitionChange<'a> {
         let isr = staying(&self.isr);
         let replicas = staying(&self.replicas);
 
-        // Normally, a reassignment completes when all target replicas are in sync. It can complete earlier if that does
-        // not shrink the ISR: all added replicas are in sync, and at least as many replicas are added as removed.
+        // Normally, a reassignment completes when all target replicas are in sync. It can complete earlier if
+        // that does not shrink the ISR: all added replicas are in sync, and at least as many replicas are
+        // added as removed.
         //
-        // It never completes early while the leader is recovering from an unclean election. One of the replicas being
-        // removed may have more records, and would then have to take over as the leader.
+        // It never completes early while the leader is recovering from an unclean election. One of the
+        // replicas being removed may have more records, and would then have to take over as the leader.
         let is_replaced = !self.view.rules.reassignments_await_all_replicas
             && self.adding.len() >= self.removing.len()
             && contains_all(&isr, &self.adding)
@@ -198,8 +201,8 @@ impl<'a> PartitionChange<'a> {
 
     /// Removes unregistered brokers from the ISR of a leaderless partition that is about to get a leader.
     ///
-    /// Such brokers have not started since the cluster was migrated from ZooKeeper. They have no session that could
-    /// expire, so the controller would never fence them, and the new leader would wait for them.
+    /// Such brokers have not started since the cluster was migrated from ZooKeeper. They have no session that
+    /// could expire, so the controller would never fence them, and the new leader would wait for them.
     fn remove_unregistered_from_isr(&mut self) {
         if self.partition.leader == NO_LEADER && self.isr.iter().any(|id| self.is_acceptable(*id)) {
             let cluster = &self.view.image.cluster;
@@ -207,16 +210,16 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Computes the new eligible leader replicas (ELR, KIP-966). While the ISR is smaller than `min.insync.replicas`,
-    /// replicas that leave it join the ELR. Otherwise the ELR is empty.
+    /// Computes the new eligible leader replicas (ELR, KIP-966). While the ISR is smaller than
+    /// `min.insync.replicas`, replicas that leave it join the ELR. Otherwise the ELR is empty.
     fn update_elr(&mut self) {
         if !self.elr_enabled || self.isr.len() >= self.min_isr {
             self.elr.clear();
             return;
         }
 
-        // The new ELR has the members of the old ELR and the old ISR that are not in the new ISR. A broker that may
-        // have lost records in an unclean shutdown is left out.
+        // The new ELR has the members of the old ELR and the old ISR that are not in the new ISR. A broker
+        // that may have lost records in an unclean shutdown is left out.
         let old = std::mem::take(&mut self.elr);
         for id in old.into_iter().chain(self.partition.isr.iter().copied()) {
             if !self.isr.contains(&id) && self.transition.unclean != Some(id) && !self.elr.contains(&id) {
@@ -240,15 +243,16 @@ impl<'a> PartitionChange<'a> {
             Election::Forced(_) | Election::Online | Election::Unclean => None,
         };
 
-        // Try a clean election: the requested replica, then the current leader, then the replicas in assignment order.
+        // Try a clean election: the requested replica, then the current leader, then the replicas in
+        // assignment order.
         let candidates =
             preferred.into_iter().chain([self.partition.leader]).chain(self.replicas.iter().copied());
         if let Some(leader) = candidates.into_iter().find(|id| self.is_valid_leader(*id)) {
             return (leader, false);
         }
 
-        // If the ISR and the ELR are both empty, elect the last known leader, which is the most likely to have all
-        // records. This happens even if unclean elections are disabled.
+        // If the ISR and the ELR are both empty, elect the last known leader, which is the most likely to
+        // have all records. This happens even if unclean elections are disabled.
         if let Some(leader) = self.last_known_leader() {
             return (leader, true);
         }
@@ -291,8 +295,8 @@ impl<'a> PartitionChange<'a> {
     }
 
     fn write_elr(&mut self, record: &mut PartitionChangeRecord) {
-        // Clear the ELR after an unclean election, because its members may diverge from the new leader. The record has
-        // an ISR at this point only if `elect` has made such an election.
+        // Clear the ELR after an unclean election, because its members may diverge from the new leader. The
+        // record has an ISR at this point only if `elect` has made such an election.
         if record.isr.is_some() {
             self.elr.clear();
         }
@@ -310,12 +314,12 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Stores the last leader in `last_known_elr` when the ISR becomes empty, and clears that field once the partition
-    /// has a leader again.
+    /// Stores the last leader in `last_known_elr` when the ISR becomes empty, and clears that field once the
+    /// partition has a leader again.
     ///
-    /// The partition may already be leaderless when its ISR becomes empty. That happens if the only ISR member could
-    /// not lead because it was shutting down. In that case this member is stored, since it has all committed records.
-    /// (Kafka stores -1, and then never elects a leader.)
+    /// The partition may already be leaderless when its ISR becomes empty. That happens if the only ISR
+    /// member could not lead because it was shutting down. In that case this member is stored, since it has
+    /// all committed records. (Kafka stores -1, and then never elects a leader.)
     fn write_last_known_leader(&self, record: &mut PartitionChangeRecord) {
         if !self.elr_enabled {
             return;

@@ -55,8 +55,8 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreatePart
     Decision::atomic(records, response)
 }
 
-/// Rejects the whole request if it adds more partitions than one atomic write can hold. Adding only some of them is not
-/// an option, because partitions cannot be removed again.
+/// Rejects the whole request if it adds more partitions than one atomic write can hold. Adding only some of
+/// them is not an option, because partitions cannot be removed again.
 fn check_size<'a>(
     view: View<'_>,
     topics: impl Iterator<Item = &'a CreatePartitionsTopic>,

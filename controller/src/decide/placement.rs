@@ -1,16 +1,17 @@
 //! Places the replicas of new partitions.
 //!
-//! KRaft mode works like Kafka's `StripedReplicaPlacer`. Leaders are assigned round-robin across racks and within each
-//! rack, from a random start. Followers go to the other racks first. Unfenced brokers are preferred to fenced ones.
-//! ZooKeeper mode and the tools use [`metadata::placement`].
+//! KRaft mode works like Kafka's `StripedReplicaPlacer`. Leaders are assigned round-robin across racks and
+//! within each rack, from a random start. Followers go to the other racks first. Unfenced brokers are
+//! preferred to fenced ones. ZooKeeper mode and the tools use [`metadata::placement`].
 //!
 //! Every placement has these properties:
 //!
-//! 1. A partition's replicas are on different brokers, and a rack gets another one only after all racks that can.
+//! 1. A partition's replicas are on different brokers, and a rack gets another one only after all racks that
+//!    can.
 //! 2. The brokers of a rack hold about as many replicas, and lead about as many partitions.
 //!
-//! In ZooKeeper mode, as in Kafka 3.9, all brokers also lead as many partitions of a topic, give or take one, however
-//! the topic has grown.
+//! In ZooKeeper mode, as in Kafka 3.9, all brokers also lead as many partitions of a topic, give or take one,
+//! however the topic has grown.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +23,8 @@ use super::View;
 use crate::api_error::ApiError;
 use crate::entropy::Entropy;
 
-/// A circular list of either the fenced or the unfenced brokers of one rack. Each partition takes brokers from it in
-/// order, and starts one position later than the previous partition did.
+/// A circular list of either the fenced or the unfenced brokers of one rack. Each partition takes brokers
+/// from it in order, and starts one position later than the previous partition did.
 #[derive(Default)]
 struct Ring {
     brokers: Vec<i32>,
@@ -45,8 +46,8 @@ impl Ring {
         self.epoch = 0;
     }
 
-    /// The next broker for a partition, or `None` if the partition already has all brokers of this list. `epoch`
-    /// identifies the partition: it increases by one for each partition that is placed.
+    /// The next broker for a partition, or `None` if the partition already has all brokers of this list.
+    /// `epoch` identifies the partition: it increases by one for each partition that is placed.
     fn next(&mut self, epoch: usize) -> Option<i32> {
         let len = self.brokers.len();
         if len == 0 {
@@ -108,8 +109,8 @@ impl Racks {
     /// The replicas of the next partition. The caller has checked that there is an unfenced broker, and at
     /// least `replicas` brokers.
     fn place(&mut self, replicas: usize, entropy: &mut Entropy) -> Vec<i32> {
-        // Reshuffle after placing as many partitions as there are unfenced brokers, so that the same replica sets do
-        // not repeat.
+        // Reshuffle after placing as many partitions as there are unfenced brokers, so that the same replica
+        // sets do not repeat.
         if self.epoch == self.unfenced && self.unfenced > 1 {
             self.shuffle(entropy);
         }
@@ -125,7 +126,8 @@ impl Racks {
             }
         }
 
-        // The followers come from the racks in turn. The leader's rack is skipped once, since it already has a replica.
+        // The followers come from the racks in turn. The leader's rack is skipped once, since it already has
+        // a replica.
         let mut skip = Some(leader_rack);
         let mut rack = self.offset;
         while placed.len() < replicas {
@@ -152,7 +154,8 @@ impl Racks {
     }
 }
 
-/// The fenced or the unfenced brokers, without those that are shutting down or have only cordoned log directories.
+/// The fenced or the unfenced brokers, without those that are shutting down or have only cordoned log
+/// directories.
 fn usable_brokers(view: View<'_>, fenced: bool) -> Vec<BrokerRack> {
     let is_usable = |broker: &BrokerRegistration| {
         let is_leaving =
@@ -163,7 +166,8 @@ fn usable_brokers(view: View<'_>, fenced: bool) -> Vec<BrokerRack> {
     brokers.map(|broker| (broker.id, broker.rack.clone())).collect()
 }
 
-/// The replicas of `partitions` new partitions, preferred leader first, for a topic that has the `existing` ones.
+/// The replicas of `partitions` new partitions, preferred leader first, for a topic that has the `existing`
+/// ones.
 ///
 /// # Errors
 /// INVALID_REPLICATION_FACTOR if the brokers do not suffice.
@@ -183,7 +187,8 @@ pub(super) fn place(
         ));
     };
 
-    // The error messages mention cordoned log directories only in KRaft mode, because ZooKeeper mode has none.
+    // The error messages mention cordoned log directories only in KRaft mode, because ZooKeeper mode has
+    // none.
     let if_kraft = |reason| if view.rules.has_features { reason } else { "" };
     if racks.unfenced == 0 {
         let or = if_kraft(", or have all their log directories cordoned");

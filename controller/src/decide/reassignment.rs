@@ -1,8 +1,8 @@
 //! AlterPartitionReassignments and ListPartitionReassignments (KIP-455).
 //!
-//! The controller adds the new replicas to the partition, and they copy the log as followers. The reassignment
-//! completes with the AlterPartition request that adds the last new replica to the ISR. If the reassignment lowers the
-//! replication factor, it also waits until all other remaining replicas are in sync.
+//! The controller adds the new replicas to the partition, and they copy the log as followers. The
+//! reassignment completes with the AlterPartition request that adds the last new replica to the ISR. If the
+//! reassignment lowers the replication factor, it also waits until all other remaining replicas are in sync.
 
 use metadata::image::TopicImage;
 use metadata::partition::PartitionRegistration;
@@ -28,7 +28,8 @@ use crate::event::Decision;
 
 pub(super) fn alter(view: View<'_>, request: &AlterPartitionReassignmentsRequest) -> Decision {
     let mut records = Vec::new();
-    // As in Kafka, the top-level error message is null, except that it is an empty string if the request has no topics.
+    // As in Kafka, the top-level error message is null, except that it is an empty string if the request has
+    // no topics.
     let message = request.topics.is_empty().then(StrBytes::default);
     let mut response = AlterPartitionReassignmentsResponse::default().with_error_message(message);
 
@@ -56,7 +57,8 @@ pub(super) fn alter(view: View<'_>, request: &AlterPartitionReassignmentsRequest
     Decision::atomic(records, response.with_allow_replication_factor_change(allow))
 }
 
-/// A plan in ZooKeeper may name a broker that is down, and then waits for it. Nobody gets a response, so errors are logged.
+/// A plan in ZooKeeper may name a broker that is down, and then waits for it. Nobody gets a response, so
+/// errors are logged.
 pub(super) fn follow_plan(view: View<'_>, plan: &AlterPartitionReassignmentsRequest) -> Decision {
     let mut records = Vec::new();
     for topic in &plan.topics {
@@ -125,22 +127,23 @@ fn change(
         None,
         view.rules.replicas_on_absent_brokers,
     )?;
-    // Check that all brokers that get a new replica are registered. An existing replica may stay on an unregistered
-    // broker.
+    // Check that all brokers that get a new replica are registered. An existing replica may stay on an
+    // unregistered broker.
     let new = without(target, &without(&partition.replicas, &partition.adding_replicas));
     if !new.is_empty() {
         topics::validate_assignment(view, (&new, &[]), None, allowed.absent_brokers)?;
     }
 
-    // If a reassignment is already in progress, the current replication factor is the size of its target replica set
-    // (KIP-860).
+    // If a reassignment is already in progress, the current replication factor is the size of its target
+    // replica set (KIP-860).
     let factor = without(&partition.replicas, &partition.removing_replicas).len();
     if !allowed.factor_change && factor != target.len() {
         let message = format!("The replication factor is changed from {factor} to {}", target.len());
         return Err(ApiError::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
     }
 
-    // Until the reassignment completes, the partition has both the target replicas and the ones being removed.
+    // Until the reassignment completes, the partition has both the target replicas and the ones being
+    // removed.
     let mut change = PartitionChange::new(view, &TopicRules::of(view, topic), id, partition);
     if view.rules.new_targets_replace_old_ones {
         replace_target(&mut change, partition, target);
@@ -150,8 +153,8 @@ fn change(
     Ok(change.build())
 }
 
-/// Reassigns from the original replicas, so that a cancellation restores them. Replicas that only the previous target
-/// added are dropped at once, unless no other replica is in sync.
+/// Reassigns from the original replicas, so that a cancellation restores them. Replicas that only the
+/// previous target added are dropped at once, unless no other replica is in sync.
 fn replace_target(change: &mut PartitionChange<'_>, partition: &PartitionRegistration, target: &[i32]) {
     let mut abandoned = without(&partition.adding_replicas, target);
     if without(&partition.isr, &abandoned).is_empty() {

@@ -15,8 +15,8 @@ use super::View;
 use crate::api_error::{ApiError, code_and_message};
 use crate::event::Decision;
 
-/// Creates, updates and deletes SCRAM credentials. A request may have only one change for each user, even for different
-/// mechanisms. A user that the request lists twice gets an error, and is not changed.
+/// Creates, updates and deletes SCRAM credentials. A request may have only one change for each user, even for
+/// different mechanisms. A user that the request lists twice gets an error, and is not changed.
 pub(super) fn alter(view: View<'_>, request: &AlterUserScramCredentialsRequest) -> Decision {
     let mut users: BTreeMap<&str, Result<Record, ApiError>> = BTreeMap::new();
     let deletions = request.deletions.iter().map(|one| (one.name.as_str(), delete(view, one)));
@@ -26,7 +26,8 @@ pub(super) fn alter(view: View<'_>, request: &AlterUserScramCredentialsRequest) 
             Entry::Vacant(first) => {
                 first.insert(result);
             }
-            // The user is listed again, which is an error. If an earlier entry has already failed, that error is kept.
+            // The user is listed again, which is an error. If an earlier entry has already failed, that error
+            // is kept.
             Entry::Occupied(mut again) if again.get().is_ok() => {
                 *again.get_mut() = Err(ApiError::new(
                     ErrorCode::DUPLICATE_RESOURCE,

@@ -1,8 +1,8 @@
-//! Sets a partition's leader and ISR on request of minikafka's control API, which tests use. The result is an ordinary
-//! partition change.
+//! Sets a partition's leader and ISR on request of minikafka's control API, which tests use. The result is an
+//! ordinary partition change.
 //!
-//! Invariant: unless the request asks for an unclean election, no replica joins the ISR and the leader comes from the
-//! ISR, so no committed record is lost.
+//! Invariant: unless the request asks for an unclean election, no replica joins the ISR and the leader comes
+//! from the ISR, so no committed record is lost.
 
 use metadata::partition::{NO_LEADER, PartitionRegistration};
 use protocol::ErrorCode;
@@ -43,9 +43,9 @@ fn change(
         forced.map(Election::Forced).or(request.leader.map(Election::Chosen)).unwrap_or(Election::Online);
     change.isr.retain(|id| request.isr.as_ref().is_none_or(|isr| isr.contains(id)));
 
-    // If the requested ISR excludes some replicas, write a record even if the ISR stays the same. The record bumps the
-    // partition epoch. That fences any AlterPartition request in flight, which might add an excluded replica to the
-    // ISR.
+    // If the requested ISR excludes some replicas, write a record even if the ISR stays the same. The record
+    // bumps the partition epoch. That fences any AlterPartition request in flight, which might add an
+    // excluded replica to the ISR.
     let keeps_out = request.isr.as_ref().is_some_and(|isr| isr.len() < state.replicas.len());
     let record = change.build().or_else(|| keeps_out.then(|| bump_partition_epoch(view, request, state)));
     let after = match &record {
@@ -64,7 +64,8 @@ fn change(
     Ok((record, after))
 }
 
-/// Rewrites the same ISR with a new partition epoch, which fences any ISR expansion that the leader has in flight.
+/// Rewrites the same ISR with a new partition epoch, which fences any ISR expansion that the leader has in
+/// flight.
 fn bump_partition_epoch(
     view: View<'_>,
     request: &SteerPartitionRequest,

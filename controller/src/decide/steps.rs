@@ -1,9 +1,10 @@
-//! Splits a change that may affect all partitions, such as fencing a broker, into steps. A step is one decision that
-//! changes a limited number of partitions.
+//! Splits a change that may affect all partitions, such as fencing a broker, into steps. A step is one
+//! decision that changes a limited number of partitions.
 //!
-//! Each step resumes at the partition where the previous step stopped, and wraps around at the end. The last step is
-//! the one that gets through all partitions without reaching the limit. It has seen all partitions in a single image,
-//! so it also catches any that other events changed between the steps. In total, each partition is visited about twice.
+//! Each step resumes at the partition where the previous step stopped, and wraps around at the end. The last
+//! step is the one that gets through all partitions without reaching the limit. It has seen all partitions in
+//! a single image, so it also catches any that other events changed between the steps. In total, each
+//! partition is visited about twice.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use super::View;
 use super::partition_change::{PartitionChange, Transition};
 use super::topic_rules::{Resolver, TopicRules};
 
-/// The maximum size of a step's cache, which maps a partition state to the change record that was built for it.
+/// The maximum size of a step's cache, which maps a partition state to the change record that was built for
+/// it.
 const CACHED_CHANGES_MAX: usize = 4_096;
 
 /// The records of one step, which is one decision of a change that may need several.
@@ -34,8 +36,9 @@ impl Default for Changes {
     }
 }
 
-/// Computes the leader and ISR changes that a broker's `transition` causes in the partitions that `is_affected`
-/// selects. The result covers at most `partitions_per_step` partitions, and says whether more may remain.
+/// Computes the leader and ISR changes that a broker's `transition` causes in the partitions that
+/// `is_affected` selects. The result covers at most `partitions_per_step` partitions, and says whether more
+/// may remain.
 pub(super) fn leader_and_isr_updates(
     view: View<'_>,
     transition: Transition,
@@ -47,8 +50,8 @@ pub(super) fn leader_and_isr_updates(
     })
 }
 
-/// Builds change records for up to `limit` of the partitions that `is_affected` selects. `adjust` specifies the change
-/// for one partition, or returns `None` to skip it.
+/// Builds change records for up to `limit` of the partitions that `is_affected` selects. `adjust` specifies
+/// the change for one partition, or returns `None` to skip it.
 ///
 /// `adjust` must not depend on the topic name or the partition id. Its result is cached, and reused for other
 /// partitions with the same state and the same topic configuration.
@@ -98,16 +101,16 @@ pub(super) fn step<'a>(
     Changes { records, is_last: true }
 }
 
-/// Iterates over all partitions once. It starts with the partition that follows `after`, and wraps around at the end.
-/// Each item is a topic, with the first and the last partition id to visit in it.
+/// Iterates over all partitions once. It starts with the partition that follows `after`, and wraps around at
+/// the end. Each item is a topic, with the first and the last partition id to visit in it.
 fn round(topics: &TopicsImage, after: Option<(Uuid, i32)>) -> impl Iterator<Item = (&TopicImage, i32, i32)> {
     let split = after.and_then(|(topic, id)| Some((&**topics.by_id(topic)?, id)));
     let name = split.map_or("", |(topic, _)| topic.name.as_str());
     let later = topics.iter_from(name).skip(usize::from(split.is_some()));
     let earlier = topics.iter().take_while(move |topic| topic.name.as_str() < name);
 
-    // The topic that contains `after` is visited twice. Its partitions above `after` come at the very start, and its
-    // other partitions at the very end.
+    // The topic that contains `after` is visited twice. Its partitions above `after` come at the very start,
+    // and its other partitions at the very end.
     let rest = split.and_then(|(topic, id)| Some((topic, id.checked_add(1)?, i32::MAX)));
     let others = later.chain(earlier).map(|topic| (&**topic, i32::MIN, i32::MAX));
     rest.into_iter().chain(others).chain(split.map(|(topic, id)| (topic, i32::MIN, id)))

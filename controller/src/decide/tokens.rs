@@ -1,5 +1,5 @@
-//! Creates, renews and expires delegation tokens (KIP-48, KIP-373). [`metadata::tokens`] computes their HMACs, and
-//! defines who may use them.
+//! Creates, renews and expires delegation tokens (KIP-48, KIP-373). [`metadata::tokens`] computes their
+//! HMACs, and defines who may use them.
 
 use metadata::tokens::{TokenSettings, created, may_renew, owner};
 use protocol::messages::{

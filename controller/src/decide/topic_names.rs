@@ -2,7 +2,8 @@
 
 use metadata::image::TopicsImage;
 
-/// An existing topic whose name differs from `name` only in `.` and `_`, which metric names do not distinguish.
+/// An existing topic whose name differs from `name` only in `.` and `_`, which metric names do not
+/// distinguish.
 pub(super) fn collision(topics: &TopicsImage, name: &str) -> Option<String> {
     find_spelling(topics, name, |letter| if matches!(letter, '.' | '_') { ['.', '_'] } else { [letter; 2] })
 }
@@ -12,14 +13,14 @@ pub(super) fn in_any_case(topics: &TopicsImage, name: &str) -> Option<String> {
     find_spelling(topics, name, |letter| [letter.to_ascii_lowercase(), letter.to_ascii_uppercase()])
 }
 
-/// Finds an existing topic whose name is a variant of `name`. `forms` returns the two characters that may appear in a
-/// variant in place of each character of `name`.
+/// Finds an existing topic whose name is a variant of `name`. `forms` returns the two characters that may
+/// appear in a variant in place of each character of `name`.
 fn find_spelling(topics: &TopicsImage, name: &str, forms: impl Fn(char) -> [char; 2]) -> Option<String> {
     let is_used =
         |prefix: &String| topics.iter_from(prefix).next().is_some_and(|topic| topic.name.starts_with(prefix));
 
-    // Build the variants one character at a time. Drop a prefix as soon as no topic name starts with it, because trying
-    // every combination would take exponential time.
+    // Build the variants one character at a time. Drop a prefix as soon as no topic name starts with it,
+    // because trying every combination would take exponential time.
     let mut prefixes = vec![String::new()];
     for [one, other] in name.chars().map(forms) {
         if one == other {

@@ -1,5 +1,5 @@
-//! The topic configuration that elections depend on. Resolving it through the configuration layers is done once for
-//! each topic, not for each partition. All topics without overrides share one result.
+//! The topic configuration that elections depend on. Resolving it through the configuration layers is done
+//! once for each topic, not for each partition. All topics without overrides share one result.
 
 use metadata::config::{Layers, NoOverrides, Overrides, Value};
 use metadata::image::{ConfigResource, TopicImage};
@@ -13,11 +13,13 @@ pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// Which leaders an election may choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// Elects the first replica of the assignment if it is in the ISR. Otherwise this is the same as `Online`.
+    /// Elects the first replica of the assignment if it is in the ISR. Otherwise this is the same as
+    /// `Online`.
     Preferred,
     /// Elects the given replica if it is in the ISR. Otherwise this is the same as `Online`.
     Chosen(i32),
-    /// Elects the given replica if it is alive, even from outside the ISR. Otherwise this is the same as `Online`.
+    /// Elects the given replica if it is alive, even from outside the ISR. Otherwise this is the same as
+    /// `Online`.
     Forced(i32),
     /// Elects a member of the ISR, and keeps the current leader if possible.
     Online,
@@ -55,7 +57,8 @@ impl<'a> TopicRules<'a> {
     }
 }
 
-/// Resolves the election configuration of many topics. It computes the values for topics without overrides only once.
+/// Resolves the election configuration of many topics. It computes the values for topics without overrides
+/// only once.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Resolver<'v> {
     view: View<'v>,

@@ -64,11 +64,11 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateTopi
     Decision::atomic(records, response)
 }
 
-/// Rejects a new topic whose name differs only in case from another topic's name, because both would use the same
-/// directories on a case-insensitive file system.
+/// Rejects a new topic whose name differs only in case from another topic's name, because both would use the
+/// same directories on a case-insensitive file system.
 ///
-/// `claimed` has the names that are taken but are not in the image, such as earlier topics of the same request. Its
-/// keys are the names in lowercase. If `name` is accepted, it is added to `claimed`.
+/// `claimed` has the names that are taken but are not in the image, such as earlier topics of the same
+/// request. Its keys are the names in lowercase. If `name` is accepted, it is added to `claimed`.
 fn claim_dir_names<'a>(
     view: View<'_>,
     claimed: &mut BTreeMap<String, &'a str>,
@@ -138,8 +138,8 @@ fn create_topic(view: View<'_>, entropy: &mut Entropy, topic: &CreatableTopic) -
     let partitions =
         if topic.assignments.is_empty() { placed(view, entropy, topic)? } else { assigned(view, topic)? };
 
-    // If a cluster reset has removed a topic with this name, reuse that topic's id. Clients keep running during a
-    // reset, and some clients cannot handle a known topic name with a new topic id.
+    // If a cluster reset has removed a topic with this name, reuse that topic's id. Clients keep running
+    // during a reset, and some clients cannot handle a known topic name with a new topic id.
     let former = view.rules.reset_epochs.topic_id(name).filter(|id| view.image.topics.by_id(*id).is_none());
     let id = former.unwrap_or_else(|| entropy.id());
 
@@ -260,17 +260,17 @@ pub(super) fn new_partition(view: View<'_>, replicas: Vec<i32>) -> Option<Partit
     let isr: Vec<i32> = replicas.iter().copied().filter(|id| view.image.cluster.is_active(*id)).collect();
     let directories = replicas.iter().map(|id| partition_change::default_directory(view, *id)).collect();
 
-    // The first leader epoch is normally 0. It must be higher in two cases. If the metadata was restored from a backup,
-    // the epoch must exceed those in any old log of this partition that a broker still has. After a cluster reset, it
-    // must not be below the epochs that clients remember.
+    // The first leader epoch is normally 0. It must be higher in two cases. If the metadata was restored from
+    // a backup, the epoch must exceed those in any old log of this partition that a broker still has. After a
+    // cluster reset, it must not be below the epochs that clients remember.
     let first_epoch = Restore::of_producer_id(view.image.next_producer_id).first_epoch();
     let leader = *isr.first()?;
     let leader_epoch = first_epoch.max(view.rules.reset_epochs.leader_epoch);
     Some(PartitionRegistration { replicas, directories, isr, leader, leader_epoch, ..Default::default() })
 }
 
-/// Validates `replicas`, the manual assignment of one partition. `current` lists the brokers that already have a
-/// replica of the partition. They may keep it even if all their log directories are cordoned.
+/// Validates `replicas`, the manual assignment of one partition. `current` lists the brokers that already
+/// have a replica of the partition. They may keep it even if all their log directories are cordoned.
 ///
 /// # Errors
 /// INVALID_REPLICA_ASSIGNMENT with Kafka's message.
@@ -353,16 +353,16 @@ pub(super) fn delete(view: View<'_>, version: i16, request: &DeleteTopicsRequest
     let repeats = view.rules.deletes_repeated_topics;
     for ((name, id), times) in occurrences {
         let mut id = id;
-        // A topic may be listed more than once. In ZooKeeper mode, the topic is then checked once, and the result is
-        // repeated for each entry. In KRaft mode, the topic gets a single error.
+        // A topic may be listed more than once. In ZooKeeper mode, the topic is then checked once, and the
+        // result is repeated for each entry. In KRaft mode, the topic gets a single error.
         let (times, result_count) = if repeats { (1, times) } else { (times, 1) };
         let result = check_deletion(view, version, name, id, times).and_then(|topic| {
             if deleted.insert(topic.id) || repeats {
                 return Ok(topic);
             }
 
-            // The request lists this topic both by id and by name. Do not delete the topic, and replace the earlier
-            // result for its id with a single error.
+            // The request lists this topic both by id and by name. Do not delete the topic, and replace the
+            // earlier result for its id with a single error.
             id = topic.id;
             deleted.remove(&id);
             response.responses.retain(|earlier| earlier.topic_id != id);

@@ -1,10 +1,10 @@
 //! A controller adds itself to the voters (`controller.quorum.auto.join.enable`, KIP-1186).
 //!
-//! The controller sends the same requests as an administrator would. If a voter has this node's id but another
-//! directory id, it removes that voter first. Then it adds itself.
+//! The controller sends the same requests as an administrator would. If a voter has this node's id but
+//! another directory id, it removes that voter first. Then it adds itself.
 //!
-//! The task ends once the controller is a voter. If an administrator removes it later, it does not join again until it
-//! restarts.
+//! The task ends once the controller is a voter. If an administrator removes it later, it does not join again
+//! until it restarts.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use protocol::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftV
 use crate::channel::ActiveController;
 use crate::kraft::registration::{send_request, succeeded};
 
-/// The initial and the maximum retry backoff. Retries are normal, because the leader does not add a voter until that
-/// voter has caught up with the log.
+/// The initial and the maximum retry backoff. Retries are normal, because the leader does not add a voter
+/// until that voter has caught up with the log.
 const RETRY_BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
 
 /// The AddRaftVoter request for the node with this configuration.
@@ -62,8 +62,8 @@ async fn join(active: &ActiveController, add: &AddRaftVoterRequest) -> Result<()
     let quorum = described.topics.iter().flat_map(|topic| &topic.partitions).next().ok_or("no quorum")?;
     succeeded(quorum.error_code)?;
 
-    // Check whether a voter already has this node's id. If its directory id matches too, there is nothing to do.
-    // Otherwise it stands for this node's previous disk, and must be removed first.
+    // Check whether a voter already has this node's id. If its directory id matches too, there is nothing to
+    // do. Otherwise it stands for this node's previous disk, and must be removed first.
     if let Some(voter) = quorum.current_voters.iter().find(|voter| voter.replica_id == id) {
         // A voter of a static quorum has no directory id, so its node id alone identifies it.
         if voter.replica_directory_id.is_nil() || voter.replica_directory_id == add.voter_directory_id {

@@ -1,8 +1,8 @@
 //! The first records of an empty metadata log, which `storage format` wrote: feature levels and SCRAM users.
 //!
-//! Apache Kafka up to 4.3 keeps these records in `bootstrap.checkpoint`. Since 4.4, they are in the metadata log's
-//! first snapshot, with offset 0 and epoch 0 (KIP-1170). Older versions may write that snapshot too, but only with
-//! control records.
+//! Apache Kafka up to 4.3 keeps these records in `bootstrap.checkpoint`. Since 4.4, they are in the metadata
+//! log's first snapshot, with offset 0 and epoch 0 (KIP-1170). Older versions may write that snapshot too,
+//! but only with control records.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Formatting: writes the files that assign directories to one node of one cluster, like `storage format` of Kafka.
+//! Formatting: writes the files that assign directories to one node of one cluster, like `storage format` of
+//! Kafka.
 //!
 //! ```text
 //!   every log directory     meta.properties, bootstrap.checkpoint
@@ -41,8 +42,8 @@ pub struct FormatArgs<'a> {
     pub metadata_log_dir: &'a Path,
     /// The records of `bootstrap.checkpoint`: see [`bootstrap_records`].
     pub bootstrap: &'a [Record],
-    /// The initial voters of a dynamic quorum, which are written to the first snapshot. With `None`, that snapshot is
-    /// not written.
+    /// The initial voters of a dynamic quorum, which are written to the first snapshot. With `None`, that
+    /// snapshot is not written.
     pub voters: Option<&'a VoterSet>,
     /// Now, in ms since 1970.
     pub now_ms: i64,
@@ -50,10 +51,11 @@ pub struct FormatArgs<'a> {
     pub sync: bool,
 }
 
-/// Builds the records of `bootstrap.checkpoint`. The level of `metadata.version` comes first. The other enabled
-/// features follow, sorted by name, and the records in `more` (SCRAM credentials) come last.
+/// Builds the records of `bootstrap.checkpoint`. The level of `metadata.version` comes first. The other
+/// enabled features follow, sorted by name, and the records in `more` (SCRAM credentials) come last.
 ///
-/// A feature that is not in `levels` gets its default level for `version`. `kraft.version` is never among the records.
+/// A feature that is not in `levels` gets its default level for `version`. `kraft.version` is never among the
+/// records.
 pub fn bootstrap_records(
     version: MetadataVersion,
     levels: &BTreeMap<String, i16>,
@@ -122,9 +124,9 @@ pub fn format(args: &FormatArgs<'_>) -> Result<(), StorageError> {
 
 /// Formats a controller with imported metadata. Its log starts after a snapshot that contains `records`.
 ///
-/// The snapshot does not depend on the directories, so all controllers that are formatted with the same metadata start
-/// with the same snapshot, and need not fetch it. A controller that was formatted without it has a shorter log, and
-/// cannot be elected.
+/// The snapshot does not depend on the directories, so all controllers that are formatted with the same
+/// metadata start with the same snapshot, and need not fetch it. A controller that was formatted without it
+/// has a shorter log, and cannot be elected.
 ///
 /// # Errors
 /// See [`format()`].
@@ -139,8 +141,8 @@ pub fn format_with_metadata(
     format(&FormatArgs { voters: None, ..args.clone() })
 }
 
-/// Encodes a snapshot for a static quorum, and returns its file name and its bytes. The snapshot's end offset and epoch
-/// are at least `offset` and `epoch`.
+/// Encodes a snapshot for a static quorum, and returns its file name and its bytes. The snapshot's end offset
+/// and epoch are at least `offset` and `epoch`.
 ///
 /// # Errors
 /// A record cannot be encoded at `version`.
@@ -172,8 +174,8 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
     Ok(delta.after().clone())
 }
 
-/// Encodes a snapshot, and returns its path and its bytes without writing it. Also creates the directory of the
-/// metadata log.
+/// Encodes a snapshot, and returns its path and its bytes without writing it. Also creates the directory of
+/// the metadata log.
 fn snapshot(
     args: &FormatArgs<'_>,
     id: OffsetAndEpoch,

@@ -1,8 +1,8 @@
-//! Detects metadata that another release wrote and that this release cannot read. The check runs before any file is
-//! changed.
+//! Detects metadata that another release wrote and that this release cannot read. The check runs before any
+//! file is changed.
 //!
-//! This module reports only data that is intact but has an unknown format. If it meets corruption or an IO error, it
-//! stops without reporting anything. Those problems are handled later, when the log is opened.
+//! This module reports only data that is intact but has an unknown format. If it meets corruption or an IO
+//! error, it stops without reporting anything. Those problems are handled later, when the log is opened.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -58,8 +58,8 @@ pub enum Unreadable {
     },
 }
 
-/// Checks that this release can read the metadata in `dir`, which is `metadata.log.dir`. The feature levels from
-/// `storage format` are checked only if `is_controller`, because a broker does not use them.
+/// Checks that this release can read the metadata in `dir`, which is `metadata.log.dir`. The feature levels
+/// from `storage format` are checked only if `is_controller`, because a broker does not use them.
 ///
 /// # Errors
 /// This release must not open the directory.
@@ -77,7 +77,8 @@ pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable>
     let mut found = Found::default();
     found.read_log(&log);
 
-    // Report an unsupported feature level first. It explains any unknown records, and is more useful to the operator.
+    // Report an unsupported feature level first. It explains any unknown records, and is more useful to the
+    // operator.
     if let Some(levels) = found.unsupported_levels() {
         let is_old =
             found.levels.get(METADATA_VERSION).is_some_and(|level| *level < MetadataVersion::MINIMUM.0);
@@ -85,8 +86,8 @@ pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable>
         return Err(Unreadable::Levels { dir: dir.to_owned(), levels, change });
     }
 
-    // Check the feature levels from `storage format` too. They matter only to a controller whose log has no metadata
-    // yet.
+    // Check the feature levels from `storage format` too. They matter only to a controller whose log has no
+    // metadata yet.
     let is_new = !found.levels.contains_key(METADATA_VERSION);
     let mut first = Found::default();
     first.read_snapshot(&directory.join(file_name(BOOTSTRAP_ID)));
@@ -107,8 +108,8 @@ pub fn has_metadata(dir: &Path) -> bool {
     found.levels.contains_key(METADATA_VERSION)
 }
 
-/// Whether the batch at `offset` may be a torn write: the node did not shut down cleanly, and the batch had not been
-/// synced. Such a batch can contain any bytes, so it does not indicate a newer format.
+/// Whether the batch at `offset` may be a torn write: the node did not shut down cleanly, and the batch had
+/// not been synced. Such a batch can contain any bytes, so it does not indicate a newer format.
 fn may_be_torn(dir: &Path, offset: i64) -> bool {
     !dir.with_file_name(CleanShutdown::FILE_NAME).exists()
         && matches!(SyncedEnd::read(dir), Ok(Some(end)) if offset >= end)
@@ -272,7 +273,8 @@ mod tests {
         assert!(state.contains("quorum-state: data_version 2"), "{state}");
     }
 
-    /// An unknown magic byte indicates a newer format only if the batch was synced, or the shutdown was clean.
+    /// An unknown magic byte indicates a newer format only if the batch was synced, or the shutdown was
+    /// clean.
     #[test]
     fn torn_write_is_not_reported_as_a_newer_format() {
         const END: &str = "__cluster_metadata-0/recovery-point-offset-checkpoint";

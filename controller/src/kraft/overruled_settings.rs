@@ -1,6 +1,8 @@
-//! Warns when a broker's own properties set a value that only the active controller's copy decides, and the two differ.
+//! Warns when a broker's own properties set a value that only the active controller's copy decides, and the
+//! two differ.
 //!
-//! Apache Kafka ignores such a value silently, so a cluster can have fewer replicas than its brokers' files say.
+//! Apache Kafka ignores such a value silently, so a cluster can have fewer replicas than its brokers' files
+//! say.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +26,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 enum Decider {
     /// The active controller's properties, for the purpose that the text names.
     Controller(&'static str),
-    /// The broker's properties. With eligible leader replicas, the first controller stores its value as a dynamic default.
+    /// The broker's properties. With eligible leader replicas, the first controller stores its value as a
+    /// dynamic default.
     Broker,
 }
 
@@ -55,7 +58,8 @@ pub async fn warn_of_overruled_settings(
         return;
     }
 
-    // A controller that has registered this process has also stored or replayed the cluster's dynamic defaults.
+    // A controller that has registered this process has also stored or replayed the cluster's dynamic
+    // defaults.
     let is_registered = |image: &MetadataImage| {
         image.cluster.broker(handle.node_id()).is_some_and(|broker| broker.incarnation_id == incarnation_id)
     };
@@ -84,7 +88,8 @@ pub async fn warn_of_overruled_settings(
     }
 }
 
-/// The controller's values. Empty if it is no longer active, or if this node may not describe its configuration.
+/// The controller's values. Empty if it is no longer active, or if this node may not describe its
+/// configuration.
 async fn describe(active: &ActiveController, id: i32, keys: &[&'static str]) -> BTreeMap<String, String> {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(resource_type::BROKER)
@@ -98,7 +103,8 @@ async fn describe(active: &ActiveController, id: i32, keys: &[&'static str]) -> 
     entries.filter_map(|entry| Some((entry.name.to_string(), entry.value?.to_string()))).collect()
 }
 
-/// The warning about a key, if the cluster's dynamic default or the controller's value overrules the broker's.
+/// The warning about a key, if the cluster's dynamic default or the controller's value overrules the
+/// broker's.
 fn warning(
     own: &StaticConfig,
     key: &str,

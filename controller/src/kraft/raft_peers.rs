@@ -1,15 +1,17 @@
-//! The Raft node's connections to its peers: one connection for each peer, with at most one request at a time.
+//! The Raft node's connections to its peers: one connection for each peer, with at most one request at a
+//! time.
 //!
 //! ```text
 //!   Effect::Send ─▶ slot of the peer ─▶ task: connect, encode, wait ─▶ response queue ─▶ Input::Response
 //! ```
 //!
-//! A new request to a peer ends the wait for the one in flight, because the Raft node has given up on that. The
-//! connection stays, even if it is still being set up, which can take longer than an election. It is replaced only if
-//! a request has been unanswered for an election timeout: a firewall may have forgotten it, and the next election would
-//! wait behind that request.
+//! A new request to a peer ends the wait for the one in flight, because the Raft node has given up on that.
+//! The connection stays, even if it is still being set up, which can take longer than an election. It is
+//! replaced only if a request has been unanswered for an election timeout: a firewall may have forgotten it,
+//! and the next election would wait behind that request.
 //!
-//! This module never retries a request: the Raft node decides that. It only backs off between connection attempts.
+//! This module never retries a request: the Raft node decides that. It only backs off between connection
+//! attempts.
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -33,8 +35,8 @@ use crate::store::kraft::quorum::Peers;
 /// The range of the reconnect backoff. A longer backoff would only extend the time without a leader.
 const RECONNECT_MIN: Duration = Duration::from_millis(20);
 const RECONNECT_MAX: Duration = Duration::from_millis(200);
-/// How long a peer may keep reporting a conflicting leader before this node warns that the peer may be in another
-/// quorum. The delay gives the peer time to learn of a new leader.
+/// How long a peer may keep reporting a conflicting leader before this node warns that the peer may be in
+/// another quorum. The delay gives the peer time to learn of a new leader.
 const OTHER_QUORUM_WARNING_DELAY: Duration = Duration::from_secs(5);
 /// The interval between warnings about another quorum.
 const OTHER_QUORUM_WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -63,8 +65,8 @@ pub(crate) struct RaftPeers {
 }
 
 impl RaftPeers {
-    /// Creates the peers without any connections, and returns the receiver for their responses. The requests run
-    /// on `runtime`.
+    /// Creates the peers without any connections, and returns the receiver for their responses. The requests
+    /// run on `runtime`.
     pub(crate) fn new(
         limits: ClientLimits,
         traffic: Arc<Traffic>,
@@ -98,7 +100,8 @@ impl Peers for RaftPeers {
     }
 }
 
-/// Sends the requests for one peer, until the [`RaftPeers`] are dropped. A new request cancels the one in flight.
+/// Sends the requests for one peer, until the [`RaftPeers`] are dropped. A new request cancels the one in
+/// flight.
 async fn serve(
     mut link: Link,
     mut requests: watch::Receiver<Option<Outgoing>>,
@@ -134,7 +137,8 @@ struct Link {
     traffic: Arc<Traffic>,
     listener: Arc<str>,
     address: Option<Address>,
-    /// Whether a connection to `address` has ever been opened. Without that, a refusal may come from a firewall.
+    /// Whether a connection to `address` has ever been opened. Without that, a refusal may come from a
+    /// firewall.
     has_connected: bool,
     backoff: Backoff,
     not_before: Option<Instant>,
@@ -154,14 +158,14 @@ struct Unanswered {
 /// Decides when to log that a peer is in another quorum.
 #[derive(Default)]
 struct OtherQuorumWarning {
-    /// When to log the next warning. `None` unless the peer's latest response had a leader that conflicts with this
-    /// node's quorum.
+    /// When to log the next warning. `None` unless the peer's latest response had a leader that conflicts
+    /// with this node's quorum.
     due: Option<Instant>,
 }
 
 impl OtherQuorumWarning {
-    /// Records whether the peer's latest response suggests that the peer belongs to a different quorum. Returns true if
-    /// a warning should be logged now.
+    /// Records whether the peer's latest response suggests that the peer belongs to a different quorum.
+    /// Returns true if a warning should be logged now.
     fn record(&mut self, is_other_quorum: bool, now: Instant) -> bool {
         if !is_other_quorum {
             self.due = None;
@@ -281,8 +285,8 @@ impl Link {
         }
     }
 
-    /// Logs an error if the peer rejects this node's cluster id or principal, but only when the peer's error changes.
-    /// Without this, the Raft node would retry forever without saying why.
+    /// Logs an error if the peer rejects this node's cluster id or principal, but only when the peer's error
+    /// changes. Without this, the Raft node would retry forever without saying why.
     fn log_rejection(&mut self, Address { host, port }: &Address, response: &Response) {
         let error = match response {
             Response::Vote(vote) => vote.top_level_error,
@@ -305,11 +309,12 @@ impl Link {
         tracing::error!("The controller at {host}:{port} refuses this node with {}: {remedy}", error.name());
     }
 
-    /// Logs an error if the peer keeps reporting a leader that cannot belong to this node's quorum. There are two such
-    /// cases:
+    /// Logs an error if the peer keeps reporting a leader that cannot belong to this node's quorum. There are
+    /// two such cases:
     ///
     /// - This node is the leader, and the peer reports another leader for the same epoch.
-    /// - The peer rejects a fetch because it does not know this node's epoch, and reports a leader of an older epoch.
+    /// - The peer rejects a fetch because it does not know this node's epoch, and reports a leader of an
+    ///   older epoch.
     ///
     /// The Raft node does not report these cases. It fails only if it would have to follow such a leader.
     fn log_other_quorum(&mut self, outgoing: &Outgoing, response: &Response) {
@@ -391,8 +396,8 @@ async fn exchange(
             let (_, response) = connection.request(0..=0, |_| raft_voters::update_request(request)).await?;
             Some(Response::UpdateVoter(raft_voters::read_updated(listener, &response)))
         }
-        // No request is needed. The peer's supported range is in the ApiVersions response from when the connection was
-        // opened.
+        // No request is needed. The peer's supported range is in the ApiVersions response from when the
+        // connection was opened.
         Request::KRaftVersions => {
             let (min, max) = connection.versions().feature(KRAFT_VERSION).unwrap_or((0, 0));
             Some(Response::KRaftVersions { min, max })
@@ -447,8 +452,8 @@ mod tests {
         assert!(!connection.is_open());
     }
 
-    /// The seconds at which a warning is logged, if the peer responds every second and only the response at `fitting`
-    /// matches this quorum.
+    /// The seconds at which a warning is logged, if the peer responds every second and only the response at
+    /// `fitting` matches this quorum.
     fn lines(fitting: Option<u64>) -> Vec<u64> {
         let (mut other_quorum, start) = (OtherQuorumWarning::default(), Instant::now());
         (0..150)

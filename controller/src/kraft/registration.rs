@@ -1,8 +1,8 @@
-//! Registers this controller with the active controller, and retries until the registration is in the metadata log
-//! (KIP-919).
+//! Registers this controller with the active controller, and retries until the registration is in the
+//! metadata log (KIP-919).
 //!
-//! This corresponds to Kafka's `ControllerRegistrationManager`. The active controller does not need it, because it
-//! writes its own registration directly.
+//! This corresponds to Kafka's `ControllerRegistrationManager`. The active controller does not need it,
+//! because it writes its own registration directly.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(120);
 
-/// Runs until the controller stops. As in Apache Kafka, it registers again if UnregisterController removes the
-/// registration.
+/// Runs until the controller stops. As in Apache Kafka, it registers again if UnregisterController removes
+/// the registration.
 pub(crate) async fn run(
     controller: ControllerHandle,
     active: ActiveController,
@@ -37,8 +37,8 @@ pub(crate) async fn run(
             pause = RETRY_MIN;
         }
 
-        // If another process with the same node id has replaced this registration, do not register again. Otherwise the
-        // two processes would overwrite each other's registrations forever.
+        // If another process with the same node id has replaced this registration, do not register again.
+        // Otherwise the two processes would overwrite each other's registrations forever.
         let is_registered = is_own || was_registered && known.is_some();
         let is_supported = image.features.finalized_metadata_version.is_some()
             && image.features.metadata_version().is_controller_registration_supported();

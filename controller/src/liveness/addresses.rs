@@ -1,9 +1,10 @@
 //! Remembers the addresses at which each broker has accepted a connection from this node.
 //!
-//! A refused connection shows that a broker's process has ended only if that address has worked before. Otherwise the
-//! cause may be a firewall, or an advertised name such as `localhost` that means another host here. So every
-//! controller connects once to the listeners of each new registration. Standby controllers do that too, because a
-//! broker may die together with the active controller. The nodes of `dev` share one process, so it needs no such proof.
+//! A refused connection shows that a broker's process has ended only if that address has worked before.
+//! Otherwise the cause may be a firewall, or an advertised name such as `localhost` that means another host
+//! here. So every controller connects once to the listeners of each new registration. Standby controllers do
+//! that too, because a broker may die together with the active controller. The nodes of `dev` share one
+//! process, so it needs no such proof.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,8 +19,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::CONNECT_TIMEOUT;
 
-/// The range of the backoff while none of a broker's listeners accepts a connection. A broker may need a moment to
-/// open them or to appear in DNS, but a firewall stays.
+/// The range of the backoff while none of a broker's listeners accepts a connection. A broker may need a
+/// moment to open them or to appear in DNS, but a firewall stays.
 const RETRY_MIN: Duration = Duration::from_millis(20);
 const RETRY_MAX: Duration = Duration::from_secs(600);
 
@@ -63,8 +64,8 @@ impl KnownAddresses {
         Self { knows_all: leniency.is_in_one_process(), ..Self::default() }
     }
 
-    /// The listeners of this process that have accepted a connection. Their hosts are IP addresses, because a dead
-    /// container's name may not resolve any more.
+    /// The listeners of this process that have accepted a connection. Their hosts are IP addresses, because a
+    /// dead container's name may not resolve any more.
     pub(crate) fn of(&self, process: &BrokerProcess) -> Vec<Endpoint> {
         if self.knows_all {
             return process.listeners.clone();
@@ -80,8 +81,8 @@ impl KnownAddresses {
         current.map(|(listener, ip)| Endpoint { host: ip.to_string(), ..listener.clone() }).collect()
     }
 
-    /// Connects to each listener of the process, unless one of them is known already. Returns whether one is known
-    /// afterwards.
+    /// Connects to each listener of the process, unless one of them is known already. Returns whether one is
+    /// known afterwards.
     async fn learn(&self, process: &BrokerProcess) -> bool {
         if !self.of(process).is_empty() {
             return true;
@@ -118,8 +119,8 @@ pub(crate) struct AddressLearner {
 }
 
 impl AddressLearner {
-    /// Starts a task for each registration that is new or has changed, and forgets the brokers that are not in
-    /// `registered`. Needs a tokio runtime.
+    /// Starts a task for each registration that is new or has changed, and forgets the brokers that are not
+    /// in `registered`. Needs a tokio runtime.
     pub(crate) fn follow(&mut self, registered: Vec<BrokerProcess>, known: &KnownAddresses) {
         known.accepted.lock().retain(|id, _| registered.iter().any(|process| process.id == *id));
         self.tasks.retain(|_, (process, _)| registered.contains(process));

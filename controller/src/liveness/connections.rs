@@ -6,8 +6,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-/// The capacity of the queue of brokers that must be probed because their last connection has closed. While the queue
-/// is full, a closed connection does not trigger a probe.
+/// The capacity of the queue of brokers that must be probed because their last connection has closed. While
+/// the queue is full, a closed connection does not trigger a probe.
 const HINTS_MAX: usize = 256;
 
 /// The connections on which brokers send their heartbeats to this controller.
@@ -29,8 +29,8 @@ impl BrokerConnections {
         self.open.lock().contains_key(&broker)
     }
 
-    /// Asks the controller to probe the broker. If the queue is full, this is skipped, which at worst delays the fencing
-    /// of a dead broker.
+    /// Asks the controller to probe the broker. If the queue is full, this is skipped, which at worst delays
+    /// the fencing of a dead broker.
     pub(crate) fn request_probe(&self, broker: i32) {
         let _ = self.ended.try_send(broker);
     }

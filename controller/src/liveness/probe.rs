@@ -1,4 +1,5 @@
-//! Looks for evidence that a broker's process has ended, so that failover need not wait for its session to expire.
+//! Looks for evidence that a broker's process has ended, so that failover need not wait for its session to
+//! expire.
 //!
 //! ```text
 //!   the broker's last connection closes ──┬─▶ does every address that once worked refuse connections?
@@ -6,9 +7,9 @@
 //!   this controller becomes active ───────┘        yes ─▶ Event::BrokerUnreachable: the session is shortened
 //! ```
 //!
-//! Silence is no evidence. A hung process, a host that is off and a lossy network all look the same, and only the
-//! session timeout judges them. Correctness does not depend on a probe: if its trigger is lost, the broker is fenced
-//! when its session expires.
+//! Silence is no evidence. A hung process, a host that is off and a lossy network all look the same, and only
+//! the session timeout judges them. Correctness does not depend on a probe: if its trigger is lost, the
+//! broker is fenced when its session expires.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +29,8 @@ pub(crate) struct Probe {
     pub(crate) epoch: i64,
     /// See [`all_refuse_connections`].
     pub(crate) has_ended: bool,
-    /// Whether another probe of the broker was requested while this one was running. If so, the result may be outdated.
+    /// Whether another probe of the broker was requested while this one was running. If so, the result may be
+    /// outdated.
     pub(crate) is_stale: bool,
 }
 
@@ -41,8 +43,8 @@ pub(crate) struct LivenessProbes {
 }
 
 impl LivenessProbes {
-    /// Starts to probe a broker at its [known addresses](super::addresses). If a probe is running, its result is marked
-    /// as stale. Needs a tokio runtime.
+    /// Starts to probe a broker at its [known addresses](super::addresses). If a probe is running, its result
+    /// is marked as stale. Needs a tokio runtime.
     pub(crate) fn probe(&mut self, broker: i32, epoch: i64, known: Vec<Endpoint>) {
         if let Some(is_stale) = self.in_progress.get_mut(&broker) {
             *is_stale = true;
@@ -62,15 +64,15 @@ impl LivenessProbes {
                 let is_stale = self.in_progress.remove(&probe.broker).unwrap_or(false);
                 Probe { is_stale, ..probe }
             }
-            // No probe is running, or a probe has panicked. A panic has already been logged, and the broker keeps its
-            // session.
+            // No probe is running, or a probe has panicked. A panic has already been logged, and the broker
+            // keeps its session.
             Some(Err(_)) | None => std::future::pending().await,
         }
     }
 }
 
-/// Starts a probe of each listener of a broker. A TLS listener is probed with TLS, because the broker would count a
-/// plaintext request as a failed authentication.
+/// Starts a probe of each listener of a broker. A TLS listener is probed with TLS, because the broker would
+/// count a plaintext request as a failed authentication.
 pub(crate) fn probe_each(listeners: &[Endpoint], timeout: Duration) -> JoinSet<Reach> {
     let with_tls = [SecurityProtocol::Ssl, SecurityProtocol::SaslSsl].map(SecurityProtocol::code);
     let probes = listeners.iter().cloned().map(|Endpoint { host, port, security_protocol, .. }| async move {

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 pub struct SessionSnapshot {
     /// Whether there is a connection with a session.
     pub is_connected: bool,
-    /// Whether the broker's znode exists. While disconnected, it is assumed to exist until the session timeout has
-    /// passed.
+    /// Whether the broker's znode exists. While disconnected, it is assumed to exist until the session
+    /// timeout has passed.
     pub is_registered: bool,
     /// How often a connection was made.
     pub connects: u64,
@@ -32,8 +32,8 @@ impl SessionSnapshot {
 #[derive(Debug)]
 pub(crate) struct SessionHealth {
     session_timeout: Duration,
-    /// The latest state of the session, and the time at which the connection was lost. The time is `None` while
-    /// connected.
+    /// The latest state of the session, and the time at which the connection was lost. The time is `None`
+    /// while connected.
     known: Mutex<(SessionSnapshot, Option<Instant>)>,
 }
 

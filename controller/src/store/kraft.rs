@@ -6,9 +6,9 @@
 //!   controller's thread: decide, replay ─────────┴── append, flush ◀── read, decode ◀────┘
 //! ```
 //!
-//! Invariant: a thread holds the lock only for one step of the Raft node, or for a read or write of bounded size. Work
-//! that grows with the metadata (decoding, snapshots, decisions) is done without the lock, so it never blocks the Raft
-//! thread.
+//! Invariant: a thread holds the lock only for one step of the Raft node, or for a read or write of bounded
+//! size. Work that grows with the metadata (decoding, snapshots, decisions) is done without the lock, so it
+//! never blocks the Raft thread.
 
 pub(crate) mod driver;
 mod leaderless;
@@ -60,7 +60,8 @@ pub(crate) struct KraftStore<P> {
     wake: Arc<Notify>,
     /// The loop has received all records below this offset.
     observed: i64,
-    /// The epoch in which this node is the active controller, as last reported to the loop; `None` if it is not active.
+    /// The epoch in which this node is the active controller, as last reported to the loop; `None` if it is
+    /// not active.
     leading: Option<i32>,
     bytes_written: u64,
 }

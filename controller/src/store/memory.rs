@@ -24,7 +24,8 @@ impl MemoryStore {
         Self { events: VecDeque::from([StoreEvent::Leading { epoch: 1 }]), ..Self::default() }
     }
 
-    /// Like `new`, but also returns a channel through which a test can write records as an external tool would.
+    /// Like `new`, but also returns a channel through which a test can write records as an external tool
+    /// would.
     pub(crate) fn shared() -> (Self, mpsc::UnboundedSender<Vec<Record>>) {
         let (writer, external) = mpsc::unbounded_channel();
         (Self { external: Some(external), ..Self::new() }, writer)

@@ -7,23 +7,25 @@
 //!
 //! Invariants:
 //!
-//! - The [`Keeper`], the task that talks to ZooKeeper, sends one request at a time, so a read never overlaps a write.
-//! - Every write checks the version of `/controller_epoch`, so a controller that has been replaced cannot write.
-//! - If a write is rejected, or its outcome is unknown, this node steps down. It can be elected again, and then reloads
-//!   all metadata.
+//! - The [`Keeper`], the task that talks to ZooKeeper, sends one request at a time, so a read never overlaps
+//!   a write.
+//! - Every write checks the version of `/controller_epoch`, so a controller that has been replaced cannot
+//!   write.
+//! - If a write is rejected, or its outcome is unknown, this node steps down. It can be elected again, and
+//!   then reloads all metadata.
 //!
-//! Pending reads are batched and deduplicated, because a tool can change thousands of znodes at once, and decisions wait
-//! behind the reads.
+//! Pending reads are batched and deduplicated, because a tool can change thousands of znodes at once, and
+//! decisions wait behind the reads.
 //!
-//! ZooKeeper has no offsets, so the store assigns its own, by counting the records that this process has seen. Each
-//! controller election that this node wins also takes one offset.
+//! ZooKeeper has no offsets, so the store assigns its own, by counting the records that this process has
+//! seen. Each controller election that this node wins also takes one offset.
 //!
-//! Changes that tools or brokers make in ZooKeeper arrive through watches. The store translates them into records, and
-//! passes these to the controller's loop. A znode under `/admin` is translated into the equivalent admin request
-//! instead.
+//! Changes that tools or brokers make in ZooKeeper arrive through watches. The store translates them into
+//! records, and passes these to the controller's loop. A znode under `/admin` is translated into the
+//! equivalent admin request instead.
 //!
-//! The controller keeps its session during a ZooKeeper outage, and resumes afterwards. If a write was in flight when
-//! the outage began, it resumes in a new controller epoch.
+//! The controller keeps its session during a ZooKeeper outage, and resumes afterwards. If a write was in
+//! flight when the outage began, it resumes in a new controller epoch.
 
 mod admin_znodes;
 mod controller_probe;
@@ -66,9 +68,9 @@ use crate::entropy::Entropy;
 use crate::event::Event;
 use crate::liveness::addresses::KnownAddresses;
 
-/// The `metadata.version` that ZooKeeper mode uses: 3.7-IV2, the first version that records each replica's log
-/// directory. ZooKeeper does not store log directories, but the controller needs that field in its image to mark
-/// replicas as offline.
+/// The `metadata.version` that ZooKeeper mode uses: 3.7-IV2, the first version that records each replica's
+/// log directory. ZooKeeper does not store log directories, but the controller needs that field in its image
+/// to mark replicas as offline.
 pub(crate) const LEVEL: MetadataVersion = MetadataVersion(17);
 
 /// The parent znode of all topics.
@@ -80,8 +82,8 @@ const DENIAL_MS: i64 = 10_000;
 /// The number of log directory failures that each broker has reported.
 type FailedDirs = BTreeMap<i32, u32>;
 
-/// The settings of the ZooKeeper store: this node's identity, its connection to ZooKeeper, and the store's side of the
-/// channels in [`Links`].
+/// The settings of the ZooKeeper store: this node's identity, its connection to ZooKeeper, and the store's
+/// side of the channels in [`Links`].
 #[derive(Debug)]
 pub struct Settings {
     candidate: Candidate,
@@ -107,8 +109,8 @@ pub(crate) struct Links {
 }
 
 impl Settings {
-    /// Creates the settings for a node that takes part in the controller election as `broker_id`. `broker_epoch` is -1
-    /// until the node's broker is registered.
+    /// Creates the settings for a node that takes part in the controller election as `broker_id`.
+    /// `broker_epoch` is -1 until the node's broker is registered.
     pub(crate) fn new(
         sessions: Sessions,
         broker_id: i32,
@@ -125,8 +127,8 @@ impl Settings {
         (Self { candidate, leads, deletions, replicas_gone, reports, failed_dirs }, links)
     }
 
-    /// Sets the listener on which this node probes the active controller, to detect quickly that it has died. Without a
-    /// listener, this node has to wait until the dead controller's ZooKeeper session expires.
+    /// Sets the listener on which this node probes the active controller, to detect quickly that it has died.
+    /// Without a listener, this node has to wait until the dead controller's ZooKeeper session expires.
     pub(crate) fn reaching(
         self,
         listener: String,
@@ -140,8 +142,8 @@ impl Settings {
 /// The store that the controller's loop uses.
 pub struct ZooKeeperStore {
     entropy: Entropy,
-    /// The latest image. It has all records that the controller has appended, even if ZooKeeper has not confirmed them
-    /// yet, and all changes that were read from ZooKeeper.
+    /// The latest image. It has all records that the controller has appended, even if ZooKeeper has not
+    /// confirmed them yet, and all changes that were read from ZooKeeper.
     tip: Loader,
     /// Builds the ZooKeeper multi requests for writes. `None` unless this node is the active controller.
     multi_builder: Option<MultiBuilder>,
@@ -153,23 +155,24 @@ pub struct ZooKeeperStore {
     outbox: Vec<Command>,
     /// Reads that are queued or in flight.
     pending_reads: BTreeSet<Target>,
-    /// The znodes to delete at the next flush: expired notifications, and admin znodes that have been read. The loop
-    /// handles the request in an admin znode before that flush, so the request's changes are written before its znode
-    /// is deleted.
+    /// The znodes to delete at the next flush: expired notifications, and admin znodes that have been read.
+    /// The loop handles the request in an admin znode before that flush, so the request's changes are written
+    /// before its znode is deleted.
     to_delete: Vec<String>,
     /// Like the admin znodes in `to_delete`, it is pruned at a flush, after the loop has decided on it.
     reassignments: ReassignmentPlan,
-    /// The last ACL znode that ZooKeeper did not let this node write, and when. A denied write ends the controller's epoch,
-    /// so the request's retry must fail before it is written.
+    /// The last ACL znode that ZooKeeper did not let this node write, and when. A denied write ends the
+    /// controller's epoch, so the request's retry must fail before it is written.
     denied: Option<(String, i64)>,
     unreadable: Unreadable,
     events: VecDeque<StoreEvent>,
-    /// Sends commands to the keeper, the task that talks to ZooKeeper. Each command comes with its controller epoch.
+    /// Sends commands to the keeper, the task that talks to ZooKeeper. Each command comes with its controller
+    /// epoch.
     commands: mpsc::UnboundedSender<(i32, Command)>,
     keeper_events: mpsc::UnboundedReceiver<KeeperEvent>,
     leads: watch::Sender<Option<i32>>,
-    /// The controller epoch, while a newly elected controller is still writing its first changes, such as leader
-    /// elections. No control requests are sent to brokers during that time. `None` at all other times.
+    /// The controller epoch, while a newly elected controller is still writing its first changes, such as
+    /// leader elections. No control requests are sent to brokers during that time. `None` at all other times.
     starting_epoch: Option<i32>,
     deletions: Deletions,
     /// The names of topics whose replicas are all gone.
@@ -249,8 +252,9 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Called when the loop has handled all events. Flushes the queued writes. If this controller was just elected and
-    /// ZooKeeper has confirmed all of its writes, this also starts sending control requests to brokers.
+    /// Called when the loop has handled all events. Flushes the queued writes. If this controller was just
+    /// elected and ZooKeeper has confirmed all of its writes, this also starts sending control requests to
+    /// brokers.
     fn on_idle(&mut self) {
         self.flush();
         if self.pending_writes.is_empty()
@@ -291,8 +295,8 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Makes this node the active controller, with the metadata from the znodes that were read after it won the
-    /// election.
+    /// Makes this node the active controller, with the metadata from the znodes that were read after it won
+    /// the election.
     fn on_elected(&mut self, elected: Elected) {
         let Elected { multi_builder, tree, notifications } = elected;
 
@@ -324,22 +328,23 @@ impl ZooKeeperStore {
         self.multi_builder = Some(multi_builder);
         self.starting_epoch = Some(epoch);
 
-        // Some topic znodes may have had no topic id. Write the ids that were just chosen for them to ZooKeeper.
+        // Some topic znodes may have had no topic id. Write the ids that were just chosen for them to
+        // ZooKeeper.
         let ids =
             without_id.iter().filter_map(|path| id_op(self.tip.image(), path, tree.get(path)?)).collect();
         self.write_ids(self.tip.image().next_offset(), ids);
 
-        // Queue the loaded image before the `Leading` event, because the loop needs the image when it becomes active.
-        // Then catch up on what happened while there was no controller: report the brokers that restarted, and read the
-        // admin znodes.
+        // Queue the loaded image before the `Leading` event, because the loop needs the image when it becomes
+        // active. Then catch up on what happened while there was no controller: report the brokers that
+        // restarted, and read the admin znodes.
         self.events.push_back(loaded);
         self.events.push_back(StoreEvent::Leading { epoch });
         self.events.extend(restarted.into_iter().map(StoreEvent::Requested));
         admin_znodes::initial_reads().into_iter().for_each(|target| self.read(vec![target]));
     }
 
-    /// Chooses a topic id for a topic whose znode has none. This runs while the metadata is loaded, after this node was
-    /// elected with the controller epoch `epoch`.
+    /// Chooses a topic id for a topic whose znode has none. This runs while the metadata is loaded, after
+    /// this node was elected with the controller epoch `epoch`.
     fn missing_id(&mut self, tree: &Tree, name: &str, epoch: i32) -> Uuid {
         let partitions = format!("{}/partitions/", TopicZnode::path(name));
         if !tree.has_prefix(&partitions) {
@@ -347,11 +352,13 @@ impl ZooKeeperStore {
             return self.entropy.id();
         }
 
-        // If this node was also the previous controller, its old image still has the topic's id. That image is not used
-        // if another controller was active in between, because the topic may have been recreated in that time.
+        // If this node was also the previous controller, its old image still has the topic's id. That image
+        // is not used if another controller was active in between, because the topic may have been recreated
+        // in that time.
         let previous = Some(self.tip.image()).filter(|image| image.provenance.last_epoch == epoch - 1);
-        // If the old image cannot provide the id, derive one from the topic name. Brokers normally take a new topic id
-        // to mean that the topic was recreated. But they recognize a derived id, and keep their existing logs.
+        // If the old image cannot provide the id, derive one from the topic name. Brokers normally take a new
+        // topic id to mean that the topic was recreated. But they recognize a derived id, and keep their
+        // existing logs.
         previous
             .and_then(|image| image.topics.by_name(name))
             .map_or_else(|| derived_topic_id(name), |topic| topic.id)
@@ -365,8 +372,8 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Compares the results of a batch of reads with the image, and reports the differences to the loop as records. An
-    /// admin znode is always read on its own, so it is never mixed with metadata in `all`.
+    /// Compares the results of a batch of reads with the image, and reports the differences to the loop as
+    /// records. An admin znode is always read on its own, so it is never mixed with metadata in `all`.
     fn compare_all(&mut self, all: &[(Target, Found)]) {
         let first_offset = self.tip.image().next_offset();
         let mut effects = ReadEffects::default();
@@ -386,8 +393,8 @@ impl ZooKeeperStore {
 
     /// Compares the result of one read with the image.
     fn compare(&mut self, target: &Target, found: &Found, effects: &mut ReadEffects) {
-        // A write that ZooKeeper has not confirmed yet is about to change this znode, so the result of the read is
-        // outdated. Ignore the result, and read the znode again after that write.
+        // A write that ZooKeeper has not confirmed yet is about to change this znode, so the result of the
+        // read is outdated. Ignore the result, and read the znode again after that write.
         if self.pending_writes.iter().any(|write| is_overwritten(target, &write.multis)) {
             return effects.read.push(target.clone());
         }
@@ -399,7 +406,8 @@ impl ZooKeeperStore {
             };
         }
 
-        // Other admin znodes and log directory events are messages to the controller, and are deleted once they are handled.
+        // Other admin znodes and log directory events are messages to the controller, and are deleted once
+        // they are handled.
         if let Some(request) = admin_znodes::admin_request(target, found, |name| self.deletions.has(name)) {
             self.to_delete.extend(request.paths);
             self.events.push_back(StoreEvent::Requested(request.event));
@@ -411,8 +419,8 @@ impl ZooKeeperStore {
             return;
         }
 
-        // No topic deletion marker is new at this point, so there is nothing to do for the list of markers. Also ignore
-        // the znode of a topic that is being deleted.
+        // No topic deletion marker is new at this point, so there is nothing to do for the list of markers.
+        // Also ignore the znode of a topic that is being deleted.
         if target.path() == admin_znodes::DELETIONS {
             return;
         }
@@ -430,8 +438,8 @@ impl ZooKeeperStore {
                     self.to_delete.extend(self.age.outdated(parent, names, monotonic_ms()));
                 }
                 let mut unread = self.notifications.unread(parent, names);
-                // Skip the topics that are being deleted. They are no longer in the image, but their znodes stay until
-                // their replicas are gone.
+                // Skip the topics that are being deleted. They are no longer in the image, but their znodes
+                // stay until their replicas are gone.
                 unread.retain(|name| parent != TOPICS || !self.deletions.has(name));
                 self.observe(diff::children(self.tip.image(), parent, &unread), effects)
             }
@@ -473,8 +481,9 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Ends a deletion if somebody has removed the topic's znode, and returns whether it did. That is how operators free a
-    /// name whose deletion waits for a dead broker. If the broker returns, its old replicas have an unknown topic id.
+    /// Ends a deletion if somebody has removed the topic's znode, and returns whether it did. That is how
+    /// operators free a name whose deletion waits for a dead broker. If the broker returns, its old replicas
+    /// have an unknown topic id.
     fn abandon_deletion(&mut self, name: &str, znode: Option<&Znode>) -> bool {
         let is_other = |znode: &Znode| {
             let topic_id = TopicZnode::decode(&znode.data).ok().and_then(|topic| topic.topic_id);
@@ -490,9 +499,9 @@ impl ZooKeeperStore {
         true
     }
 
-    /// Handles the records for a change that a tool or a broker made in ZooKeeper. Applies them to the store's latest
-    /// image, and adds them to `effects` as a batch. If any record conflicts with the image, the whole change is
-    /// rejected.
+    /// Handles the records for a change that a tool or a broker made in ZooKeeper. Applies them to the
+    /// store's latest image, and adds them to `effects` as a batch. If any record conflicts with the image,
+    /// the whole change is rejected.
     fn observe(&mut self, difference: diff::Difference, effects: &mut ReadEffects) -> Result<(), String> {
         let diff::Difference { records, read } = difference;
         effects.read.extend(read.into_iter().map(Target::Data));
@@ -519,17 +528,17 @@ impl ZooKeeperStore {
         Ok(())
     }
 
-    /// Tells the loop up to which offset the records are committed. That is the first offset of the oldest write that
-    /// ZooKeeper has not confirmed, or the end offset if all writes are confirmed.
+    /// Tells the loop up to which offset the records are committed. That is the first offset of the oldest
+    /// write that ZooKeeper has not confirmed, or the end offset if all writes are confirmed.
     fn commit(&mut self) {
         let end =
             self.pending_writes.front().map_or(self.tip.image().next_offset(), |write| write.first_offset);
         self.events.push_back(StoreEvent::Committed(end));
     }
 
-    /// Queues a write of the operations `ids`, which add a topic id to each topic znode that has none. No broker may
-    /// see a topic id before it is durable. The records from `first_offset` on therefore stay uncommitted until
-    /// ZooKeeper confirms this write.
+    /// Queues a write of the operations `ids`, which add a topic id to each topic znode that has none. No
+    /// broker may see a topic id before it is durable. The records from `first_offset` on therefore stay
+    /// uncommitted until ZooKeeper confirms this write.
     fn write_ids(&mut self, first_offset: i64, ids: Vec<Op>) {
         if let Some(multi_builder) = self.multi_builder.as_ref().filter(|_| !ids.is_empty()) {
             let multis = multi_builder.multis_of(ids);
@@ -543,8 +552,8 @@ impl ZooKeeperStore {
         self.outbox.push(Command::Write(multis));
     }
 
-    /// Deletes the znodes of deleted topics whose replicas are all gone. One write covers the topic named `first`, and
-    /// all further topics that are waiting in the `replicas_gone` channel.
+    /// Deletes the znodes of deleted topics whose replicas are all gone. One write covers the topic named
+    /// `first`, and all further topics that are waiting in the `replicas_gone` channel.
     fn finish_deletions(&mut self, first: String) {
         let mut names = vec![first];
         names.extend(std::iter::from_fn(|| self.replicas_gone.try_recv().ok()));
@@ -557,13 +566,14 @@ impl ZooKeeperStore {
 
     fn send(&self, command: Command) {
         let Some(multi_builder) = &self.multi_builder else { return };
-        // A failed send can be ignored. The keeper task ends only when it is stopped, or after it has reported a
-        // failure.
+        // A failed send can be ignored. The keeper task ends only when it is stopped, or after it has
+        // reported a failure.
         let _ = self.commands.send((multi_builder.epoch, command));
     }
 }
 
-/// If `znode` is a topic znode without a topic id, returns the operation that writes the id from the image to it.
+/// If `znode` is a topic znode without a topic id, returns the operation that writes the id from the image to
+/// it.
 ///
 /// Tools older than Kafka 2.8 create topics without an id, and drop an existing id when they add partitions
 /// (KAFKA-14190).
@@ -586,7 +596,8 @@ impl MetadataStore for ZooKeeperStore {
             return Err(AppendError::Overtaken);
         }
 
-        // Work on copies of the latest image and of the multi builder, so that a failed append changes nothing.
+        // Work on copies of the latest image and of the multi builder, so that a failed append changes
+        // nothing.
         let mut tip = self.tip.clone();
         let timestamp_ms = monotonic_ms();
         for batch in batches {
@@ -600,8 +611,8 @@ impl MetadataStore for ZooKeeperStore {
 
         let deltas = tip.publish();
         let mut multis = multi_builder.multis(&deltas)?;
-        // The znodes in `to_delete` still exist until the next flush. If a multi would create one of them, make it
-        // overwrite that znode instead.
+        // The znodes in `to_delete` still exist until the next flush. If a multi would create one of them,
+        // make it overwrite that znode instead.
         op::expect(&self.to_delete.iter().map(String::as_str).collect(), &mut multis);
         if let Some((path, denied_ms)) = &self.denied
             && timestamp_ms - denied_ms < DENIAL_MS
@@ -634,8 +645,8 @@ impl MetadataStore for ZooKeeperStore {
 
     fn flush(&mut self) {
         let mut to_delete = std::mem::take(&mut self.to_delete);
-        // Do not delete the marker of a topic whose deletion is in progress. It must stay until the topic's replicas
-        // are gone.
+        // Do not delete the marker of a topic whose deletion is in progress. It must stay until the topic's
+        // replicas are gone.
         to_delete
             .retain(|path| !admin_znodes::deleted_topic(path).is_some_and(|name| self.deletions.has(name)));
         let mut ops: Vec<_> = to_delete.into_iter().map(|path| Op::Delete { path, version: None }).collect();

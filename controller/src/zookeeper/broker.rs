@@ -4,11 +4,11 @@
 //!   connect ─▶ cluster id, broker id ─▶ is another process this broker? ─▶ follow the configurations ─▶ register
 //! ```
 //!
-//! Three tasks run until shutdown. One maintains the session, one follows configuration changes, and one watches the
-//! registration and recreates it if it disappears.
+//! Three tasks run until shutdown. One maintains the session, one follows configuration changes, and one
+//! watches the registration and recreates it if it disappears.
 //!
-//! The broker epoch is the czxid of `/brokers/ids/N`. The node uses a separate session for the controller election
-//! ([`crate::store::zookeeper`]), so it can lose one of its two sessions and keep the other.
+//! The broker epoch is the czxid of `/brokers/ids/N`. The node uses a separate session for the controller
+//! election ([`crate::store::zookeeper`]), so it can lose one of its two sessions and keep the other.
 
 mod configs;
 mod registration;
@@ -42,8 +42,8 @@ pub use self::registration::RegistrationError;
 /// The current state of some znodes, by path. `None` means that the znode does not exist.
 pub type Znodes = Vec<(String, Option<Znode>)>;
 
-/// A callback that applies changed znodes to the broker's metadata. It returns the offset that the change got in that
-/// metadata.
+/// A callback that applies changed znodes to the broker's metadata. It returns the offset that the change got
+/// in that metadata.
 pub type Observer = Arc<dyn Fn(Znodes) -> i64 + Send + Sync>;
 
 /// A callback that returns the broker's current metadata.
@@ -80,8 +80,8 @@ struct Shared {
     stored_addresses: watch::Sender<Option<Vec<Endpoint>>>,
     /// The epoch of the newest registration; -1 before the first.
     epoch: watch::Sender<i64>,
-    /// The offset up to which this broker has applied the local controller's records. It advances only while this node
-    /// is the active controller.
+    /// The offset up to which this broker has applied the local controller's records. It advances only while
+    /// this node is the active controller.
     applied_offset: watch::Sender<i64>,
     settings: OnceLock<Settings>,
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
@@ -130,14 +130,14 @@ impl ZkBroker {
         Arc::clone(&self.shared.health)
     }
 
-    /// The offset up to which this broker has applied the local controller's records. It advances only while this node
-    /// is the active controller.
+    /// The offset up to which this broker has applied the local controller's records. It advances only while
+    /// this node is the active controller.
     pub(crate) fn applied_offset(&self) -> watch::Sender<i64> {
         self.shared.applied_offset.clone()
     }
 
-    /// Reads the cluster id. If ZooKeeper has none yet, `proposal` is written first. From then on, every new session of
-    /// this node must find the same id.
+    /// Reads the cluster id. If ZooKeeper has none yet, `proposal` is written first. From then on, every new
+    /// session of this node must find the same id.
     ///
     /// # Errors
     /// An ACL forbids it, or the znode cannot be read.
@@ -197,8 +197,8 @@ impl ZkBroker {
         }
     }
 
-    /// Checks that no other live process is registered with this broker id. The check probes the registered addresses,
-    /// so it must run before this process starts listening.
+    /// Checks that no other live process is registered with this broker id. The check probes the registered
+    /// addresses, so it must run before this process starts listening.
     ///
     /// # Errors
     /// The other process is alive.
@@ -257,11 +257,12 @@ impl ZkBroker {
         .await;
     }
 
-    /// Makes a change that a broker writes to ZooKeeper itself, such as a configuration change. Reads the znodes at
-    /// `paths`, calls `decide` on the result, writes the records, and applies them to this broker's metadata.
+    /// Makes a change that a broker writes to ZooKeeper itself, such as a configuration change. Reads the
+    /// znodes at `paths`, calls `decide` on the result, writes the records, and applies them to this broker's
+    /// metadata.
     ///
-    /// Retries until ZooKeeper accepts the change or rejects it permanently. Returns the response from `decide`, and
-    /// the offset of the change in the broker's metadata.
+    /// Retries until ZooKeeper accepts the change or rejects it permanently. Returns the response from
+    /// `decide`, and the offset of the change in the broker's metadata.
     pub(crate) async fn change<T>(
         &self,
         known: &Known,
@@ -282,20 +283,20 @@ impl ZkBroker {
         }
     }
 
-    /// Reads the znodes at `paths` and applies their data to the broker's metadata immediately, without waiting for a
-    /// change notification. Returns the offset that the update got in the broker's metadata. This waits until ZooKeeper
-    /// responds.
+    /// Reads the znodes at `paths` and applies their data to the broker's metadata immediately, without
+    /// waiting for a change notification. Returns the offset that the update got in the broker's metadata.
+    /// This waits until ZooKeeper responds.
     pub(crate) async fn refresh(&self, paths: &[String]) -> i64 {
         let Some(settings) = self.shared.settings.get() else { return -1 };
         self.retry(|client| settings.refresh(client, paths.to_vec())).await
     }
 
-    /// Passes all current configurations, quotas, credentials and ACLs to `observe`, and returns. A background task
-    /// then passes on every change until [`ZkBroker::close`].
+    /// Passes all current configurations, quotas, credentials and ACLs to `observe`, and returns. A
+    /// background task then passes on every change until [`ZkBroker::close`].
     ///
-    /// `update_lock` is a lock that keeps updates in order, so that an older version of a znode never overwrites a newer one.
-    /// It is held from the start of each read until `observe` has applied the result. Any other code that reads znodes
-    /// for the broker must hold this lock too.
+    /// `update_lock` is a lock that keeps updates in order, so that an older version of a znode never
+    /// overwrites a newer one. It is held from the start of each read until `observe` has applied the result.
+    /// Any other code that reads znodes for the broker must hold this lock too.
     ///
     /// # Errors
     /// An ACL hides one of the znodes. Starting without it could let a client in, or lock one out.
@@ -331,8 +332,8 @@ impl ZkBroker {
         self.shared.tasks.lock().push(AbortOnDropHandle::new(net::tasks::spawn(task)));
     }
 
-    /// Tracks the connection state for metrics. When a client ends, replaces it with one that resumes the session or
-    /// starts a new one.
+    /// Tracks the connection state for metrics. When a client ends, replaces it with one that resumes the
+    /// session or starts a new one.
     async fn keep_session(self, mut client: Client) {
         let Shared { sessions, health, .. } = &*self.shared;
         loop {
@@ -393,8 +394,8 @@ impl ZkBroker {
         }
     }
 
-    /// Creates the registration again, along with any parent znodes that are missing. If ZooKeeper no longer has this
-    /// cluster's id, this fails without writing anything.
+    /// Creates the registration again, along with any parent znodes that are missing. If ZooKeeper no longer
+    /// has this cluster's id, this fails without writing anything.
     async fn register_again(&self, client: &Client, own: &Registered) -> Result<i64, String> {
         self.shared.sessions.create_parents(client).await.map_err(|error| error.to_string())?;
         register(client, own, None).await.map_err(|error| error.to_string())
@@ -423,7 +424,8 @@ impl ZkBroker {
         }
     }
 
-    /// Retries a request until it succeeds. If ZooKeeper rejects it, that takes an operator, for example to correct an ACL.
+    /// Retries a request until it succeeds. If ZooKeeper rejects it, that takes an operator, for example to
+    /// correct an ACL.
     async fn retry<T, F>(&self, request: impl Fn(Client) -> F) -> T
     where
         F: Future<Output = Result<T, Error>>,

@@ -1,5 +1,5 @@
-//! A broker's channel to the active controller in ZooKeeper mode. It takes the same requests as in KRaft mode, and
-//! translates those that ZooKeeper mode does not have.
+//! A broker's channel to the active controller in ZooKeeper mode. It takes the same requests as in KRaft
+//! mode, and translates those that ZooKeeper mode does not have.
 //!
 //! | request of the broker | becomes |
 //! |---|---|
@@ -11,8 +11,8 @@
 //! | changes of configurations, quotas and delegation tokens | znodes, which this broker writes |
 //! | all others | the same request, to the controller that UpdateMetadata named |
 //!
-//! Invariant: the response to a client is sent only after this broker has applied the change. If that takes too long,
-//! for example because ZooKeeper is down, the response is REQUEST_TIMED_OUT.
+//! Invariant: the response to a client is sent only after this broker has applied the change. If that takes
+//! too long, for example because ZooKeeper is down, the response is REQUEST_TIMED_OUT.
 
 mod acls;
 
@@ -57,8 +57,8 @@ use crate::zookeeper::broker::{Known, RegistrationError, ZkBroker, writer};
 /// The version of ControlledShutdown that brokers of Kafka 3.x send.
 const CONTROLLED_SHUTDOWN_VERSION: i16 = 3;
 
-/// The client requests that only the active controller handles. Other brokers respond with NOT_CONTROLLER, and the
-/// client retries at the controller.
+/// The client requests that only the active controller handles. Other brokers respond with NOT_CONTROLLER,
+/// and the client retries at the controller.
 const ONLY_CONTROLLER: [i16; 7] = [
     ApiKey::CREATE_TOPICS,
     ApiKey::DELETE_TOPICS,
@@ -78,7 +78,8 @@ struct Write<'a> {
     timeout: Duration,
 }
 
-/// The response to a request whose change ZooKeeper has rejected, for example because `..` is not a valid znode name.
+/// The response to a request whose change ZooKeeper has rejected, for example because `..` is not a valid
+/// znode name.
 fn rejected(header: &RequestHeader, body: Bytes, error: Error) -> Result<EncodedResponse, Unavailable> {
     tracing::warn!(%error, api_key = header.api_key, "A change cannot be stored in ZooKeeper");
     let code = match error {
@@ -135,8 +136,8 @@ impl ZkChannel {
             ApiKey::BROKER_REGISTRATION => {
                 let request = decode(&header, body)?;
                 let response = self.on_runtime(|this| async move { this.register(request).await }).await?;
-                // Make the broker wait until it has received its first metadata from the controller. In ZooKeeper mode,
-                // the broker gives that metadata the offset 0.
+                // Make the broker wait until it has received its first metadata from the controller. In
+                // ZooKeeper mode, the broker gives that metadata the offset 0.
                 Ok(EncodedResponse { committed_offset: 0, ..encode(&header, &response)? })
             }
             ApiKey::BROKER_HEARTBEAT => {
@@ -154,8 +155,8 @@ impl ZkChannel {
         }
     }
 
-    /// Forwards a client's request. If only the controller may handle it and this node is not the controller, the
-    /// response is NOT_CONTROLLER.
+    /// Forwards a client's request. If only the controller may handle it and this node is not the controller,
+    /// the response is NOT_CONTROLLER.
     ///
     /// # Errors
     /// See [`ZkChannel::call`].
@@ -194,9 +195,10 @@ impl ZkChannel {
             ApiKey::ALTER_CONFIGS => self.write::<AlterConfigsRequest>(write).await,
             ApiKey::INCREMENTAL_ALTER_CONFIGS => self.write::<IncrementalAlterConfigsRequest>(write).await,
             ApiKey::ALTER_CLIENT_QUOTAS => self.write::<AlterClientQuotasRequest>(write).await,
-            // Only the active controller accepts changes to SCRAM credentials. A user's credentials share a znode with
-            // the user's quotas, which any broker may write. The controller therefore updates the znode in the same way
-            // as a broker: it reads the znode, and writes it only if it is still unchanged.
+            // Only the active controller accepts changes to SCRAM credentials. A user's credentials share a
+            // znode with the user's quotas, which any broker may write. The controller therefore updates the
+            // znode in the same way as a broker: it reads the znode, and writes it only if it is still
+            // unchanged.
             ApiKey::ALTER_USER_SCRAM_CREDENTIALS if self.handle.metrics().is_active => {
                 self.write::<AlterUserScramCredentialsRequest>(write).await
             }
@@ -204,8 +206,8 @@ impl ZkChannel {
             ApiKey::CREATE_DELEGATION_TOKEN => self.change_token::<CreateDelegationTokenRequest>(write).await,
             ApiKey::RENEW_DELEGATION_TOKEN => self.change_token::<RenewDelegationTokenRequest>(write).await,
             ApiKey::EXPIRE_DELEGATION_TOKEN => self.change_token::<ExpireDelegationTokenRequest>(write).await,
-            // Authorize ACL changes before forwarding them. They are forwarded without an Envelope, so a controller on
-            // another node sees this broker's principal instead of the client's.
+            // Authorize ACL changes before forwarding them. They are forwarded without an Envelope, so a
+            // controller on another node sees this broker's principal instead of the client's.
             ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS
                 if !write.access.may(Operation::Alter, Resource::CLUSTER) =>
             {
@@ -217,8 +219,8 @@ impl ZkChannel {
         }
     }
 
-    /// Forwards an ACL change to the controller. Before responding, this reads the changed ACL znodes, so that this
-    /// broker already enforces the new ACLs when the client gets the response.
+    /// Forwards an ACL change to the controller. Before responding, this reads the changed ACL znodes, so
+    /// that this broker already enforces the new ACLs when the client gets the response.
     async fn change_acls(
         &self,
         request: Bytes,
@@ -261,8 +263,8 @@ impl ZkChannel {
         api::failed(&header, body, ErrorCode::NOT_CONTROLLER).map_err(|_| Unavailable::Rejected)
     }
 
-    /// Handles a change that does not need the controller, such as a configuration change. This broker authorizes and
-    /// validates the request, and writes the change to ZooKeeper itself.
+    /// Handles a change that does not need the controller, such as a configuration change. This broker
+    /// authorizes and validates the request, and writes the change to ZooKeeper itself.
     async fn write<Q>(&self, write: Write<'_>) -> Result<EncodedResponse, Unavailable>
     where
         Q: Guarded + Clone,
@@ -320,9 +322,9 @@ impl ZkChannel {
         Ok(EncodedResponse { committed_offset, ..encode(header, &response)? })
     }
 
-    /// Validates a request on this broker instead of the controller, and writes the change to ZooKeeper. The inner
-    /// result has the response and the offset of the change in the broker's metadata. It is an error if ZooKeeper has
-    /// rejected the change permanently.
+    /// Validates a request on this broker instead of the controller, and writes the change to ZooKeeper. The
+    /// inner result has the response and the offset of the change in the broker's metadata. It is an error if
+    /// ZooKeeper has rejected the change permanently.
     async fn decide_and_write(
         &self,
         version: i16,
@@ -363,8 +365,8 @@ impl ZkChannel {
         })
     }
 
-    /// Sends a request to the controller on a client's behalf, for example a CreateTopics request that creates a topic
-    /// automatically.
+    /// Sends a request to the controller on a client's behalf, for example a CreateTopics request that
+    /// creates a topic automatically.
     ///
     /// # Errors
     /// See [`ZkChannel::call`].
@@ -377,8 +379,9 @@ impl ZkChannel {
         self.active.forward(request, client, timeout).await
     }
 
-    /// Passes a request to the controller in this process, whether or not that controller is the active one. If it does
-    /// not respond within `timeout`, for example because ZooKeeper is down, the response is REQUEST_TIMED_OUT.
+    /// Passes a request to the controller in this process, whether or not that controller is the active one.
+    /// If it does not respond within `timeout`, for example because ZooKeeper is down, the response is
+    /// REQUEST_TIMED_OUT.
     ///
     /// # Errors
     /// The controller has stopped, or does not know the request.
@@ -399,8 +402,8 @@ impl ZkChannel {
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Rejected)?;
         let body = request.slice(header.body_start..);
 
-        // If a client has asked for a change, delay the response until this broker has applied the change, so that the
-        // client's later requests see it. The response to a broker's own request is not delayed.
+        // If a client has asked for a change, delay the response until this broker has applied the change, so
+        // that the client's later requests see it. The response to a broker's own request is not delayed.
         let is_awaited = client.is_some() && header.api_key != ApiKey::LIST_PARTITION_REASSIGNMENTS;
         let response = async {
             let response = self.handle.handle_local(client, &header, body.clone()).await?;
@@ -415,8 +418,8 @@ impl ZkChannel {
         let response =
             response.inspect_err(|error| tracing::warn!("The controller refused a request: {error}"));
 
-        // In ZooKeeper mode, the controller's metadata offsets are unrelated to the broker's. Remove the offset from
-        // the response, so that the broker does not wait to reach it.
+        // In ZooKeeper mode, the controller's metadata offsets are unrelated to the broker's. Remove the
+        // offset from the response, so that the broker does not wait to reach it.
         response
             .map(|response| EncodedResponse { committed_offset: -1, ..response })
             .map_err(|_| Unavailable::Rejected)
@@ -434,8 +437,8 @@ impl ZkChannel {
         *self.member.epoch().borrow()
     }
 
-    /// Completes when the broker epoch differs from that of the last heartbeat, which means that the broker has
-    /// registered again.
+    /// Completes when the broker epoch differs from that of the last heartbeat, which means that the broker
+    /// has registered again.
     pub async fn connection_lost(&self) {
         let mut epoch = self.member.epoch();
         let is_new = |epoch: &i64| *epoch >= 0 && *epoch != self.heartbeat_epoch.load(Ordering::Relaxed);
@@ -467,16 +470,16 @@ impl ZkChannel {
         };
 
         let id = request.broker_id.0;
-        // If this broker has registered before, return its current epoch. After a session expiry, a background task
-        // creates the new registration, so there is nothing to do here.
+        // If this broker has registered before, return its current epoch. After a session expiry, a
+        // background task creates the new registration, so there is nothing to do here.
         let known = *self.member.epoch().borrow();
         let registered = if known >= 0 { Ok(known) } else { self.member.register(id, znode).await };
         match registered {
             Ok(epoch) => BrokerRegistrationResponse::default().with_broker_epoch(epoch),
             Err(error) => {
                 let code = match error {
-                    // INVALID_REQUEST makes the broker give up. For a ZooKeeper error, DUPLICATE_BROKER_REGISTRATION
-                    // makes it retry.
+                    // INVALID_REQUEST makes the broker give up. For a ZooKeeper error,
+                    // DUPLICATE_BROKER_REGISTRATION makes it retry.
                     RegistrationError::IdTaken { .. } | RegistrationError::AddressTaken { .. } => {
                         tracing::error!("Broker {id} cannot register: {error}");
                         ErrorCode::INVALID_REQUEST
@@ -495,11 +498,11 @@ impl ZkChannel {
         }
     }
 
-    /// Handles AssignReplicasToDirs. ZooKeeper mode supports only one use of it: the broker reports that a replica has
-    /// lost records, and must leave the ISR.
+    /// Handles AssignReplicasToDirs. ZooKeeper mode supports only one use of it: the broker reports that a
+    /// replica has lost records, and must leave the ISR.
     ///
-    /// To achieve that, the broker registers again. The controller then removes it from every ISR, and elects other
-    /// leaders.
+    /// To achieve that, the broker registers again. The controller then removes it from every ISR, and elects
+    /// other leaders.
     async fn assign(self, request: &AssignReplicasToDirsRequest) -> ErrorCode {
         if !request.directories.iter().any(|directory| directory.id == LOST) {
             return ErrorCode::UNSUPPORTED_VERSION;

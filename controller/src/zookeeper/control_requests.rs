@@ -1,5 +1,5 @@
-//! In ZooKeeper mode, the active controller pushes metadata to the brokers with LeaderAndIsr, UpdateMetadata and
-//! StopReplica.
+//! In ZooKeeper mode, the active controller pushes metadata to the brokers with LeaderAndIsr, UpdateMetadata
+//! and StopReplica.
 //!
 //! ```text
 //!   committed deltas ──▶ a sender for each registration ──plan──▶ requests, one after the other ──▶ broker
@@ -7,16 +7,18 @@
 //!                             └─ the broker has responded: a heartbeat for the controller's loop
 //! ```
 //!
-//! - There is one sender task for each broker registration. Its first delta starts from the empty image, so a broker
-//!   gets the full metadata after it registers and after every controller election.
+//! - There is one sender task for each broker registration. Its first delta starts from the empty image, so a
+//!   broker gets the full metadata after it registers and after every controller election.
 //! - A request is retried until the broker responds, or its registration is gone.
-//! - If a broker rejects a LeaderAndIsr request, its partitions are sent again with new leader epochs ([`queue`]).
-//! - After a broker has responded, its sender gives the controller's loop a heartbeat with the offset that the broker
-//!   has reached. Decisions therefore get the same input as in KRaft mode.
+//! - If a broker rejects a LeaderAndIsr request, its partitions are sent again with new leader epochs
+//!   ([`queue`]).
+//! - After a broker has responded, its sender gives the controller's loop a heartbeat with the offset that
+//!   the broker has reached. Decisions therefore get the same input as in KRaft mode.
 //!
-//! A broker ignores a LeaderAndIsr request with a leader epoch that it already knows. The only other way for an Apache
-//! Kafka leader to learn of a change is the response to its own AlterPartition request. In ZooKeeper mode, every
-//! partition change that the leader did not request therefore increments the leader epoch.
+//! A broker ignores a LeaderAndIsr request with a leader epoch that it already knows. The only other way for
+//! an Apache Kafka leader to learn of a change is the response to its own AlterPartition request. In
+//! ZooKeeper mode, every partition change that the leader did not request therefore increments the leader
+//! epoch.
 
 pub(crate) mod queue;
 
@@ -77,9 +79,10 @@ pub(crate) async fn run(brokers: Brokers) {
             _ = leading.wait_for(|now| *now != Some(epoch)) => {}
         }
 
-        // This node is no longer the active controller. Requests that it has handled may still be waiting for the local
-        // broker to apply their changes. There is no telling when the next controller will send those changes to the
-        // broker. Let the requests complete now, by marking all published metadata as applied.
+        // This node is no longer the active controller. Requests that it has handled may still be waiting for
+        // the local broker to apply their changes. There is no telling when the next controller will send
+        // those changes to the broker. Let the requests complete now, by marking all published metadata as
+        // applied.
         brokers.own_applied_offset.send_replace(brokers.publisher.image().provenance.last_offset);
     }
 }
@@ -128,8 +131,8 @@ async fn run_senders(brokers: &Arc<Brokers>, epoch: i32) {
     }
 }
 
-/// The next delta of the controller epoch `epoch`. Deltas of earlier epochs are skipped, because the metadata that was
-/// loaded at the election has replaced them.
+/// The next delta of the controller epoch `epoch`. Deltas of earlier epochs are skipped, because the metadata
+/// that was loaded at the election has replaced them.
 async fn next_of(committed: &mut Subscription, epoch: i32) -> Option<Arc<MetadataDelta>> {
     loop {
         let delta = committed.next().await?;
@@ -186,8 +189,8 @@ impl BrokerSender {
                 SenderEvent::Delta(delta) => self.queue.begin(&delta),
                 SenderEvent::DirFailed => {
                     failures = self.failures();
-                    // Send LeaderAndIsr for all of the broker's replicas again. The errors in the response show which
-                    // replicas are offline.
+                    // Send LeaderAndIsr for all of the broker's replicas again. The errors in the response
+                    // show which replicas are offline.
                     let image = self.brokers.publisher.image();
                     self.queue.repeat_roles(&image);
                 }
@@ -198,8 +201,9 @@ impl BrokerSender {
             }
 
             if self.send_queued().await.is_err() {
-                // The broker has reported a stale controller epoch or broker epoch, so stop sending. This task is
-                // cancelled when the controller steps down, or when it sees the broker's new registration.
+                // The broker has reported a stale controller epoch or broker epoch, so stop sending. This
+                // task is cancelled when the controller steps down, or when it sees the broker's new
+                // registration.
                 std::future::pending::<()>().await;
             }
 
@@ -210,8 +214,9 @@ impl BrokerSender {
         }
     }
 
-    /// Connects to the broker if necessary, and waits until the connection closes. The sender keeps a connection open
-    /// even while it has nothing to send, because that tells the controller that the broker is alive.
+    /// Connects to the broker if necessary, and waits until the connection closes. The sender keeps a
+    /// connection open even while it has nothing to send, because that tells the controller that the broker
+    /// is alive.
     async fn disconnected(&mut self) {
         if self.link.is_none() {
             self.connect().await;
@@ -263,8 +268,8 @@ impl BrokerSender {
     }
 
     /// Passes an event that results from the broker's response, such as a report of offline replicas, to the
-    /// controller's loop. The event is delayed by the queue's backoff. The loop ignores it if the broker has registered
-    /// again in the meantime.
+    /// controller's loop. The event is delayed by the queue's backoff. The loop ignores it if the broker has
+    /// registered again in the meantime.
     fn report(&self, report: Event) {
         let reports = self.brokers.links.reports.clone();
         let backoff = self.queue.backoff();
@@ -309,7 +314,8 @@ impl BrokerSender {
                         return connection;
                     }
                     Err(error) => {
-                        // If the broker has died while it had no link, no closed connection has triggered a probe.
+                        // If the broker has died while it had no link, no closed connection has triggered a
+                        // probe.
                         if error.is_refused() && !was_rejected {
                             self.brokers.connections.request_probe(self.id);
                         }
@@ -354,8 +360,8 @@ impl BrokerSender {
     }
 }
 
-/// The versions of each control request that this controller can send. Kafka 3.0 and later support at least the lowest
-/// version of each range.
+/// The versions of each control request that this controller can send. Kafka 3.0 and later support at least
+/// the lowest version of each range.
 fn versions(key: i16) -> RangeInclusive<i16> {
     match key {
         ApiKey::LEADER_AND_ISR => 5..=7,

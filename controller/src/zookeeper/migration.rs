@@ -1,9 +1,9 @@
 //! Reads a cluster's metadata for the migration to KRaft mode, and freezes it in ZooKeeper in the meantime.
 //!
-//! The nodes are converted one by one. Each reads ZooKeeper at a different time, but all must see the same metadata.
-//! The first node therefore freezes the metadata by creating `/controller` as a persistent znode, as a KRaft controller
-//! does in Apache Kafka's migration. No broker can then become the controller, so the metadata cannot change, and a
-//! broker that is started by mistake serves nothing.
+//! The nodes are converted one by one. Each reads ZooKeeper at a different time, but all must see the same
+//! metadata. The first node therefore freezes the metadata by creating `/controller` as a persistent znode,
+//! as a KRaft controller does in Apache Kafka's migration. No broker can then become the controller, so the
+//! metadata cannot change, and a broker that is started by mistake serves nothing.
 //!
 //! Each converted node has a child znode under `/controller`. A rollback removes the node's child znode, and
 //! `/controller` itself is deleted only with the last one.
@@ -70,8 +70,8 @@ pub struct Departure {
     pub migrated: Migrated,
 }
 
-/// Reads the metadata of a stopped cluster. Also freezes the metadata in ZooKeeper, so that no controller can change it
-/// until [`undo`] is called. `node_id` is the node that is being migrated.
+/// Reads the metadata of a stopped cluster. Also freezes the metadata in ZooKeeper, so that no controller can
+/// change it until [`undo`] is called. `node_id` is the node that is being migrated.
 ///
 /// # Errors
 /// See [`MigrationError`]. A failed call rolls back its own changes in ZooKeeper.
@@ -82,8 +82,8 @@ pub async fn begin(ensemble: &Ensemble, node_id: i32) -> Result<Departure, Migra
     departure
 }
 
-/// Records in ZooKeeper that a node has been converted to KRaft mode. `voters` has the sorted ids of the new quorum's
-/// voters, or is empty if the node does not know them.
+/// Records in ZooKeeper that a node has been converted to KRaft mode. `voters` has the sorted ids of the new
+/// quorum's voters, or is empty if the node does not know them.
 ///
 /// # Errors
 /// ZooKeeper does not respond, or another node has other voters.
@@ -94,8 +94,8 @@ pub async fn enrol(ensemble: &Ensemble, node_id: i32, voters: &[i32]) -> Result<
     enrolled
 }
 
-/// Records that a node has been converted back to ZooKeeper mode, and returns the nodes that are still in KRaft mode.
-/// Once there are none, the metadata is unfrozen, and brokers can run in ZooKeeper mode again.
+/// Records that a node has been converted back to ZooKeeper mode, and returns the nodes that are still in
+/// KRaft mode. Once there are none, the metadata is unfrozen, and brokers can run in ZooKeeper mode again.
 ///
 /// # Errors
 /// ZooKeeper does not respond, or there is no such cluster.
@@ -116,8 +116,8 @@ pub async fn cluster_id(ensemble: &Ensemble) -> Result<String, MigrationError> {
     Ok(cluster_id)
 }
 
-/// A short-lived ZooKeeper session for one migration command. Unlike a broker's session, it does not create missing
-/// parent znodes.
+/// A short-lived ZooKeeper session for one migration command. Unlike a broker's session, it does not create
+/// missing parent znodes.
 struct MigrationSession {
     client: Client,
     connect: String,
@@ -150,8 +150,8 @@ impl MigrationSession {
         self.require_stopped().await?;
         let (since_ms, is_first) = self.freeze(node_id).await?;
 
-        // Read the metadata. If the read fails, undo the freeze, but only if this call has made it. A freeze from an
-        // earlier call must stay, because other nodes may depend on it.
+        // Read the metadata. If the read fails, undo the freeze, but only if this call has made it. A freeze
+        // from an earlier call must stay, because other nodes may depend on it.
         let migrated = self.read().await;
         if migrated.is_err() && is_first {
             self.roll_back(node_id).await?;
@@ -160,7 +160,8 @@ impl MigrationSession {
     }
 
     async fn read(&self) -> Result<Migrated, MigrationError> {
-        // Check again that no broker is running, because one may have started just before the metadata was frozen.
+        // Check again that no broker is running, because one may have started just before the metadata was
+        // frozen.
         self.require_stopped().await?;
 
         let failed = |error| self.failed(error);
@@ -191,8 +192,8 @@ impl MigrationSession {
         if brokers.is_empty() { Ok(()) } else { Err(MigrationError::Running(brokers.join(", "))) }
     }
 
-    /// Freezes the metadata by creating a persistent `/controller`, unless that already exists. Returns the creation
-    /// time of the znode, and whether this call has created it.
+    /// Freezes the metadata by creating a persistent `/controller`, unless that already exists. Returns the
+    /// creation time of the znode, and whether this call has created it.
     async fn freeze(&self, node_id: i32) -> Result<(i64, bool), MigrationError> {
         if let Some(frozen) = self.frozen().await? {
             return Ok((frozen.timestamp_ms, false));
@@ -229,8 +230,8 @@ impl MigrationSession {
 
     async fn enrol(&self, node_id: i32, voters: &[i32]) -> Result<(), MigrationError> {
         let failed = |error| self.failed(error);
-        // Check that this node's voter list matches those of the nodes that were converted before. A node that does not
-        // know the voters has an empty list, which is not compared.
+        // Check that this node's voter list matches those of the nodes that were converted before. A node
+        // that does not know the voters has an empty list, which is not compared.
         let own = if voters.is_empty() { String::new() } else { format!("{voters:?}") };
         for other in self.children(ControllerZnode::PATH).await.map_err(failed)? {
             let (data, _) = self.client.get_data(&converted(&other)).await.map_err(failed)?;
@@ -248,7 +249,8 @@ impl MigrationSession {
     async fn roll_back(&self, node_id: i32) -> Result<Vec<String>, MigrationError> {
         match self.frozen().await {
             Ok(Some(_)) => {}
-            // The metadata is not frozen, so there is nothing to roll back. The brokers may already be running again.
+            // The metadata is not frozen, so there is nothing to roll back. The brokers may already be
+            // running again.
             Ok(None) | Err(MigrationError::Running(_)) => return Ok(Vec::new()),
             Err(error) => return Err(error),
         }

@@ -49,8 +49,8 @@ pub struct ZooKeeperArgs<'a> {
     pub leniency: net::Leniency,
 }
 
-/// A node that has a ZooKeeper session, but has not started its controller yet. As in KRaft mode ([`crate::start()`]),
-/// the controller gets its own runtime, so that client traffic cannot block it.
+/// A node that has a ZooKeeper session, but has not started its controller yet. As in KRaft mode
+/// ([`crate::start()`]), the controller gets its own runtime, so that client traffic cannot block it.
 pub struct Joining {
     runtime: OwnRuntime,
     member: ZkBroker,
@@ -69,8 +69,8 @@ impl Joining {
         Ok(Self { runtime, member })
     }
 
-    /// Reads the cluster id. If ZooKeeper has none yet, `proposal` is written first. This blocks until ZooKeeper
-    /// responds.
+    /// Reads the cluster id. If ZooKeeper has none yet, `proposal` is written first. This blocks until
+    /// ZooKeeper responds.
     ///
     /// # Errors
     /// An ACL forbids it, or the node is killed meanwhile.
@@ -78,7 +78,8 @@ impl Joining {
         Ok(self.block_on(self.member.cluster_id(proposal))??)
     }
 
-    /// Generates a unique broker id above `reserved` (`reserved.broker.max.id`). This blocks until ZooKeeper responds.
+    /// Generates a unique broker id above `reserved` (`reserved.broker.max.id`). This blocks until ZooKeeper
+    /// responds.
     ///
     /// # Errors
     /// An ACL forbids it, or the node is killed meanwhile.
@@ -86,8 +87,8 @@ impl Joining {
         Ok(self.block_on(self.member.next_number())??.saturating_add(reserved))
     }
 
-    /// Checks that no other live process has broker id `id`. The check probes the registered addresses, so it must run
-    /// before this node starts listening. This blocks until ZooKeeper responds.
+    /// Checks that no other live process has broker id `id`. The check probes the registered addresses, so it
+    /// must run before this node starts listening. This blocks until ZooKeeper responds.
     ///
     /// # Errors
     /// Another process with this id is alive.
@@ -125,8 +126,8 @@ impl Joining {
         let (shared, ended) =
             Shared::new(node, &config, &setup, senders, limits.clone(), args.leader.clone());
 
-        // Set up the ZooKeeper store and the senders of control requests. They share state through `links`, and both
-        // connect to brokers with the same listener and limits.
+        // Set up the ZooKeeper store and the senders of control requests. They share state through `links`,
+        // and both connect to brokers with the same listener and limits.
         let (settings, links) = Settings::new(member.sessions(), node_id, member.epoch());
         let listener = args.zookeeper.control_listener_name.clone();
         let limits = Arc::new(control_limits(args, limits));

@@ -1,8 +1,9 @@
-//! Translates Bitnami's conventions for users (lists in variables) and keystores (fixed file names) into Kafka properties.
+//! Translates Bitnami's conventions for users (lists in variables) and keystores (fixed file names) into
+//! Kafka properties.
 //!
-//! Invariant: the image's default password, which everybody knows, is only for an environment that is clearly Bitnami's and says
-//! nothing else about logins. People mix the variables of several images. It never applies beside a
-//! properties file or JAAS file of the user.
+//! Invariant: the image's default password, which everybody knows, is only for an environment that is clearly
+//! Bitnami's and says nothing else about logins. People mix the variables of several images. It never applies
+//! beside a properties file or JAAS file of the user.
 
 pub(super) mod stores;
 mod zookeeper;
@@ -58,7 +59,8 @@ const OLD_NAMES: [(&str, &str); 5] = [
     ("KAFKA_CLIENT_LISTENER", "KAFKA_CLIENT_LISTENER_NAME"),
 ];
 
-/// The beginnings of the keys that say how clients log in. A file for Bitnami's image sets them with `KAFKA_CFG_`.
+/// The beginnings of the keys that say how clients log in. A file for Bitnami's image sets them with
+/// `KAFKA_CFG_`.
 const ABOUT_LOGINS: [&str; 6] =
     ["advertised.listeners", "controller.", "inter.broker.listener", "listener", "sasl.", "security."];
 
@@ -73,12 +75,13 @@ pub(super) fn is_yes(value: &str) -> bool {
     ["1", "true", "yes"].contains(&value.trim().to_lowercase().as_str())
 }
 
-/// Replaces variables that stand for files, and old names, by those that they mean. What the user has set directly wins.
+/// Replaces variables that stand for files, and old names, by those that they mean. What the user has set
+/// directly wins.
 ///
 /// # Errors
 ///
-/// A file with credentials cannot be read. Other unreadable files keep their variable, for [`warnings`]. If the file
-/// would have said whether clients need certificates, they do.
+/// A file with credentials cannot be read. Other unreadable files keep their variable, for [`warnings`]. If
+/// the file would have said whether clients need certificates, they do.
 pub(super) fn in_files(
     mut variables: Pairs,
     read: impl Fn(&str) -> io::Result<String>,
@@ -137,7 +140,8 @@ pub(super) fn mounted(variables: Pairs, read: impl Fn(&str) -> io::Result<String
     Ok(variables)
 }
 
-/// `KAFKA_MOUNTED_CONF_DIR`, if its files are not read. The start script of the tag copies them, and removes the variable.
+/// `KAFKA_MOUNTED_CONF_DIR`, if its files are not read. The start script of the tag copies them, and removes
+/// the variable.
 fn ignored_dir(variables: &Pairs) -> Option<&str> {
     let dir = variables.get("KAFKA_MOUNTED_CONF_DIR")?.trim_end_matches('/');
     (!["", "/bitnami/kafka/config"].contains(&dir)).then_some(dir)
@@ -166,7 +170,8 @@ pub(super) fn warnings(variables: &Pairs) -> Vec<String> {
     variables.iter().filter(|(_, value)| !value.is_empty()).filter_map(about).collect()
 }
 
-/// Gives the listeners their mechanisms and users. Returns the keys with which a tool reaches the listener for clients.
+/// Gives the listeners their mechanisms and users. Returns the keys with which a tool reaches the listener
+/// for clients.
 pub(super) fn add_logins(
     variables: &Pairs,
     jaas: &JaasFile,
@@ -189,7 +194,8 @@ pub(super) fn add_logins(
     keys_of_clients(variables, users.as_ref().and_then(|users| users.clients.first()), properties)
 }
 
-/// The keys for `producer.properties` and `consumer.properties`: the stores of the node, and the login of the first user.
+/// The keys for `producer.properties` and `consumer.properties`: the stores of the node, and the login of the
+/// first user.
 fn keys_of_clients(variables: &Pairs, user: Option<&User>, properties: &Pairs) -> Pairs {
     let (with_sasl, with_tls) = (listeners_with("SASL_", properties), listeners_with("SSL", properties));
     let is_store =
@@ -222,7 +228,8 @@ struct User {
     password: String,
 }
 
-/// The users of the image: those of clients, that of the brokers, and that of the controllers. Only those with a password exist.
+/// The users of the image: those of clients, that of the brokers, and that of the controllers. Only those
+/// with a password exist.
 pub(super) struct Users {
     clients: Vec<User>,
     broker: Option<User>,
@@ -234,8 +241,8 @@ pub(super) struct Users {
 }
 
 impl Users {
-    /// The users that the variables make. `None` for other images, and beside a JAAS file. `has_own_file` says whether the user
-    /// has put properties into the container.
+    /// The users that the variables make. `None` for other images, and beside a JAAS file. `has_own_file`
+    /// says whether the user has put properties into the container.
     pub(super) fn of(variables: &Pairs, has_own_file: bool) -> Option<Self> {
         let has_jaas_file = variables.get("KAFKA_OPTS").is_some_and(|value| value.contains(JAAS_OPTION));
         if has_jaas_file || Family::of(variables) != Family::Bitnami {
@@ -283,8 +290,8 @@ fn entries(list: &str) -> impl Iterator<Item = &str> + Clone {
     })
 }
 
-/// Pairs a list of names with a list of passwords, and says whether their lengths differ. An empty list gives nobody a login: it
-/// is often an unset `${…}` in a file that needs none.
+/// Pairs a list of names with a list of passwords, and says whether their lengths differ. An empty list gives
+/// nobody a login: it is often an unset `${…}` in a file that needs none.
 fn paired(names: &str, passwords: &str) -> (Vec<User>, bool) {
     let lists = [names, passwords].map(entries);
     let counts = lists.clone().map(|list| list.filter(|word| !word.is_empty()).count());
@@ -310,8 +317,8 @@ fn has_sasl_quorum(properties: &Pairs) -> bool {
         && listeners_with("SASL_", properties).iter().any(is_of_controllers)
 }
 
-/// Whether the listeners are set in Bitnami's way and in no other, and no variable seems to be meant for a login without being one.
-/// The tag leaves no doubt about the listeners.
+/// Whether the listeners are set in Bitnami's way and in no other, and no variable seems to be meant for a
+/// login without being one. The tag leaves no doubt about the listeners.
 fn is_clearly_bitnamis(variables: &Pairs) -> bool {
     let has_tag = Family::of_tag(variables).is_some();
     let speaks_against = |(name, value): (&String, &String)| match meaning(name, value) {
@@ -367,8 +374,8 @@ fn listeners_with(part: &str, properties: &Pairs) -> Vec<String> {
         .collect()
 }
 
-/// Sets the mechanisms of the image, unless the user has named some: Kafka's own default is Kerberos. A listener with a block in
-/// the JAAS file gets only those for which it has a login module.
+/// Sets the mechanisms of the image, unless the user has named some: Kafka's own default is Kerberos. A
+/// listener with a block in the JAAS file gets only those for which it has a login module.
 fn add_mechanisms(jaas: &JaasFile, properties: &mut Pairs) {
     const KEY: &str = "sasl.enabled.mechanisms";
     if properties.contains_key(KEY) {
@@ -401,7 +408,8 @@ fn add_mechanisms(jaas: &JaasFile, properties: &mut Pairs) {
     }
 }
 
-/// Gives each listener with SASL its users, unless it has some. Comes after [`add_mechanisms`]. Returns warnings about missing users.
+/// Gives each listener with SASL its users, unless it has some. Comes after [`add_mechanisms`]. Returns
+/// warnings about missing users.
 fn add_users(users: &Users, properties: &mut Pairs) -> Vec<String> {
     let names = listeners_with("SASL_", properties);
     let Some(first) = names.first() else { return Vec::new() };
@@ -465,9 +473,9 @@ fn login_module(mechanism: &str, own: Option<&User>, accepted: &[User]) -> Strin
     text + ";"
 }
 
-/// The users that the metadata must have. `properties` are those of the node. Every listener accepts these users. So brokers
-/// and controllers get one only for the mechanism with which they log in, and no default password if a JAAS text gives them
-/// another login.
+/// The users that the metadata must have. `properties` are those of the node. Every listener accepts these
+/// users. So brokers and controllers get one only for the mechanism with which they log in, and no default
+/// password if a JAAS text gives them another login.
 pub(super) fn scram_users(users: &Users, properties: &Pairs) -> Vec<ScramUser> {
     let Users { clients, broker, controller, has_jaas, .. } = users;
     let value = |key: &str| properties.get(key).map_or("", |value| value.trim()).to_owned();

@@ -1,4 +1,5 @@
-//! Client certificates in a container. Several variables set `ssl.client.auth`, and so does mounting Bitnami's keystores.
+//! Client certificates in a container. Several variables set `ssl.client.auth`, and so does mounting
+//! Bitnami's keystores.
 //!
 //! Invariant: if the variables are ambiguous, certificates are required.
 
@@ -12,7 +13,8 @@ use super::variables::{Meaning, Pairs, Rank, meaning};
 
 pub(super) const KEY: &str = "ssl.client.auth";
 
-/// Resolves invalid and conflicting values in `properties`, the properties from the variables. Returns a warning for each.
+/// Resolves invalid and conflicting values in `properties`, the properties from the variables. Returns a
+/// warning for each.
 pub(super) fn resolve(variables: &Pairs, properties: &mut Pairs) -> Vec<String> {
     let mut warnings = Vec::new();
     for (name, value) in variables {
@@ -40,11 +42,13 @@ pub(super) fn resolve(variables: &Pairs, properties: &mut Pairs) -> Vec<String> 
     warnings
 }
 
-/// Bitnami's image does not start without a truststore. Kafka alone would accept a certificate from any public CA.
+/// Bitnami's image does not start without a truststore. Kafka alone would accept a certificate from any
+/// public CA.
 ///
 /// # Errors
 ///
-/// A listener requests client certificates and has no usable truststore. The startup reports all other TLS errors.
+/// A listener requests client certificates and has no usable truststore. The startup reports all other TLS
+/// errors.
 pub fn check_truststores(config: &NodeConfig) -> Result<(), String> {
     for listener in &config.listeners {
         let keys = ListenerKeys::new(Layers::of(&config.properties), &listener.name, listener.protocol);

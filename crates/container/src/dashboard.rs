@@ -1,6 +1,7 @@
 //! Translates the variables of kafka-ui and Kafdrop, for the image variant `dashboard`.
 //!
-//! Both are Spring applications, which accept many spellings of a name. So names are compared by their letters and digits.
+//! Both are Spring applications, which accept many spellings of a name. So names are compared by their
+//! letters and digits.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -49,7 +50,8 @@ const HTTPS: [(&str, &str); 6] = [
     ("SERVERSSLENABLEDPROTOCOLS", "ssl.enabled.protocols"),
     ("SERVERSSLCIPHERS", "ssl.cipher.suites"),
 ];
-/// Kafdrop's switches for each kind of change, with their defaults. Only read-only mode forbids a change here.
+/// Kafdrop's switches for each kind of change, with their defaults. Only read-only mode forbids a change
+/// here.
 const CHANGE_SWITCHES: [(&str, &str, bool); 3] = [
     ("TOPICDELETEENABLED", "TOPIC_DELETEENABLED", true),
     ("TOPICCREATEENABLED", "TOPIC_CREATEENABLED", true),

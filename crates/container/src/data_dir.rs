@@ -1,7 +1,7 @@
 //! Chooses a container's data directory, and checks that it is writable.
 //!
-//! Each image variant has its own directory, where users mount their volume. The plain tag infers the directory from the
-//! mounted volumes.
+//! Each image variant has its own directory, where users mount their volume. The plain tag infers the
+//! directory from the mounted volumes.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -31,8 +31,8 @@ const DIRS: [(&str, &str); 10] = [
     ("/opt/kafka/logs", "/opt/kafka/logs"),
 ];
 
-/// The directory for the data. `mounts` is the content of `/proc/self/mountinfo`. A directory with data wins, so a change of the tag
-/// loses none.
+/// The directory for the data. `mounts` is the content of `/proc/self/mountinfo`. A directory with data wins,
+/// so a change of the tag loses none.
 pub(super) fn choose(mounts: &str, variables: &Pairs, has_data: impl Fn(&str) -> bool) -> String {
     let mount_points: Vec<&str> = mounts.lines().filter_map(mounted_by_user).collect();
     let of_tag = Family::of_tag(variables).map(|family| family.data_dir(variables));
@@ -44,7 +44,8 @@ pub(super) fn choose(mounts: &str, variables: &Pairs, has_data: impl Fn(&str) ->
     used.or(preferred.clone().next()).unwrap_or(DEFAULT).to_owned()
 }
 
-/// The place of a volume that the user has mounted for data, if none of these directories is in any of the user's volumes.
+/// The place of a volume that the user has mounted for data, if none of these directories is in any of the
+/// user's volumes.
 pub(super) fn unused_volume<'a>(mounts: &'a str, dirs: &[PathBuf]) -> Option<&'a str> {
     let mount_points =
         || mounts.lines().filter_map(mounted_by_user).filter(|mount_point| *mount_point != "/");
@@ -75,7 +76,8 @@ pub(super) fn is_covered(mounts: &str, dir: &Path) -> bool {
     dir.starts_with(DEFAULT) && has_parent && mounts.lines().any(is_declared)
 }
 
-/// The place of a mount, unless it is the volume that the image declares. The name of that one has 64 random digits.
+/// The place of a mount, unless it is the volume that the image declares. The name of that one has 64 random
+/// digits.
 fn mounted_by_user(line: &str) -> Option<&str> {
     let mut fields = line.split(' ').skip(3);
     let (source, mount_point) = (fields.next()?, fields.next()?);

@@ -1,7 +1,7 @@
 //! The image variants, called families here, and what differs between them.
 //!
-//! Each variant has a tag, which sets `MINIKAFKA_IMAGE`. Like the original image, it ignores the variables of other variants.
-//! Only the plain tag accepts all variables, and guesses the variant from them.
+//! Each variant has a tag, which sets `MINIKAFKA_IMAGE`. Like the original image, it ignores the variables of
+//! other variants. Only the plain tag accepts all variables, and guesses the variant from them.
 
 use settings::own_keys;
 
@@ -78,7 +78,8 @@ const WITHOUT_CFG: [&str; 35] = [
     "zookeeper.user",
 ];
 
-/// Parts of the keys that protect something. Their variables count in every family: nobody would notice a missing protection.
+/// Parts of the keys that protect something. Their variables count in every family: nobody would notice a
+/// missing protection.
 const PROTECTIONS: [&str; 10] =
     ["allow.everyone", "auth", "jaas", "pass", "sasl", "security", "ssl", "super.users", "tls", "user"];
 

@@ -1,7 +1,7 @@
 //! The properties files of a container: those that the image writes, and those that the user mounts or edits.
 //!
-//! A file of the image begins with [`MARK`]. Beside it, a hidden file has the keys that the image has set. The rest are the user's
-//! edits. So an edit survives each start, and a value from an earlier start does not.
+//! A file of the image begins with [`MARK`]. Beside it, a hidden file has the keys that the image has set.
+//! The rest are the user's edits. So an edit survives each start, and a value from an earlier start does not.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -73,7 +73,8 @@ fn record_of(file: &Path) -> PathBuf {
     file.with_file_name(format!(".{}.written", file.file_name().unwrap_or_default().to_string_lossy()))
 }
 
-/// What the user has changed in the properties files of the image, or in copies of them, which are compared with `packaged`.
+/// What the user has changed in the properties files of the image, or in copies of them, which are compared
+/// with `packaged`.
 pub(super) fn edits(packaged: &Pairs) -> Result<Pairs, ContainerError> {
     let mut edits = Pairs::new();
     for path in FILES.into_iter().rev().filter(|path| *path != WRITTEN).map(Path::new) {
@@ -90,8 +91,8 @@ fn edits_in(file: &Path, packaged: &Pairs) -> Result<Pairs, ContainerError> {
     Ok(read(file)?.into_iter().filter(|(key, value)| written.get(key) != Some(value)).collect())
 }
 
-/// A power loss must not leave the file empty: without its mark, the next start would take it for the user's. An existing file is
-/// overwritten in place, because it may be a link or a mount point.
+/// A power loss must not leave the file empty: without its mark, the next start would take it for the user's.
+/// An existing file is overwritten in place, because it may be a link or a mount point.
 fn write_synced(path: &Path, text: &str) -> io::Result<()> {
     if fs::symlink_metadata(path).is_err() {
         return durable::replace(path, text.as_bytes()).map_err(|error| error.source);

@@ -1,7 +1,7 @@
 //! Decides how a container's new log directories are formatted.
 //!
-//! The cluster id on disk takes precedence over variables, except `CLUSTER_ID`: if that differs, the wrong volume is mounted
-//! and startup fails.
+//! The cluster id on disk takes precedence over variables, except `CLUSTER_ID`: if that differs, the wrong
+//! volume is mounted and startup fails.
 
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
@@ -14,8 +14,8 @@ use super::translate::ContainerFiles;
 use super::variables::Pairs;
 use super::{ContainerError, HEALTH_DIRECTORY, bitnami, client_auth, data_dir};
 
-/// The cluster id of a new disk if no variable names one. It is that of apache/kafka's image. All nodes of a cluster get
-/// the same one.
+/// The cluster id of a new disk if no variable names one. It is that of apache/kafka's image. All nodes of a
+/// cluster get the same one.
 const DEFAULT_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// Makes the log directories writable, and warns of risky settings. Returns the SCRAM users to create.
@@ -80,8 +80,9 @@ pub fn arguments(
     args.into_iter().map(str::to_owned).collect()
 }
 
-/// The options of `storage format` for a controller without fixed voters. Bitnami's image begins a quorum by itself. Here only a
-/// controller that knows of no other does, or each node of a cluster would begin its own. `peers` are the bootstrap servers.
+/// The options of `storage format` for a controller without fixed voters. Bitnami's image begins a quorum by
+/// itself. Here only a controller that knows of no other does, or each node of a cluster would begin its own.
+/// `peers` are the bootstrap servers.
 fn quorum_options<'a>(variables: &'a Pairs, peers: &str, is_own_host: impl Fn(&str) -> bool) -> Vec<&'a str> {
     let get = |name: &str| variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
     if let Some(controllers) = get("KAFKA_INITIAL_CONTROLLERS") {

@@ -1,10 +1,11 @@
 //! Decides whether a container is healthy although it has no ready node.
 //!
-//! The images that this one replaces have no health check. So the check must not fail where their container counts as up:
+//! The images that this one replaces have no health check. So the check must not fail where their container
+//! counts as up:
 //!
 //! - The container runs tools, or a server that has no socket for health.
-//! - A voter waits for others whose names do not resolve. Swarm publishes a name only when its container is healthy, so all voters
-//!   would wait for each other.
+//! - A voter waits for others whose names do not resolve. Swarm publishes a name only when its container is
+//!   healthy, so all voters would wait for each other.
 
 use std::ffi::OsString;
 use std::fs;
@@ -13,8 +14,8 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// How long a container that looks like one for a node may take to start it. This is longer than Confluent's scripts wait for
-/// ZooKeeper, and shorter than the start period of the image's check.
+/// How long a container that looks like one for a node may take to start it. This is longer than Confluent's
+/// scripts wait for ZooKeeper, and shorter than the start period of the image's check.
 const START_GRACE_PERIOD: Duration = Duration::from_secs(45);
 /// A name that needs more time does not resolve. The whole check has six seconds.
 const DNS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,7 +59,8 @@ pub struct Container {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Server {
     ZooKeeper,
-    /// A Schema Registry, or a node with the properties of the user, which need not name the socket for health.
+    /// A Schema Registry, or a node with the properties of the user, which need not name the socket for
+    /// health.
     Node,
     /// A node of the start scripts, or a step before it.
     NodeWithSocket,

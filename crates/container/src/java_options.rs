@@ -1,4 +1,5 @@
-//! Finds the JAAS file of a container. The node reads only `KAFKA_OPTS`, and the known images have more ways to name the file.
+//! Finds the JAAS file of a container. The node reads only `KAFKA_OPTS`, and the known images have more ways
+//! to name the file.
 
 pub(super) use security::java_options::JAAS_OPTION;
 use security::java_options::{jaas_paths, split};
@@ -23,8 +24,9 @@ const BITNAMI_PATHS: [&str; 3] = [
     "/opt/bitnami/kafka/conf/kafka_jaas.conf",
 ];
 
-/// Makes `KAFKA_OPTS` name the JAAS file, if there is one. Returns a file that is named and does not exist. That alone is no
-/// error: Java opens the file only for a listener that has no other logins, and such a listener fails at startup here too.
+/// Makes `KAFKA_OPTS` name the JAAS file, if there is one. Returns a file that is named and does not exist.
+/// That alone is no error: Java opens the file only for a listener that has no other logins, and such a
+/// listener fails at startup here too.
 pub(super) fn resolve_jaas_file(variables: &mut Pairs, exists: impl Fn(&str) -> bool) -> Option<String> {
     let options_in = |name: &str| split(variables.get(name).map_or("", String::as_str)).into_iter();
     let named = OPTIONS.into_iter().flat_map(options_in).filter_map(jaas_paths).next_back();

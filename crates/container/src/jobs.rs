@@ -1,6 +1,7 @@
 //! The Jobs of the Helm chart: `container provision` and `container check-drained`.
 //!
-//! Both read client properties with config providers, so that no password is in the file or on a command line.
+//! Both read client properties with config providers, so that no password is in the file or on a command
+//! line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -33,8 +34,8 @@ struct Topic {
     config: BTreeMap<String, String>,
 }
 
-/// Creates the missing topics, and makes the SCRAM users match the files in `users`. With a `pace`, it then balances
-/// the cluster.
+/// Creates the missing topics, and makes the SCRAM users match the files in `users`. With a `pace`, it then
+/// balances the cluster.
 pub fn provision(
     file: &Path,
     brokers: usize,
@@ -59,7 +60,8 @@ pub fn provision(
         }
 
         if let Some(pace) = pace {
-            // Removed brokers may still be shutting down, and returning ones may still be cordoned from their drain.
+            // Removed brokers may still be shutting down, and returning ones may still be cordoned from their
+            // drain.
             let is_shrinking = admin.describe_cluster().await?.nodes.len() > brokers;
             let drained = if is_shrinking {
                 removed_brokers(admin, i32::try_from(brokers)?).await?
@@ -73,7 +75,8 @@ pub fn provision(
     })
 }
 
-/// Fails if a broker whose id is `brokers` or higher has a replica. With a `pace`, it drains those brokers first.
+/// Fails if a broker whose id is `brokers` or higher has a replica. With a `pace`, it drains those brokers
+/// first.
 pub fn check_drained(file: &Path, brokers: i32, pace: Option<Pace>) -> Result<(), ContainerError> {
     with_admin(file, async |admin| {
         if let Some(pace) = pace {

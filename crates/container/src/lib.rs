@@ -1,11 +1,13 @@
-//! Lets the container image replace the common Kafka and ZooKeeper images, by accepting their variables and files.
+//! Lets the container image replace the common Kafka and ZooKeeper images, by accepting their variables and
+//! files.
 //!
 //! ```text
 //!   configure: environment ─▶ properties      format: new directories, cluster id      then the node itself
 //! ```
 //!
-//! The scripts in `docker/rootfs` call these steps one by one, because test libraries and users edit the scripts between
-//! them. `minikafka container run` does all of them in one process, for an image without a shell.
+//! The scripts in `docker/rootfs` call these steps one by one, because test libraries and users edit the
+//! scripts between them. `minikafka container run` does all of them in one process, for an image without a
+//! shell.
 
 mod bitnami;
 pub mod client_auth;
@@ -42,8 +44,8 @@ use self::translate::{ContainerFiles, Translation, translate};
 use self::variables::Meaning;
 pub use self::variables::Pairs;
 
-/// Whether this container replaces a Schema Registry. Services that share a file of variables also have those of a broker.
-/// `become_registry_if_wanted` in the start scripts has the same rule.
+/// Whether this container replaces a Schema Registry. Services that share a file of variables also have those
+/// of a broker. `become_registry_if_wanted` in the start scripts has the same rule.
 pub fn is_for_schema_registry() -> bool {
     let is_of_node = |(name, value): (String, String)| {
         let ends = ["_LISTENERS", "_PROCESS_ROLES", "_ZOOKEEPER_CONNECT", "_ADVERTISED_HOST_NAME"];
@@ -193,7 +195,8 @@ pub fn read_files(environment: &Environment) -> Result<ContainerFiles, Container
     };
     let packaged = translate(&Pairs::new(), &at_build)?.properties;
     Ok(ContainerFiles {
-        // The start reads the file again, and says what is wrong with it. A script may also write it after this step.
+        // The start reads the file again, and says what is wrong with it. A script may also write it after
+        // this step.
         jaas: jaas::named_file(environment.java_options(), settings::properties::text_of).unwrap_or_default(),
         lacks_jaas_file: environment.missing_jaas.is_some(),
         file: files::of_user()?.map(|path| read(&path)).transpose()?,
@@ -261,8 +264,9 @@ pub fn translated(
     Ok(translation)
 }
 
-/// Translates the variables with the files in the places of Bitnami's image. As there, the keystores count only for a node that
-/// uses TLS. They go together with their default for `ssl.client.auth`, so a listener that is added later cannot have TLS without it.
+/// Translates the variables with the files in the places of Bitnami's image. As there, the keystores count
+/// only for a node that uses TLS. They go together with their default for `ssl.client.auth`, so a listener
+/// that is added later cannot have TLS without it.
 pub fn translate_with_mounts(
     own: &Pairs,
     container_files: &ContainerFiles,
@@ -296,7 +300,8 @@ fn uses_tls(config: &NodeConfig) -> bool {
     all.any(|protocol| matches!(protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl))
 }
 
-/// The output of a command that a variable holds. The log has its complaints, such as a program that the image lacks.
+/// The output of a command that a variable holds. The log has its complaints, such as a program that the
+/// image lacks.
 fn shell(name: &str, command: &str) -> io::Result<String> {
     let output = Command::new("bash").args(["-c", command]).output()?;
     let complaint = String::from_utf8_lossy(&output.stderr);

@@ -1,5 +1,5 @@
-//! Mounted keystores and passwords. As in apache/kafka and confluentinc/cp-kafka, variables name files in one directory. A
-//! variable that ends in `CREDENTIALS` names a password file.
+//! Mounted keystores and passwords. As in apache/kafka and confluentinc/cp-kafka, variables name files in one
+//! directory. A variable that ends in `CREDENTIALS` names a password file.
 
 use std::io;
 

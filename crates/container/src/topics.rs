@@ -1,4 +1,5 @@
-//! `KAFKA_CREATE_TOPICS`: topics that a container creates when its broker is ready, as wurstmeister/kafka does.
+//! `KAFKA_CREATE_TOPICS`: topics that a container creates when its broker is ready, as wurstmeister/kafka
+//! does.
 
 use std::error::Error;
 use std::sync::Arc;

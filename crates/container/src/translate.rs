@@ -65,8 +65,8 @@ pub const PRIVATE_CONTROLLER: &str = "127.0.0.1:0";
 /// Keys whose type allows an empty value, although no node starts with one.
 const NEVER_EMPTY: [&str; 3] = ["inter.broker.listener.name", "log.dirs", "metadata.log.dir"];
 
-/// The keys in the properties file of the images that are best for a node without others. Kafka's own defaults for them
-/// need three brokers.
+/// The keys in the properties file of the images that are best for a node without others. Kafka's own
+/// defaults for them need three brokers.
 const FACTORS: [&str; 5] = [
     "offsets.topic.replication.factor",
     "share.coordinator.state.topic.min.isr",
@@ -96,7 +96,8 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
     properties.extend(from_variables);
     let mut ignored = ignored(variables, family);
     ignored.extend(add_overrides(variables, &mut properties, &mut sources));
-    // Compose files have variables such as `KAFKA_ADVERTISED_LISTENERS: ${LISTENERS:-}`. An address without text is none.
+    // Compose files have variables such as `KAFKA_ADVERTISED_LISTENERS: ${LISTENERS:-}`. An address without
+    // text is none.
     let of_listeners = ["listeners", "advertised.listeners", "controller.listener.names"];
     properties.retain(|key, value| !of_listeners.contains(&key.as_str()) || !value.trim().is_empty());
     let mut old_keys = named_listeners(&mut properties);
@@ -165,8 +166,9 @@ fn ignored(variables: &Pairs, family: Family) -> Vec<String> {
     variables.iter().filter(is_ignored).map(|(name, _)| name.clone()).collect()
 }
 
-/// Whether a variable is blank although its key needs a value, as with an unset `${…}` in a Compose file. Bitnami's image skips
-/// such variables. Security settings stay errors, because their defaults protect nothing.
+/// Whether a variable is blank although its key needs a value, as with an unset `${…}` in a Compose file.
+/// Bitnami's image skips such variables. Security settings stay errors, because their defaults protect
+/// nothing.
 fn is_unusable_blank(name: &str, value: &str) -> bool {
     let Some(Meaning::Key(key, _)) = meaning(name, value).filter(|_| value.trim().is_empty()) else {
         return false;
@@ -175,7 +177,8 @@ fn is_unusable_blank(name: &str, value: &str) -> bool {
     !family::is_protection(&key) && (NEVER_EMPTY.contains(&key.as_str()) || is_invalid())
 }
 
-/// Sets the keys of Bitnami's `KAFKA_EXTRA_FLAGS`. Returns the name of the variable if it has other words than `--override`.
+/// Sets the keys of Bitnami's `KAFKA_EXTRA_FLAGS`. Returns the name of the variable if it has other words
+/// than `--override`.
 fn add_overrides(variables: &Pairs, properties: &mut Pairs, sources: &mut Pairs) -> Option<String> {
     const NAME: &str = "KAFKA_EXTRA_FLAGS";
     let mut has_others = false;
@@ -267,8 +270,9 @@ fn properties_from_variables(variables: &Pairs) -> (Pairs, Pairs) {
     (ranked.into_iter().map(|(key, (_, _, value))| (key, value)).collect(), sources)
 }
 
-/// The originals paste a value into a properties file. So a backslash continues a line or begins an escape, and people write
-/// their JAAS texts and rules for that. The plain tag only continues lines: its users have passwords with backslashes.
+/// The originals paste a value into a properties file. So a backslash continues a line or begins an escape,
+/// and people write their JAAS texts and rules for that. The plain tag only continues lines: its users have
+/// passwords with backslashes.
 fn as_in_file(value: &str, has_tag: bool) -> String {
     let value = value.trim_start_matches([' ', '\t']);
     if !value.contains('\\') {
@@ -284,8 +288,8 @@ fn as_in_file(value: &str, has_tag: bool) -> String {
     })
 }
 
-/// Early versions of wurstmeister's image make two listeners from names, hosts and ports: one for clients, and one between the
-/// brokers. Returns the keys that it used.
+/// Early versions of wurstmeister's image make two listeners from names, hosts and ports: one for clients,
+/// and one between the brokers. Returns the keys that it used.
 fn named_listeners(properties: &mut Pairs) -> Vec<&'static str> {
     const KEYS: [&str; 6] = [
         "advertised.protocol.name",
@@ -322,7 +326,8 @@ fn named_listeners(properties: &mut Pairs) -> Vec<&'static str> {
     KEYS.to_vec()
 }
 
-/// Translates the keys for addresses that Kafka 3.0 removed, unless there are new ones. Returns the keys that it used.
+/// Translates the keys for addresses that Kafka 3.0 removed, unless there are new ones. Returns the keys that
+/// it used.
 fn modern_addresses(properties: &mut Pairs) -> Vec<&'static str> {
     const KEYS: [&str; 4] = ["advertised.host.name", "advertised.port", "host.name", "port"];
     if is_set(properties, "advertised.listeners") || !KEYS.iter().any(|key| is_set(properties, key)) {

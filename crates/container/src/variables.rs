@@ -1,8 +1,8 @@
-//! What the environment variables of a container mean. The tables hold the names that the images for Apache Kafka know:
-//! apache/kafka, confluentinc/cp-kafka, bitnami/kafka, wurstmeister/kafka and debezium/kafka.
+//! What the environment variables of a container mean. The tables hold the names that the images for Apache
+//! Kafka know: apache/kafka, confluentinc/cp-kafka, bitnami/kafka, wurstmeister/kafka and debezium/kafka.
 //!
-//! Most names follow a rule: `KAFKA_LOG_DIRS` sets `log.dirs`, and so does Bitnami's `KAFKA_CFG_LOG_DIRS`. The tables
-//! are for the others. A variable that is in no table, and follows no rule, is none of Kafka's.
+//! Most names follow a rule: `KAFKA_LOG_DIRS` sets `log.dirs`, and so does Bitnami's `KAFKA_CFG_LOG_DIRS`.
+//! The tables are for the others. A variable that is in no table, and follows no rule, is none of Kafka's.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -92,7 +92,8 @@ pub(super) const USER_VARIABLES: [&str; 9] = [
     "KAFKA_KRAFT_BOOTSTRAP_SCRAM_USERS",
 ];
 
-/// Names that have a fixed value in the images, mostly from Bitnami's `kafka-env.sh`. Another value has no effect.
+/// Names that have a fixed value in the images, mostly from Bitnami's `kafka-env.sh`. Another value has no
+/// effect.
 const FIXED: [(&str, &str); 12] = [
     ("KAFKA_BASE_DIR", "/opt/bitnami/kafka"),
     ("KAFKA_CERTS_DIR", "/opt/bitnami/kafka/config/certs"),
@@ -108,7 +109,8 @@ const FIXED: [(&str, &str); 12] = [
     ("KAFKA_VOLUME_DIR", "/bitnami/kafka"),
 ];
 
-/// Names for a JVM, its logging and Confluent's own services, besides those of Kafka's scripts. A `*` stands for any text.
+/// Names for a JVM, its logging and Confluent's own services, besides those of Kafka's scripts. A `*` stands
+/// for any text.
 const FOR_JAVA: [&str; 17] = [
     "CLASSPATH",
     "CONFLUENT_*",
@@ -139,7 +141,8 @@ const OF_SERVICES: [&str; 6] = [
     "KAFKA_ENV_*",
 ];
 
-/// Compose files write `" "` for an empty value, because some images skip empty variables. A password may consist of spaces.
+/// Compose files write `" "` for an empty value, because some images skip empty variables. A password may
+/// consist of spaces.
 pub(super) fn empty_if_blank((name, value): (String, String)) -> (String, String) {
     let is_blank = value.trim().is_empty() && !name.ends_with("_PASSWORD");
     (name, if is_blank { String::new() } else { value })
@@ -203,8 +206,8 @@ pub(crate) fn matches(pattern: &str, name: &str) -> bool {
     (0..=name.len()).filter(|at| name.is_char_boundary(*at)).any(|at| matches(rest, &name[at..]))
 }
 
-/// The variables of wurstmeister and Bitnami that hold a command. Its output sets another variable, or replaces `_{NAME}` in
-/// all values.
+/// The variables of wurstmeister and Bitnami that hold a command. Its output sets another variable, or
+/// replaces `_{NAME}` in all values.
 const COMMANDS: [(&str, Option<&str>); 7] = [
     ("BROKER_ID_COMMAND", Some("KAFKA_BROKER_ID")),
     ("HOSTNAME_COMMAND", None),
@@ -215,8 +218,8 @@ const COMMANDS: [(&str, Option<&str>); 7] = [
     ("RACK_COMMAND", Some("KAFKA_BROKER_RACK")),
 ];
 
-/// Runs the commands that variables hold, and puts their output where it belongs. With `set_wins`, a variable that is set
-/// stays, as in wurstmeister's image. `run` gets the name and the command.
+/// Runs the commands that variables hold, and puts their output where it belongs. With `set_wins`, a variable
+/// that is set stays, as in wurstmeister's image. `run` gets the name and the command.
 pub(crate) fn evaluate(
     variables: &BTreeMap<String, String>,
     set_wins: bool,

@@ -1,5 +1,5 @@
-//! Small programs that health checks and init containers call: `cub`, `dub` and `ub` of Confluent's images, `nc`, `curl` and
-//! `getent`.
+//! Small programs that health checks and init containers call: `cub`, `dub` and `ub` of Confluent's images,
+//! `nc`, `curl` and `getent`.
 //!
 //! Each has the part of its original that such scripts use. Any other command or option is refused by name.
 

@@ -1,7 +1,8 @@
-//! Writes Bitnami's SCRAM users to ZooKeeper before the broker starts, because inter-broker authentication needs them.
+//! Writes Bitnami's SCRAM users to ZooKeeper before the broker starts, because inter-broker authentication
+//! needs them.
 //!
-//! As in Bitnami's image, each start sets the passwords of the variables again. Only the tag does it: with the plain tag,
-//! people have set these passwords by hand, and a default must not replace them.
+//! As in Bitnami's image, each start sets the passwords of the variables again. Only the tag does it: with
+//! the plain tag, people have set these passwords by hand, and a default must not replace them.
 
 use super::ContainerError;
 use super::bitnami::ScramUser;

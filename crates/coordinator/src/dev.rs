@@ -1,4 +1,5 @@
-//! What the coordinators need to know about the clock of `minikafka dev`. Under `minikafka start` there is no such clock.
+//! What the coordinators need to know about the clock of `minikafka dev`. Under `minikafka start` there is no
+//! such clock.
 
 pub(crate) mod connections;
 

@@ -18,10 +18,10 @@
 //!
 //! 1. The JoinGroup handler calls `GroupCoordinator::join`, which locks the group's shard. `charge_and_join`
 //!    reserves memory for the member, and the shard's `join` creates the group if it does not exist.
-//! 2. `with_group` passes the request to `ClassicGroup::join`. The group only returns effects (responses, timers
-//!    and writes), which the shard executes in `run_effects`.
-//! 3. From JoinGroup version 4, `join_new` responds to a dynamic member with MEMBER_ID_REQUIRED and a member id.
-//!    The client joins again with that id.
+//! 2. `with_group` passes the request to `ClassicGroup::join`. The group only returns effects (responses,
+//!    timers and writes), which the shard executes in `run_effects`.
+//! 3. From JoinGroup version 4, `join_new` responds to a dynamic member with MEMBER_ID_REQUIRED and a member
+//!    id. The client joins again with that id.
 //! 4. `add_joining` adds the member and parks its request, and `prepare_rebalance` starts the join phase. The
 //!    other members learn of the rebalance from their Heartbeat responses, and join again.
 //! 5. `complete_join` ends the phase when all members have joined, or when the join timer expires.
@@ -29,19 +29,19 @@
 //!    the group's leader lists the members.
 //! 6. Each member sends SyncGroup, which `ClassicGroup::sync` parks. The leader's request carries the
 //!    assignment, which is written to the log.
-//! 7. Once that record is committed, `ClassicGroup::written` sends each member its assignment, and the group is
-//!    Stable. If the write fails, the group rebalances again.
+//! 7. Once that record is committed, `ClassicGroup::written` sends each member its assignment, and the group
+//!    is Stable. If the write fails, the group rebalances again.
 //!
 //! Offsets and the other kinds of groups change as in Kafka's coordinator runtime. The shard appends a record
-//! first, under its lock. If the append fails, nothing changes. If it succeeds, the change applies at once, and
-//! the response waits for the high watermark.
+//! first, under its lock. If the append fails, nothing changes. If it succeeds, the change applies at once,
+//! and the response waits for the high watermark.
 //!
 //! Invariants:
 //! - A group lives in exactly one shard, which is the state of one partition of `__consumer_offsets`.
 //!   [`Coordinator::partition_for`](crate::runtime::Coordinator::partition_for) chooses it.
-//! - OffsetFetch returns an offset, and a member receives an assignment, only when its record is below the high
-//!   watermark, because later records can still be lost ([`uncommitted`]). Requests that list or describe groups
-//!   show the state in memory, which may be ahead of the high watermark.
+//! - OffsetFetch returns an offset, and a member receives an assignment, only when its record is below the
+//!   high watermark, because later records can still be lost ([`uncommitted`]). Requests that list or
+//!   describe groups show the state in memory, which may be ahead of the high watermark.
 //! - A request that cannot be completed at once is parked until its response is ready. Every parked request
 //!   gets exactly one response, which is NOT_COORDINATOR if leadership is lost.
 
@@ -99,7 +99,8 @@ pub struct GroupConfig {
     pub min_session_timeout_ms: i32,
     /// `group.max.session.timeout.ms`.
     pub max_session_timeout_ms: i32,
-    /// `group.initial.rebalance.delay.ms`: how long the first rebalance of an empty group waits for more members.
+    /// `group.initial.rebalance.delay.ms`: how long the first rebalance of an empty group waits for more
+    /// members.
     pub initial_rebalance_delay_ms: i32,
     /// `group.max.size`: the largest number of members in one group.
     pub max_size: usize,

@@ -16,17 +16,18 @@
 //! 1. The API handler calls `GroupCoordinator::commit`. [`Coordinator::partition_for`] maps the group id to a
 //!    partition, and `after_commit` creates a [`Token`] that identifies the request.
 //! 2. `Coordinator::with_parking` locks the partition's shard. The request fails with NOT_COORDINATOR if this
-//!    broker does not lead the partition, and with COORDINATOR_LOAD_IN_PROGRESS while the shard is being loaded.
-//! 3. The group shard's `commit` validates the member, and writes the offsets with [`Cx::append`]. That builds
-//!    one batch and passes it to the broker's [`TopicLog::append`].
+//!    broker does not lead the partition, and with COORDINATOR_LOAD_IN_PROGRESS while the shard is being
+//!    loaded.
+//! 3. The group shard's `commit` validates the member, and writes the offsets with [`Cx::append`]. That
+//!    builds one batch and passes it to the broker's [`TopicLog::append`].
 //! 4. The shard applies the offsets in memory. Unless the batch is already committed, `wait_committed` stores
 //!    the token with the batch's end offset, and starts a timer for the commit timeout.
-//! 5. `with_parking` parks the request under its token, unlocks the shard, and returns a [`ResponseFuture`] for the
-//!    handler to await.
-//! 6. When the followers have the batch, the broker calls [`Coordinator::on_high_watermark`]. `catch_up` locks
-//!    the shard, or leaves the update to the thread that holds the lock.
-//! 7. [`Shard::advance_to`] finds that the write is committed, and adds the response to [`Cx::responses`]. `deliver`
-//!    unlocks the shard and completes the [`ResponseFuture`].
+//! 5. `with_parking` parks the request under its token, unlocks the shard, and returns a [`ResponseFuture`]
+//!    for the handler to await.
+//! 6. When the followers have the batch, the broker calls [`Coordinator::on_high_watermark`]. `catch_up`
+//!    locks the shard, or leaves the update to the thread that holds the lock.
+//! 7. [`Shard::advance_to`] finds that the write is committed, and adds the response to [`Cx::responses`].
+//!    `deliver` unlocks the shard and completes the [`ResponseFuture`].
 //!
 //! The wait can also end with an error: [`Coordinator::run`] fires the commit timeout, or
 //! [`Coordinator::resign`] unloads the shard. The records may still be committed in both cases.
@@ -78,7 +79,8 @@ pub trait Shard: Send + Sized + 'static {
     /// Creates the state of an empty partition.
     fn new(shared: &Self::Shared) -> Self;
 
-    /// Applies one record of the log, before [`Shard::loaded`]. An unreadable record returns an error and changes nothing.
+    /// Applies one record of the log, before [`Shard::loaded`]. An unreadable record returns an error and
+    /// changes nothing.
     fn replay(&mut self, record: StoredRecord<'_>) -> Result<(), DecodeError>;
 
     /// Applies the marker that ends a transaction in this partition.
@@ -255,16 +257,17 @@ pub struct Appended {
 /// reports that with [`Coordinator::on_high_watermark`]. Any thread may call that method, even from inside
 /// `append`.
 pub trait TopicLog: Send + Sync + 'static {
-    /// Appends one batch (offsets from 0, no producer, CRC set) as the leader of `leader_epoch`, with acks=all.
+    /// Appends one batch (offsets from 0, no producer, CRC set) as the leader of `leader_epoch`, with
+    /// acks=all.
     ///
     /// Errors are Kafka's codes for the append: NOT_LEADER_OR_FOLLOWER if this broker no longer
     /// leads at that epoch, NOT_ENOUGH_REPLICAS below min.insync.replicas, KAFKA_STORAGE_ERROR,
     /// MESSAGE_TOO_LARGE. After an error, the log has nothing of the batch.
     fn append(&self, partition: i32, leader_epoch: i32, batch: BytesMut) -> Result<Appended, ErrorCode>;
 
-    /// Like [`TopicLog::append`], for transactional records. The broker's implementation returns INVALID_TXN_STATE
-    /// if the verification guard in the `ProducerArgs` does not show that the transaction is open. The default
-    /// implementation skips this check.
+    /// Like [`TopicLog::append`], for transactional records. The broker's implementation returns
+    /// INVALID_TXN_STATE if the verification guard in the `ProducerArgs` does not show that the transaction
+    /// is open. The default implementation skips this check.
     fn append_guarded(
         &self,
         partition: i32,
@@ -288,7 +291,8 @@ pub trait TopicLog: Send + Sync + 'static {
     /// slow disk from a stalled one.
     fn is_stalled(&self, partition: i32) -> bool;
 
-    /// Whether the partition's log directory has failed. Another broker may then lead it before this one learns that.
+    /// Whether the partition's log directory has failed. Another broker may then lead it before this one
+    /// learns that.
     fn is_offline(&self, _partition: i32) -> bool {
         false
     }

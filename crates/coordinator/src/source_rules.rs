@@ -6,7 +6,8 @@ use storage::TopicPartition;
 
 use crate::runtime::ResponseFuture;
 
-/// The differences between KRaft mode and ZooKeeper mode that affect groups, topic creation and the log cleaner.
+/// The differences between KRaft mode and ZooKeeper mode that affect groups, topic creation and the log
+/// cleaner.
 pub trait SourceRules: Send + Sync + 'static {
     /// The newest version of a committed offset's value that the other brokers of the cluster can read.
     fn offset_version(&self) -> i16;
@@ -14,8 +15,8 @@ pub trait SourceRules: Send + Sync + 'static {
     /// How to interpret a topic that is missing from an image.
     fn absence(&self) -> Absence;
 
-    /// Returns the names that must not be created automatically, because what is left of a lost topic has them. The new topic
-    /// would displace its records and overwrite its configuration.
+    /// Returns the names that must not be created automatically, because what is left of a lost topic has
+    /// them. The new topic would displace its records and overwrite its configuration.
     fn lost_topics(&self, _names: Vec<String>, _gaps: Gaps) -> ResponseFuture<Vec<String>> {
         ResponseFuture::ready(Vec::new())
     }

@@ -1,6 +1,7 @@
 //! The transaction coordinator: transactional ids, and the transactions of their producers.
 //!
-//! It serves the partitions of `__transaction_state` that this broker leads. Its records are those of Apache Kafka.
+//! It serves the partitions of `__transaction_state` that this broker leads. Its records are those of Apache
+//! Kafka.
 //!
 //! ```text
 //!   api/*.rs ──► coordinator (on the runtime of all coordinators)             async shell
@@ -12,31 +13,31 @@
 //!                  Order ──► markers (one batch for each broker) ──► WriteTxnMarkers
 //! ```
 //!
-//! Every change to a transactional id takes the same path. A method of [`Transaction`] computes the next state,
-//! and the shard's `append` writes it. Once the record is committed, the shard's `committed` applies the state
-//! and responds. One transaction consists of these changes:
+//! Every change to a transactional id takes the same path. A method of [`Transaction`] computes the next
+//! state, and the shard's `append` writes it. Once the record is committed, the shard's `committed` applies
+//! the state and responds. One transaction consists of these changes:
 //!
-//! 1. InitProducerId calls `TransactionCoordinator::init`. For a new transactional id, the handler first has to
-//!    allocate a producer id ([`Answer::NeedsProducerId`]). `Transaction::init` bumps the producer epoch, which
-//!    fences older instances of the producer. The state is Empty.
-//! 2. `TransactionCoordinator::add` adds each partition before the producer writes to it, and the state becomes
-//!    Ongoing. The producer requests this with AddPartitionsToTxn. With transaction version 2, the partition's
-//!    leader requests it instead. The records themselves never pass through the coordinator.
-//! 3. EndTxn calls `TransactionCoordinator::end`, which writes the decision: PrepareCommit or PrepareAbort. If
-//!    the transaction times out first, `abort_timed_out` writes PrepareAbort.
-//! 4. Once the decision is committed, `order_markers` sends an [`PendingMarkers`] to the broker's marker sender task. The
-//!    client gets its response now, without waiting for the markers.
+//! 1. InitProducerId calls `TransactionCoordinator::init`. For a new transactional id, the handler first has
+//!    to allocate a producer id ([`TransactionResponse::NeedsProducerId`]). `Transaction::init` bumps the
+//!    producer epoch, which fences older instances of the producer. The state is Empty.
+//! 2. `TransactionCoordinator::add` adds each partition before the producer writes to it, and the state
+//!    becomes Ongoing. The producer requests this with AddPartitionsToTxn. With transaction version 2, the
+//!    partition's leader requests it instead. The records themselves never pass through the coordinator.
+//! 3. EndTxn calls `TransactionCoordinator::end`, which writes the decision: PrepareCommit or PrepareAbort.
+//!    If the transaction times out first, `abort_timed_out` writes PrepareAbort.
+//! 4. Once the decision is committed, `request_markers` sends an [`PendingMarkers`] to the broker's marker
+//!    sender task. The client gets its response now, without waiting for the markers.
 //! 5. The task passes the order to [`markers::Markers::add`], which groups the partitions by leader. It sends
 //!    WriteTxnMarkers to each leader, and retries until every partition has its marker.
 //! 6. The task calls `TransactionCoordinator::finish`, which writes CompleteCommit or CompleteAbort. The
 //!    producer's next transaction can begin once that record is committed.
 //!
 //! Invariants:
-//! - An id has at most one uncommitted write. Other changes to it get CONCURRENT_TRANSACTIONS in the meantime,
-//!   though a request to add partitions may first be held back briefly.
+//! - An id has at most one uncommitted write. Other changes to it get CONCURRENT_TRANSACTIONS in the
+//!   meantime, though a request to add partitions may first be held back briefly.
 //! - Markers are sent only for a committed decision.
-//! - Every committed decision gets its markers. If the coordinator fails before step 6, its successor finds the
-//!   decision in the log and sends the markers again (`resume`).
+//! - Every committed decision gets its markers. If the coordinator fails before step 6, its successor finds
+//!   the decision in the log and sends the markers again (`resume`).
 
 pub mod markers;
 mod records;

@@ -1,7 +1,7 @@
 //! The file of accepted findings.
 //!
-//! An entry leaves out what unrelated edits or timing change: the position of the request, client ids, numbers of records and
-//! the random part of names.
+//! An entry leaves out what unrelated edits or timing change: the position of the request, client ids,
+//! numbers of records and the random part of names.
 //!
 //! Invariant: an entry covers a finding only if it lists every harm of that finding.
 
@@ -73,8 +73,8 @@ impl Entry {
     }
 }
 
-/// A user can replace the end of a name with `**`, if it has a part such as a job's id. A single `*` stands only for itself,
-/// because it marks the random part of one topic's name.
+/// A user can replace the end of a name with `**`, if it has a part such as a job's id. A single `*` stands
+/// only for itself, because it marks the random part of one topic's name.
 fn stands_for(listed: &str, found: &str) -> bool {
     listed.strip_suffix("**").map_or(listed == found, |start| found.starts_with(start))
 }

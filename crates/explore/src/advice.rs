@@ -126,8 +126,9 @@ fn commits_beyond_end(seen: &Observation, request: &Request, topic: &str) -> boo
     COMMITS.contains(&request.api.as_str()) && group.is_some_and(|group| group.beyond_end.contains(topic))
 }
 
-/// A consumer that is still running may not have committed its last record yet, so it must have left its group, or have
-/// committed an offset that skips no record at all. A transaction marker also makes a correct commit look short.
+/// A consumer that is still running may not have committed its last record yet, so it must have left its
+/// group, or have committed an offset that skips no record at all. A transaction marker also makes a correct
+/// commit look short.
 fn short_commits<'a>(seen: &Observation, requests: &[&'a Request]) -> Vec<Sighting<'a>> {
     let (mut fetched, mut committed) = (BTreeMap::new(), BTreeMap::new());
     for request in requests {

@@ -41,8 +41,8 @@ pub(crate) fn patterns([first, second]: [BTreeSet<&str>; 2]) -> BTreeSet<String>
     first.iter().filter_map(pattern).collect()
 }
 
-/// A pattern for both names. It ends with their last common word before any digit, because two timestamps or random
-/// strings often begin alike.
+/// A pattern for both names. It ends with their last common word before any digit, because two timestamps or
+/// random strings often begin alike.
 pub(crate) fn shared_prefix(one: &str, other: &str) -> String {
     let is_separator = |c: char| !c.is_alphanumeric();
     let words = one.split_inclusive(is_separator).zip(other.split_inclusive(is_separator));

@@ -1,6 +1,7 @@
 //! Compares what a test did under a fault with what it does without one.
 //!
-//! Contents may be random, so this compares numbers. A topic or group counts only if both runs without faults agree on it.
+//! Contents may be random, so this compares numbers. A topic or group counts only if both runs without faults
+//! agree on it.
 
 mod skipped;
 
@@ -18,13 +19,15 @@ pub(crate) struct Effects {
     /// Records beyond those of the baseline that equal no other, such as copies with a new id.
     pub(crate) added: Option<Records>,
     pub(crate) missing: Option<Records>,
-    /// Records that some topics lack, while others have as many more. They may have taken another route, or be lost.
+    /// Records that some topics lack, while others have as many more. They may have taken another route, or
+    /// be lost.
     rerouted: Option<Records>,
     /// Whether a topic that stays empty without faults has got records.
     pub(crate) has_dead_letters: bool,
     pub(crate) left_open: Option<String>,
     pub(crate) redelivered: Option<String>,
-    /// A consumer has passed over records. It may have processed them all the same, so only a failed test has this.
+    /// A consumer has passed over records. It may have processed them all the same, so only a failed test has
+    /// this.
     pub(crate) skipped: Option<String>,
     /// A group whose consumers were running has not got back to its commits or members.
     pub(crate) stalled: Option<String>,
@@ -61,7 +64,8 @@ pub(crate) struct Unfinished {
     pub(crate) awaitable: Option<String>,
 }
 
-/// The topics or groups that one pattern stands for, in the two runs without faults and in the run with a fault.
+/// The topics or groups that one pattern stands for, in the two runs without faults and in the run with a
+/// fault.
 type Parts<'a, T> = [Vec<(&'a String, &'a T)>; 3];
 
 impl Effects {
@@ -104,7 +108,8 @@ impl Effects {
         }
     }
 
-    /// A failed test may not have sent all its input, so a group is behind only if records are waiting for it.
+    /// A failed test may not have sent all its input, so a group is behind only if records are waiting for
+    /// it.
     pub(crate) fn allow_for_failure(&mut self, baseline: Baseline<'_>, run: &[Observation]) {
         self.skipped = only_with_fault(baseline, run, skipped::by_reset)
             .or_else(|| only_with_fault(baseline, run, skipped::by_commit));
@@ -265,8 +270,8 @@ fn without_random_part(name: &str, pattern: &str, [first, second, _]: &Parts<'_,
     format!("{pattern}{}", end.unwrap_or_default())
 }
 
-/// Topics with random names cannot be paired with those of the baseline. This finds the ones with a number that occurs more
-/// often than there.
+/// Topics with random names cannot be paired with those of the baseline. This finds the ones with a number
+/// that occurs more often than there.
 fn raised<'a>([usual, again, now]: &Parts<'a, Written>, measure: fn(&Written) -> i64) -> Vec<&'a String> {
     let [first, second] =
         [usual, again].map(|part| BTreeSet::from_iter(part.iter().map(|(_, topic)| measure(topic))));

@@ -1,7 +1,7 @@
 //! Finds the errors in a command's output that its runs without faults did not have.
 //!
-//! The tests of one run have different faults. pytest and Rust's harness print a test's output below its name, so a line
-//! belongs to the test that they have named last. With other runners, it has no known owner.
+//! The tests of one run have different faults. pytest and Rust's harness print a test's output below its
+//! name, so a line belongs to the test that they have named last. With other runners, it has no known owner.
 
 use std::collections::HashSet;
 
@@ -26,7 +26,8 @@ const LINE_BYTES: usize = 1000;
 /// A shorter message, such as a number, can occur in any text by chance.
 const DISTINCT_BYTES: usize = 8;
 
-/// What a line reports. An exception explains more than a log line, which is often just the client's note of the fault.
+/// What a line reports. An exception explains more than a log line, which is often just the client's note of
+/// the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Severity {
     Exception,

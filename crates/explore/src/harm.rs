@@ -1,4 +1,5 @@
-//! The effects of a fault without their numbers and random names, so that they can be compared between explorations.
+//! The effects of a fault without their numbers and random names, so that they can be compared between
+//! explorations.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -42,7 +43,8 @@ impl fmt::Display for Harm {
     }
 }
 
-/// Whether at-least-once delivery explains all that the cluster saw. It explains nothing if the cluster saw nothing.
+/// Whether at-least-once delivery explains all that the cluster saw. It explains nothing if the cluster saw
+/// nothing.
 pub(crate) fn is_only_repeated_work(harms: &BTreeSet<Harm>) -> bool {
     !harms.is_empty()
         && harms.iter().all(|harm| matches!(harm, Harm::Redelivered | Harm::Duplicated(_) | Harm::Added(_)))

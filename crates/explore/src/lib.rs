@@ -7,7 +7,8 @@
 //!                                      runner ─▶ the command ─▶ its clusters
 //! ```
 //!
-//! Only this file and `runner` do IO or read the clock. The clusters' side is `crates/steering/src/cluster/exploration.rs`.
+//! Only this file and `runner` do IO or read the clock. The clusters' side is
+//! `crates/steering/src/cluster/exploration.rs`.
 
 mod accepted;
 mod advice;
@@ -48,7 +49,8 @@ const HANG_MARGIN: Duration = Duration::from_secs(90);
 /// About how much longer a run takes with faults.
 const FAULT_TIME: Duration = Duration::from_secs(2);
 
-/// Explores until all faults are tried, the budget is spent or `is_interrupted` is set, and prints the report.
+/// Explores until all faults are tried, the budget is spent or `is_interrupted` is set, and prints the
+/// report.
 pub fn run(options: &Options, is_interrupted: &AtomicBool) -> io::Result<ExitCode> {
     let junit = options.junit.as_ref().map(|path| {
         File::create(path).map_err(|error| io::Error::other(format!("--junit {}: {error}", path.display())))

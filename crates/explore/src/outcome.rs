@@ -37,7 +37,8 @@ pub(crate) struct Outcome {
     pub(crate) is_shared: bool,
     /// Why it cannot be explored.
     pub(crate) obstacle: Option<&'static str>,
-    /// The last earlier test on the same cluster whose fault fired. That fault may have broken a shared application.
+    /// The last earlier test on the same cluster whose fault fired. That fault may have broken a shared
+    /// application.
     pub(crate) follows: Option<String>,
 }
 
@@ -87,7 +88,8 @@ impl Run {
                 test.apply(event);
             }
         }
-        // A kit also logs the late failure of a test that its cluster has treated as part of the whole command.
+        // A kit also logs the late failure of a test that its cluster has treated as part of the whole
+        // command.
         tests.retain(|_, test| test.kit.is_some() || test.obstacle.is_some());
 
         let has_named_tests = tests.len() > 1;

@@ -1,7 +1,7 @@
 //! Plans the faults of a test from the request logs of its two runs without faults.
 //!
-//! A fault is planned only at a request that both runs made. A replay plans more, because it must still find its fault after a
-//! fix has changed the requests.
+//! A fault is planned only at a request that both runs made. A replay plans more, because it must still find
+//! its fault after a fix has changed the requests.
 
 mod input;
 #[cfg(test)]

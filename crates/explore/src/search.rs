@@ -1,8 +1,10 @@
 //! Decides which fault each test gets in the next run, and reaches a verdict on each fault.
 //!
-//! All tests take their steps in the same runs. Each kind of fault is tried once before a failure is confirmed.
+//! All tests take their steps in the same runs. Each kind of fault is tried once before a failure is
+//! confirmed.
 //!
-//! Invariant: a failure that another test's fault may have caused becomes a finding only if it recurs with no other fault.
+//! Invariant: a failure that another test's fault may have caused becomes a finding only if it recurs with no
+//! other fault.
 
 mod attempt;
 mod judge;
@@ -28,7 +30,8 @@ use crate::outcome::Run;
 use crate::plan;
 use crate::verdict::{Evidence, Verdict};
 
-/// The extra time for an application to recover. A test with a real bug waits for all of it, so only Repeat is generous.
+/// The extra time for an application to recover. A test with a real bug waits for all of it, so only Repeat
+/// is generous.
 const RECOVERY_TIME: Duration = Duration::from_secs(3);
 
 /// A test that passes without faults.
@@ -72,7 +75,8 @@ impl<'a> Search<'a> {
                 continue;
             };
 
-            // Without its only test, nothing would be left of a command. The confirmations still guard its findings.
+            // Without its only test, nothing would be left of a command. The confirmations still guard its
+            // findings.
             let has_failed_once = runs[0].tests.len() > 1
                 && repeated.and_then(|run| run.tests.get(name)).is_some_and(|test| !test.has_passed());
             let failure = match (first.has_passed(), second.has_passed()) {
@@ -161,7 +165,8 @@ impl<'a> Search<'a> {
             let Some(test) = self.tests.get_mut(name) else { continue };
             match excused {
                 Some(conclusion) => test.conclude(conclusion, false),
-                // The file must also get the effects at later requests, which the next exploration will reach.
+                // The file must also get the effects at later requests, which the next exploration will
+                // reach.
                 None => test.take_step(trial, self.options.write_accepted.is_none()),
             }
         }
@@ -236,7 +241,8 @@ impl Test<'_> {
         }
     }
 
-    /// Failures are then confirmed in the order in which they occurred, and before the faults that did not fire get another run.
+    /// Failures are then confirmed in the order in which they occurred, and before the faults that did not
+    /// fire get another run.
     fn let_new_kinds_go_first(&mut self) {
         let Some(attempt) = self.pending.pop_front() else { return };
         let goes_first =

@@ -28,7 +28,8 @@ pub(crate) struct Evidence {
     /// The group whose lag the test should wait for.
     #[serde(skip)]
     pub(crate) awaitable: Option<String>,
-    /// Whether only the cluster or a later test has noticed the harm, so that the fault alone would not fail the test.
+    /// Whether only the cluster or a later test has noticed the harm, so that the fault alone would not fail
+    /// the test.
     #[serde(skip)]
     pub(crate) is_unnoticed: bool,
     /// Whether the cluster saw harm that a flaky test cannot cause by ending early.

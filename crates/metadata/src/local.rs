@@ -21,8 +21,8 @@ pub struct LocalPartition {
     pub state: Arc<PartitionRegistration>,
     /// The state before the delta, if the partition existed.
     pub before: Option<Arc<PartitionRegistration>>,
-    /// Whether the partition is known to have been created while this broker was running. The broker then never had
-    /// a log for it.
+    /// Whether the partition is known to have been created while this broker was running. The broker then
+    /// never had a log for it.
     pub is_created: bool,
 }
 

@@ -158,7 +158,7 @@ impl Account {
         self.holding.is_beyond()
     }
 
-    /// Returns whether the connection is queued for memory after [`Account::ask`] has failed.
+    /// Returns whether the connection is queued for memory after [`Account::reserve`] has failed.
     pub(crate) fn is_waiting(&self) -> bool {
         self.holding.is_waiting()
     }

@@ -64,7 +64,8 @@ pub const MAX_QUEUED_REQUESTS: usize = 64;
 /// The read buffer grows by at least this many bytes. This is enough to read several batches of a follower's
 /// fetch at once.
 const READ_BUFFER_BYTES: usize = 64 * 1024;
-/// This much of a large response is read before its memory is checked. It covers the fields of 25,000 partitions.
+/// This much of a large response is read before its memory is checked. It covers the fields of 25,000
+/// partitions.
 const BEGINNING_BYTES: usize = 1024 * 1024;
 /// The maximum initial size of a read buffer. A new buffer is twice as large as the previous response,
 /// because growing it later requires a copy.
@@ -87,7 +88,8 @@ pub struct ClientLimits {
     pub request_timeout: Duration,
     /// Whether `request_timeout` starts again whenever bytes arrive.
     pub waits_while_receiving: bool,
-    /// Whether to send nothing during the throttle time of a response, and to extend the timeouts by it (KIP-219).
+    /// Whether to send nothing during the throttle time of a response, and to extend the timeouts by it
+    /// (KIP-219).
     pub honors_throttle: bool,
     /// The size of the largest response that is accepted.
     pub response_bytes: usize,
@@ -114,8 +116,8 @@ impl Default for ClientLimits {
 }
 
 impl ClientLimits {
-    /// The defaults, with these values of `socket.connection.setup.timeout.ms` and its maximum. No connection could
-    /// meet a value that is not positive, so it is ignored.
+    /// The defaults, with these values of `socket.connection.setup.timeout.ms` and its maximum. No connection
+    /// could meet a value that is not positive, so it is ignored.
     pub fn with_setup_timeouts(initial_ms: i64, max_ms: i64) -> Self {
         let defaults = Self::default();
         let positive = |ms: i64| (ms > 0).then(|| Duration::from_millis(ms.unsigned_abs()));
@@ -298,8 +300,8 @@ impl Connection {
         Self { traffic: Some(traffic), ..self }
     }
 
-    /// If the connection was closed because a response did not fit in [`ClientLimits::memory`], the beginning of that
-    /// response, with its header.
+    /// If the connection was closed because a response did not fit in [`ClientLimits::memory`], the beginning
+    /// of that response, with its header.
     pub fn oversized_response(&self) -> Option<&Bytes> {
         self.closed.oversized.get()
     }
@@ -750,7 +752,8 @@ async fn read_responses(
 #[error("a response does not fit in memory")]
 struct Oversized(Bytes);
 
-/// Grows the buffer to the size of a large frame. Waits only briefly for the memory, because later responses wait too.
+/// Grows the buffer to the size of a large frame. Waits only briefly for the memory, because later responses
+/// wait too.
 async fn grow_large(buffer: &mut BytesMut, frame: usize, memory: ProcessMemory) -> io::Result<()> {
     const RETRY_BACKOFF: Duration = Duration::from_millis(20);
     const MEMORY_WAIT: Duration = Duration::from_millis(500);

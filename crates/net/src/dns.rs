@@ -84,7 +84,8 @@ mod tests {
 
     use super::*;
 
-    /// If the port is in use there, binding fails without trying IPv6. An address that is not local is skipped.
+    /// If the port is in use there, binding fails without trying IPv6. An address that is not local is
+    /// skipped.
     #[test]
     fn binding_prefers_ipv4_addresses() {
         let ours = TcpListener::bind("127.0.0.1:0").unwrap();

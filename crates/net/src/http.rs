@@ -316,7 +316,8 @@ mod tests {
         }
     }
 
-    /// Answers each request with the next of these statuses and locations. Returns the requests, in lower case.
+    /// Answers each request with the next of these statuses and locations. Returns the requests, in lower
+    /// case.
     async fn redirect(listener: TcpListener, responses: Vec<(u16, String)>) -> Vec<String> {
         let mut requests = Vec::new();
         for (status, location) in responses {

@@ -71,11 +71,12 @@ impl Listener {
         })
     }
 
-    /// Like [`Listener::bind`], but the port refuses connections until [`Listener::open`] is called. Health checks
-    /// take an open port for a ready server.
+    /// Like [`Listener::bind`], but the port refuses connections until [`Listener::open`] is called. Health
+    /// checks take an open port for a ready server.
     pub async fn reserve(host: &str, port: u16) -> Result<Self, BindError> {
         let (address, socket) = bind_with(host, port, |address| {
-            // With this option, a second node could bind the port too, and would fail only after it has registered.
+            // With this option, a second node could bind the port too, and would fail only after it has
+            // registered.
             let socket = bound(address)?;
             socket.set_reuseaddr(false)?;
             Ok((socket.local_addr()?, socket))

@@ -1,4 +1,5 @@
-//! The operations that differ between operating systems: sending bytes and files, binding ports, and measuring memory.
+//! The operations that differ between operating systems: sending bytes and files, binding ports, and
+//! measuring memory.
 //!
 //! Both backends have the same items. The feature `portable` selects the portable backend on Linux, so that
 //! tests run it there.

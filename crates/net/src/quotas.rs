@@ -7,7 +7,8 @@
 //! `max.connections.per.ip` is closed immediately. If an address exceeds its connection creation rate, the
 //! new connection is closed after the throttle time.
 //!
-//! If the process is short of file descriptors or memory, a new connection replaces the longest idle one ([`shortage`]).
+//! If the process is short of file descriptors or memory, a new connection replaces the longest idle one
+//! ([`shortage`]).
 //!
 //! Invariant: every connection is counted until its [`Admission`] is dropped.
 
@@ -227,7 +228,8 @@ impl ConnectionQuotas {
                 Err(shortage) => shortage,
             };
 
-            // A closed connection frees its memory for the new one, although the process does not get any smaller.
+            // A closed connection frees its memory for the new one, although the process does not get any
+            // smaller.
             let has_closed = shortage.is_some_and(|shortage| self.close_longest_idle(shortage));
             if has_closed && shortage == Some(Shortage::Memory) {
                 is_memory_freed = true;
@@ -250,7 +252,8 @@ impl ConnectionQuotas {
         }
     }
 
-    /// Admits or rejects a new connection. If it must wait, the error is what the process lacks, or `None` at `max.connections`.
+    /// Admits or rejects a new connection. If it must wait, the error is what the process lacks, or `None` at
+    /// `max.connections`.
     fn try_admit(
         self: &Arc<Self>,
         listener: &Arc<str>,

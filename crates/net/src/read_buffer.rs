@@ -123,7 +123,8 @@ impl ReadBuffer {
         }
     }
 
-    /// Discards the batches of the first frame beyond `max_record_bytes`, now and as they arrive. Returns false unless it is a Produce request.
+    /// Discards the batches of the first frame beyond `max_record_bytes`, now and as they arrive. Returns
+    /// false unless it is a Produce request.
     pub(crate) fn discard_records(&mut self, max_record_bytes: usize) -> bool {
         let Some(cutter) = RecordCutter::of(&self.data[self.start..self.end], max_record_bytes) else {
             return false;
@@ -135,7 +136,8 @@ impl ReadBuffer {
         true
     }
 
-    /// Whether bytes of the first frame are still to be discarded, so that the buffer does not have all that was received.
+    /// Whether bytes of the first frame are still to be discarded, so that the buffer does not have all that
+    /// was received.
     pub(crate) fn is_discarding(&self) -> bool {
         self.cutter.is_some()
     }

@@ -6,7 +6,8 @@
 //!           └─ remove the throttles, elect the preferred leaders, unregister stopped brokers
 //! ```
 //!
-//! So a failover, a topic that changes meanwhile and an interrupted command all need the same thing: another round.
+//! So a failover, a topic that changes meanwhile and an interrupted command all need the same thing: another
+//! round.
 
 mod mover;
 mod progress;
@@ -412,8 +413,8 @@ async fn supports_cordons(admin: &Admin) -> client::Result<bool> {
         .is_some_and(|feature| MetadataVersion(feature.level).is_cordoned_log_dirs_supported()))
 }
 
-/// A broker that reports other replicas than the snapshot. One that has not yet heard of the end of a reassignment lists the
-/// old and the new replicas, which would look like a higher replication factor.
+/// A broker that reports other replicas than the snapshot. One that has not yet heard of the end of a
+/// reassignment lists the old and the new replicas, which would look like a higher replication factor.
 async fn lagging_broker(admin: &Admin, snapshot: &Snapshot) -> client::Result<Option<i32>> {
     for (id, _) in snapshot.live_brokers() {
         for topic in admin.call(Target::Node(id), &MetadataRequest::default().with_topics(None)).await?.topics
@@ -436,7 +437,8 @@ async fn lagging_broker(admin: &Admin, snapshot: &Snapshot) -> client::Result<Op
     Ok(None)
 }
 
-/// Whether a fenced broker is still running, for example because it is starting. It must then stay registered.
+/// Whether a fenced broker is still running, for example because it is starting. It must then stay
+/// registered.
 async fn is_following_metadata(admin: &Admin, id: i32) -> client::Result<bool> {
     let deadline = Instant::now() + 2 * FETCH_TIMEOUT;
     while Instant::now() < deadline {

@@ -138,8 +138,8 @@ pub fn check(snapshot: &Snapshot, without: &BTreeSet<i32>) -> Vec<Finding> {
     let mut findings: Vec<Finding> = present.into_findings().collect();
 
     if !without.is_empty() {
-        // Only what the stop would make worse counts, or a broken node could never be restarted. But a stop needs a
-        // controller that moves the leaders.
+        // Only what the stop would make worse counts, or a broken node could never be restarted. But a stop
+        // needs a controller that moves the leaders.
         let has_unasked = |is_state: fn(&BrokerState) -> bool| {
             snapshot.brokers.iter().any(|(id, broker)| !without.contains(id) && is_state(&broker.state))
         };

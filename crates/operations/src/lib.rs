@@ -1,5 +1,5 @@
-//! `minikafka cluster health`, `balance` and `drain`. They use only Kafka's admin requests, and keep no state of their
-//! own, so they work with any cluster and can be interrupted at any time.
+//! `minikafka cluster health`, `balance` and `drain`. They use only Kafka's admin requests, and keep no state
+//! of their own, so they work with any cluster and can be interrupted at any time.
 //!
 //! ```text
 //!   survey ─▶ Snapshot ─┬─▶ health ─▶ findings

@@ -1,4 +1,5 @@
-//! Plans the moves that make a cluster even, or explains why there are none. The result depends only on the arguments.
+//! Plans the moves that make a cluster even, or explains why there are none. The result depends only on the
+//! arguments.
 
 mod assign;
 mod flow;
@@ -204,7 +205,8 @@ pub fn plan(snapshot: &Snapshot, goal: &Goal) -> Result<Plan, Rejection> {
     Ok(Plan { brokers, moves, notes })
 }
 
-/// A move that changes nothing for each partition, by topic. Small ones come first, because they should move first.
+/// A move that changes nothing for each partition, by topic. Small ones come first, because they should move
+/// first.
 fn unchanged_partitions(snapshot: &Snapshot) -> Vec<Vec<Move>> {
     let mut topics: BTreeMap<String, Vec<Move>> = BTreeMap::new();
     for (name, _, partition) in snapshot.partitions() {
@@ -245,7 +247,8 @@ fn loads<'a>(partitions: impl Iterator<Item = &'a Move>) -> BTreeMap<i32, Load> 
     loads
 }
 
-/// The brokers that can hold replicas, by rack, with the emptiest first. `holders` have replicas that may move.
+/// The brokers that can hold replicas, by rack, with the emptiest first. `holders` have replicas that may
+/// move.
 fn usable_racks(
     snapshot: &Snapshot,
     goal: &Goal,
@@ -345,7 +348,8 @@ fn check_moves(snapshot: &Snapshot, goal: &Goal, moves: &[Move]) -> Result<(), R
                 unknown.map_or_else(|| Rejection::RackLoss(step.name()), |id| Rejection::UnknownRack(*id))
             );
         }
-        // A leader requires no more in-sync replicas than the partition has, and the new replica raises that number.
+        // A leader requires no more in-sync replicas than the partition has, and the new replica raises that
+        // number.
         if step.copied_bytes() > 0 && step.from.len() < snapshot.topics[&step.topic].min_isr {
             return Err(Rejection::BlockedWhileCopied { topic: step.topic.clone(), factor: step.from.len() });
         }

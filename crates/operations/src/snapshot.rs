@@ -83,7 +83,8 @@ pub struct LogDir {
     pub logs: BTreeMap<TopicPartition, u64>,
     /// The names of its stray folders that contain records.
     pub strays: Vec<String>,
-    /// Whether the broker tells strays from other logs. Apache Kafka lists the leftovers of deleted topics as logs.
+    /// Whether the broker tells strays from other logs. Apache Kafka lists the leftovers of deleted topics as
+    /// logs.
     pub lists_strays: bool,
 }
 

@@ -1,7 +1,7 @@
 //! The one measure of free space, for the health check, the planner, the running moves and the dashboard.
 //!
-//! The *room* of a disk is its free space, less the reserve and a margin. Kafka's protocol has no identity for a disk,
-//! so two log directories count as one disk unless their numbers prove otherwise.
+//! The *room* of a disk is its free space, less the reserve and a margin. Kafka's protocol has no identity
+//! for a disk, so two log directories count as one disk unless their numbers prove otherwise.
 
 #[cfg(test)]
 mod tests;
@@ -14,14 +14,16 @@ use client::TopicPartition;
 use crate::snapshot::{Broker, LogDir, Space};
 use crate::words::{list, size};
 
-/// The margin is this percentage of a disk, up to [`MARGIN_MAX`]. It takes the writes that arrive during a move.
+/// The margin is this percentage of a disk, up to [`MARGIN_MAX`]. It takes the writes that arrive during a
+/// move.
 const MARGIN_PERCENT: u64 = 5;
 const MARGIN_MAX: u64 = 512 << 20;
 /// The largest batch that a topic takes by default.
 const BATCH_BYTES: u64 = 1 << 20;
 /// What the folder and the small files of an empty replica take.
 const REPLICA_BYTES: u64 = 32 << 10;
-/// Brokers measure a shared disk at different moments, so their free space may differ by this percentage of it.
+/// Brokers measure a shared disk at different moments, so their free space may differ by this percentage of
+/// it.
 const DRIFT_PERCENT: u64 = 2;
 
 impl Space {
@@ -79,7 +81,8 @@ pub fn disks(brokers: &BTreeMap<i32, Broker>, are_separate: bool) -> Vec<Disk<'_
 
 /// Whether two directories may be on one disk. Each comes with the size of its logs.
 ///
-/// Different capacities prove nothing, because the datasets of a ZFS pool report them and still share the free space.
+/// Different capacities prove nothing, because the datasets of a ZFS pool report them and still share the
+/// free space.
 fn may_be_one((a, a_stored): (Space, u64), (b, b_stored): (Space, u64)) -> bool {
     let drift = a.total.min(b.total) / 100 * DRIFT_PERCENT;
     let used = a.total.saturating_sub(a.usable.min(b.usable)) + drift;
@@ -164,10 +167,12 @@ impl<'a> Allotment<'a> {
         Self { disks, left, received: BTreeMap::new() }
     }
 
-    /// Allots space for a replica of this size, less what has been copied. It goes into the directory that already has
-    /// the copy, or else into `planned`, or else into the one with the fewest replicas among those where it fits.
+    /// Allots space for a replica of this size, less what has been copied. It goes into the directory that
+    /// already has the copy, or else into `planned`, or else into the one with the fewest replicas among
+    /// those where it fits.
     ///
-    /// Returns that directory if the broker must be told, because it has several disks and would choose by count alone.
+    /// Returns that directory if the broker must be told, because it has several disks and would choose by
+    /// count alone.
     pub(crate) fn take(
         &mut self,
         broker: i32,

@@ -1,7 +1,9 @@
-//! Reads a [`Snapshot`] from a cluster. A broker or controller that does not respond is a result, not an error.
+//! Reads a [`Snapshot`] from a cluster. A broker or controller that does not respond is a result, not an
+//! error.
 //!
-//! Any one broker may have lost its cluster and still respond with old metadata. So every broker is asked, the snapshot
-//! is taken from one that is in contact with the controller, and the others are compared with it.
+//! Any one broker may have lost its cluster and still respond with old metadata. So every broker is asked,
+//! the snapshot is taken from one that is in contact with the controller, and the others are compared with
+//! it.
 
 mod agreement;
 mod contact;
@@ -47,8 +49,8 @@ pub async fn survey(admin: &Admin) -> Result<Snapshot> {
     Box::pin(read_all(admin, true)).await
 }
 
-/// Like [`survey`], for a display that repeats it. It notices a stopped controller a few seconds late, and does not
-/// make the brokers try their connections to each other.
+/// Like [`survey`], for a display that repeats it. It notices a stopped controller a few seconds late, and
+/// does not make the brokers try their connections to each other.
 ///
 /// # Errors
 ///
@@ -106,8 +108,8 @@ pub(crate) fn lacks(permission: &str, resource: &str) -> String {
     format!("This user lacks the {permission} permission on {resource}")
 }
 
-/// Reads the metadata and the logs of every broker, and records their lasting mismatches. Returns the id and the view of
-/// the broker that the others were compared with.
+/// Reads the metadata and the logs of every broker, and records their lasting mismatches. Returns the id and
+/// the view of the broker that the others were compared with.
 async fn compare(contacts: &mut contact::Contacts, is_thorough: bool) -> Result<(i32, View)> {
     let mut comparisons_left = if is_thorough { COMPARISONS } else { QUICK_COMPARISONS };
     let mut is_first = true;
@@ -140,7 +142,8 @@ async fn compare(contacts: &mut contact::Contacts, is_thorough: bool) -> Result<
     }
 }
 
-/// The reference view decides which brokers are in service. One that responds all the same keeps its mismatches.
+/// The reference view decides which brokers are in service. One that responds all the same keeps its
+/// mismatches.
 fn add_brokers(snapshot: &mut Snapshot, view: &View, mut contacts: contact::Contacts) {
     let listed = |node: &Node, state: BrokerState| Broker {
         state,
@@ -248,7 +251,8 @@ async fn read_topic_configs(admin: &Admin, snapshot: &mut Snapshot) -> Result<()
     Ok(())
 }
 
-/// A reassignment that has finished since the metadata was read still counts, or its new replica would seem to lag.
+/// A reassignment that has finished since the metadata was read still counts, or its new replica would seem
+/// to lag.
 async fn read_reassignments(
     reference: &Contact,
     snapshot: &mut Snapshot,

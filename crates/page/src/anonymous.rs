@@ -1,5 +1,5 @@
-//! What `dev` serves without access to its control API: the files, `/cluster.json` and `/records.json`. The dashboard itself
-//! does not use those two, but scripts may.
+//! What `dev` serves without access to its control API: the files, `/cluster.json` and `/records.json`. The
+//! dashboard itself does not use those two, but scripts may.
 
 mod cluster;
 mod reader;
@@ -22,7 +22,8 @@ const RECORDS: &str = "/records.json";
 /// The paths that read the cluster.
 pub const DATA_PATHS: [&str; 2] = [CLUSTER, RECORDS];
 
-/// Answers a request that has come to `reached`. Events name topics whatever their ACLs, so not everybody gets them.
+/// Answers a request that has come to `reached`. Events name topics whatever their ACLs, so not everybody
+/// gets them.
 pub async fn handle(request: &Parts, page: &Page, reached: SocketAddr, with_events: bool) -> Response<Bytes> {
     let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !page.is_own_host(host) {

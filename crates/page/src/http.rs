@@ -59,8 +59,8 @@ pub(crate) fn host_name(host: &str) -> &str {
     }
 }
 
-/// Whether the page was opened by an address or a local name. Another site could give its own name to this address, and
-/// would then be allowed to read the answers.
+/// Whether the page was opened by an address or a local name. Another site could give its own name to this
+/// address, and would then be allowed to read the answers.
 pub(crate) fn is_own_host(host: &str) -> bool {
     let name = host_name(host);
     // Nobody can register a name below these two, such as host.docker.internal.

@@ -5,10 +5,11 @@
 //!   control API ─┘                    └─▶ the brokers of `dev`, in the crate `steering`
 //! ```
 //!
-//! In `dev`, a visitor without access to the control API gets the remote source of an anonymous client, so ACLs apply.
+//! In `dev`, a visitor without access to the control API gets the remote source of an anonymous client, so
+//! ACLs apply.
 //!
-//! Invariants: a cross-origin page can neither frame the dashboard nor read its data. While nobody uses it, it sends no
-//! requests and keeps only the latest events.
+//! Invariants: a cross-origin page can neither frame the dashboard nor read its data. While nobody uses it,
+//! it sends no requests and keeps only the latest events.
 
 mod anonymous;
 pub mod api;

@@ -1,6 +1,7 @@
 //! Iterates over the records of a log. Reading blocks, so it runs within [`read_blocking`].
 //!
-//! Invariants: transaction markers are skipped. Only one chunk of the log and one decompressed batch are in memory at a time.
+//! Invariants: transaction markers are skipped. Only one chunk of the log and one decompressed batch are in
+//! memory at a time.
 
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;

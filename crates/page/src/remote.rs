@@ -16,7 +16,8 @@ use registry::{Request, Response, Schemas, Style, Transport};
 use crate::problem::Problem;
 use crate::source::{Change, Decode, GroupState, Logs, Source, SourceFuture};
 
-/// Client properties with which a dead broker delays the page only briefly, and leaves time to ask another one.
+/// Client properties with which a dead broker delays the page only briefly, and leaves time to ask another
+/// one.
 pub const CLIENT_DEFAULTS: [(&str, &str); 5] = [
     ("client.id", "minikafka-page"),
     ("default.api.timeout.ms", "4500"),
@@ -24,7 +25,8 @@ pub const CLIENT_DEFAULTS: [(&str, &str); 5] = [
     ("socket.connection.setup.timeout.ms", "2000"),
     ("fetch.max.bytes", "1048576"),
 ];
-/// A file of properties may be shared with an application, but looking at a topic must not create it or hide records.
+/// A file of properties may be shared with an application, but looking at a topic must not create it or hide
+/// records.
 const FIXED: [(&str, &str); 3] =
     [("allow.auto.create.topics", "false"), ("isolation.level", "read_uncommitted"), ("acks", "all")];
 

@@ -1,7 +1,8 @@
 //! What the views need from a cluster.
 //!
-//! There are two sources. [`Remote`](crate::Remote) sends Kafka requests to any cluster. That of `dev` asks its brokers within the
-//! process, so that it still works while their links are cut, and neither fires a test's rules nor fills its request log.
+//! There are two sources. [`Remote`](crate::Remote) sends Kafka requests to any cluster. That of `dev` asks
+//! its brokers within the process, so that it still works while their links are cut, and neither fires a
+//! test's rules nor fills its request log.
 
 use std::collections::{BTreeMap, BTreeSet};
 

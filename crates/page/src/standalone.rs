@@ -15,7 +15,8 @@ use crate::http::{JSON, TEXT, file, host_name, is_own_host, response};
 use crate::problem::Problem;
 use crate::remote::Remote;
 
-/// The paths of Spring Boot, which the health checks for kafka-ui and Kafdrop call. They say nothing about the cluster.
+/// The paths of Spring Boot, which the health checks for kafka-ui and Kafdrop call. They say nothing about
+/// the cluster.
 const HEALTH_PATHS: [&str; 5] = [
     "/actuator",
     "/actuator/health",

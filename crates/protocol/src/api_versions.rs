@@ -24,8 +24,8 @@ pub struct FeatureLevels<'a> {
     pub finalized_epoch: i64,
 }
 
-/// Appends a whole ApiVersions response with its header. It lists the APIs of the listener for which `is_served` is
-/// true. The listener must accept this `version` of the request.
+/// Appends a whole ApiVersions response with its header. It lists the APIs of the listener for which
+/// `is_served` is true. The listener must accept this `version` of the request.
 pub fn put_api_versions(
     listener: Listener,
     version: i16,
@@ -57,20 +57,22 @@ pub fn put_api_versions_unsupported(listener: Listener, correlation_id: i32, out
     put_response(&response, 0, correlation_id, out);
 }
 
-/// Appends a whole ApiVersions response that has only an error, for example for a malformed software name (KIP-511).
+/// Appends a whole ApiVersions response that has only an error, for example for a malformed software name
+/// (KIP-511).
 pub fn put_api_versions_error(version: i16, correlation_id: i32, error: ErrorCode, out: &mut BytesMut) {
     put_response(&ApiVersionsResponse::default().with_error_code(error.code()), version, correlation_id, out);
 }
 
-/// Whether a request is well formed. It names both the cluster and the node that it is meant for, or neither (KIP-1242).
+/// Whether a request is well formed. It names both the cluster and the node that it is meant for, or neither
+/// (KIP-1242).
 pub fn is_valid(version: i16, request: &ApiVersionsRequest) -> bool {
     let names = [&request.client_software_name, &request.client_software_version];
     (version < 3 || names.into_iter().all(|name| is_software_name(name)))
         && request.cluster_id.is_some() == (request.node_id != -1)
 }
 
-/// Whether a client's software name or version is well formed (KIP-511). It has letters, digits, `-` and `.`. Its
-/// first and last characters are letters or digits.
+/// Whether a client's software name or version is well formed (KIP-511). It has letters, digits, `-` and `.`.
+/// Its first and last characters are letters or digits.
 pub fn is_software_name(name: &str) -> bool {
     let inner = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'.';
     let ends = [name.bytes().next(), name.bytes().next_back()];

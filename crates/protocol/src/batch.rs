@@ -520,15 +520,18 @@ pub fn patch_max_timestamp(batch: &mut [u8], timestamp_type: TimestampType, max_
     true
 }
 
-/// Removes the delete horizon of a batch of `size` bytes. The base timestamp stays, because the records refer to it.
+/// Removes the delete horizon of a batch of `size` bytes. The base timestamp stays, because the records refer
+/// to it.
 ///
-/// `header` need not be followed by the records. The CRC is adjusted rather than computed, so a damaged batch stays damaged.
+/// `header` need not be followed by the records. The CRC is adjusted rather than computed, so a damaged batch
+/// stays damaged.
 pub fn clear_delete_horizon(header: &mut [u8; HEADER_SIZE], size: usize) {
     let before = compute_crc(header);
     let attributes = i16_at(header, AT_ATTRIBUTES) & !DELETE_HORIZON;
     header[AT_ATTRIBUTES..AT_ATTRIBUTES + 2].copy_from_slice(&attributes.to_be_bytes());
 
-    // A CRC is linear, so the effect of a change does not depend on the bytes that follow, only on their number.
+    // A CRC is linear, so the effect of a change does not depend on the bytes that follow, only on their
+    // number.
     let change = crc32c::crc32c_combine(before ^ compute_crc(header), 0, size - HEADER_SIZE);
     let crc = i32_at(header, AT_CRC).cast_unsigned() ^ change;
     header[AT_CRC..AT_CRC + 4].copy_from_slice(&crc.to_be_bytes());

@@ -7,10 +7,10 @@
 //! | lz4 | one frame, independent blocks of 64 KiB, no checksums | one frame, block checksums are checked; linked blocks are refused, as in Kafka; what follows is ignored |
 //! | zstd | one frame, with its size unless it is written piece by piece | several frames, windows to 2^27 |
 //!
-//! Invariants: the output is never larger than the caller allows. Other memory is bounded by the codec: at most 4 MiB
-//! for an lz4 block, the window of a zstd frame, 22 times the input for a raw snappy block. No number in the input
-//! decides it. Contexts and buffers are reused ([`with_decompressor`]).
-//! Source: Kafka's `org.apache.kafka.common.compress`.
+//! Invariants: the output is never larger than the caller allows. Other memory is bounded by the codec: at
+//! most 4 MiB for an lz4 block, the window of a zstd frame, 22 times the input for a raw snappy block. No
+//! number in the input decides it. Contexts and buffers are reused ([`with_decompressor`]). Source: Kafka's
+//! `org.apache.kafka.common.compress`.
 
 mod compressor;
 mod decompressor;
@@ -33,11 +33,11 @@ use spares::Spares;
 pub const ALWAYS_ALLOWED: usize = 16 * 1024 * 1024;
 /// No batch may decompress to more bytes than this, however large it is. Apache Kafka has no such limit.
 pub const MAX_DECOMPRESSED: usize = 256 * 1024 * 1024;
-/// A client's batch may decompress to this many times its size, if that is above 16 MiB. If the broker refuses a
-/// batch as too large, a Java producer splits it.
+/// A client's batch may decompress to this many times its size, if that is above 16 MiB. If the broker
+/// refuses a batch as too large, a Java producer splits it.
 pub const CLIENT_RATIO: usize = 64;
-/// A batch in the log may decompress to this many times its size. This is more than [`CLIENT_RATIO`], because another
-/// program may have accepted the batch.
+/// A batch in the log may decompress to this many times its size. This is more than [`CLIENT_RATIO`], because
+/// another program may have accepted the batch.
 pub const LOG_RATIO: usize = 1024;
 
 /// The limit for the decompressed size of `compressed` bytes: `ratio` times as much, but at least
@@ -166,8 +166,8 @@ pub fn decompress_into(
     })
 }
 
-/// Compresses `input` into a new buffer. `level` has the meaning of Kafka's configurations, and `None` is the codec's
-/// default. A level out of range is moved to the nearest valid one. Snappy has no levels.
+/// Compresses `input` into a new buffer. `level` has the meaning of Kafka's configurations, and `None` is the
+/// codec's default. A level out of range is moved to the nearest valid one. Snappy has no levels.
 pub fn compress(codec: Codec, level: Option<i32>, input: &[u8]) -> BytesMut {
     let mut out = BytesMut::new();
     compress_into(codec, level, input, &mut out);

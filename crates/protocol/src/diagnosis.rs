@@ -1,7 +1,8 @@
-//! What a minikafka broker adds to DescribeLogDirs for `minikafka cluster`, because Kafka's protocol cannot express it.
+//! What a minikafka broker adds to DescribeLogDirs for `minikafka cluster`, because Kafka's protocol cannot
+//! express it.
 //!
-//! The additions are tagged fields (KIP-482), which other brokers ignore. A response has them only if its request asks
-//! for them, so other clients get the same bytes as from Apache Kafka.
+//! The additions are tagged fields (KIP-482), which other brokers ignore. A response has them only if its
+//! request asks for them, so other clients get the same bytes as from Apache Kafka.
 
 use std::collections::BTreeMap;
 

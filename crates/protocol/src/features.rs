@@ -9,8 +9,8 @@ pub struct Feature {
     pub min: i16,
     /// The highest supported level.
     pub max: i16,
-    /// One entry for each level above 0, in ascending order. If a new cluster is formatted with this metadata.version
-    /// level or a higher one, the feature level is the default.
+    /// One entry for each level above 0, in ascending order. If a new cluster is formatted with this
+    /// metadata.version level or a higher one, the feature level is the default.
     default_from: &'static [i16],
 }
 
@@ -34,7 +34,8 @@ pub const GROUP_VERSION: &str = "group.version";
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 /// The name of the feature that keeps eligible leader replicas (KIP-966).
 pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
-/// The name of the feature that enables share groups (KIP-932), and with level 2 their dead-letter queues (KIP-1191).
+/// The name of the feature that enables share groups (KIP-932), and with level 2 their dead-letter queues
+/// (KIP-1191).
 pub const SHARE_VERSION: &str = "share.version";
 /// The name of the feature that enables streams groups (KIP-1071).
 pub const STREAMS_VERSION: &str = "streams.version";
@@ -88,7 +89,8 @@ impl MetadataVersion {
     pub const MINIMUM: Self = Self(7);
     /// The highest released level.
     pub const LATEST_PRODUCTION: Self = Self(33);
-    /// The level of a new cluster whose data is kept. Apache Kafka 4.1 can still join it, and open its folders.
+    /// The level of a new cluster whose data is kept. Apache Kafka 4.1 can still join it, and open its
+    /// folders.
     pub const DEFAULT: Self = Self(27);
 
     /// The name of the level, such as `4.1-IV1`.
@@ -97,7 +99,8 @@ impl MetadataVersion {
         NAMES.get(at).copied()
     }
 
-    /// The level with this name. `4.1-IV1` is one level; `4.1` and `4.1.2` mean the last level of that release.
+    /// The level with this name. `4.1-IV1` is one level; `4.1` and `4.1.2` mean the last level of that
+    /// release.
     pub fn parse(text: &str) -> Option<Self> {
         let level = |at: usize| Self(at as i16 + 1);
         if text.contains("-IV") {
@@ -194,7 +197,8 @@ impl MetadataVersion {
         self.0 >= 23
     }
 
-    /// Whether `streams.version` decides about streams groups. Brokers that run with a lower level may not know that feature.
+    /// Whether `streams.version` decides about streams groups. Brokers that run with a lower level may not
+    /// know that feature.
     pub fn is_streams_version_known(self) -> bool {
         self.0 >= 29
     }

@@ -1,18 +1,19 @@
 //! Checks the bytes of a request before they are decoded, so that decoding cannot exhaust memory or panic.
 //!
-//! `kafka-protocol` reserves memory for as many elements as a count claims. So four bytes can ask for 150 GB, which
-//! ends the process. The guard walks through the body with the help of Kafka's schemas (`schema.rs`). Every
-//! length and count must fit into the remaining bytes, and every element must really be there.
+//! `kafka-protocol` reserves memory for as many elements as a count claims. So four bytes can ask for 150 GB,
+//! which ends the process. The guard walks through the body with the help of Kafka's schemas (`schema.rs`).
+//! Every length and count must fit into the remaining bytes, and every element must really be there.
 //!
-//! Even a valid request can need more memory than its length. An element of two bytes may become a struct of eighty,
-//! and an unknown tagged field becomes a node of a tree. The guard adds these sizes up. It refuses a body whose
-//! decoding would take more than [`MAX_AMPLIFICATION`] times its length plus [`ALLOWANCE`], or more than
-//! [`LARGE_AMPLIFICATION`] times its length plus [`LARGE_ALLOWANCE`]. Requests of real clients stay far below that.
-//! The caller gets the sum, to count it in its memory budget. A response has only the first limit: it grows with the
-//! cluster, and one about many topics is far above the second.
+//! Even a valid request can need more memory than its length. An element of two bytes may become a struct of
+//! eighty, and an unknown tagged field becomes a node of a tree. The guard adds these sizes up. It refuses a
+//! body whose decoding would take more than [`MAX_AMPLIFICATION`] times its length plus [`ALLOWANCE`], or
+//! more than [`LARGE_AMPLIFICATION`] times its length plus [`LARGE_ALLOWANCE`]. Requests of real clients stay
+//! far below that. The caller gets the sum, to count it in its memory budget. A response has only the first
+//! limit: it grows with the cluster, and one about many topics is far above the second.
 //!
-//! Apache Kafka refuses a request with a string of more than [`MAX_STRING_LEN`] bytes, and could not send it on. So the guard
-//! refuses it too, and likewise a list of more than [`MAX_ARRAY_LEN`] elements, or more than [`MAX_TAGGED_FIELDS`] tagged fields in a struct.
+//! Apache Kafka refuses a request with a string of more than [`MAX_STRING_LEN`] bytes, and could not send it
+//! on. So the guard refuses it too, and likewise a list of more than [`MAX_ARRAY_LEN`] elements, or more than
+//! [`MAX_TAGGED_FIELDS`] tagged fields in a struct.
 //!
 //! The guard allocates nothing. Its recursion is never deeper than the table.
 
@@ -30,7 +31,8 @@ use crate::wire::{DecodeError, Form, MAX_STRING_LEN, Reader};
 #[cfg(test)]
 mod tests;
 
-/// The kind of a message that is embedded in a request as bytes. Each starts with its version. None is flexible.
+/// The kind of a message that is embedded in a request as bytes. Each starts with its version. None is
+/// flexible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Embedded {
     /// The subscription that a consumer sends for each protocol in JoinGroup.
@@ -56,7 +58,8 @@ pub const MAX_ARRAY_LEN: usize = 1_000_000;
 /// The tagged fields of one struct.
 pub const MAX_TAGGED_FIELDS: u32 = 10_000;
 
-// Memory of a map of unknown tagged fields: for its first node, and for each entry if the nodes are half full.
+// Memory of a map of unknown tagged fields: for its first node, and for each entry if the nodes are half
+// full.
 const TAG_NODE: usize = 512;
 const TAG_ENTRY: usize = 96;
 
@@ -83,7 +86,8 @@ pub enum GuardError {
     /// The bytes are malformed.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
-    /// The shape is right, but the decoder refuses a value: null where it is not allowed, or text that is not UTF-8.
+    /// The shape is right, but the decoder refuses a value: null where it is not allowed, or text that is not
+    /// UTF-8.
     #[error("a field of the request cannot be decoded")]
     Undecodable,
     /// Decoding would take too much memory for the length of the request.

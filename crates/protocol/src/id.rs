@@ -12,8 +12,8 @@ pub fn base64_id(id: Uuid) -> String {
 
 /// Parses the text form of an id; `None` if the text is not base64 or has not 16 bytes.
 ///
-/// Like Kafka's `Uuid.fromString`, this accepts padding characters at the end, and ignores the four bits that the last
-/// character has too many. Bitnami's chart makes its ids of 22 random letters and digits.
+/// Like Kafka's `Uuid.fromString`, this accepts padding characters at the end, and ignores the four bits that
+/// the last character has too many. Bitnami's chart makes its ids of 22 random letters and digits.
 pub fn parse_base64_id(text: &str) -> Option<Uuid> {
     const LENIENT: GeneralPurpose =
         GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));

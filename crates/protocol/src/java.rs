@@ -1,7 +1,8 @@
-//! Java's number format and hash codes, and the order in which its `HashMap` and `HashSet` return their elements.
+//! Java's number format and hash codes, and the order in which its `HashMap` and `HashSet` return their
+//! elements.
 //!
-//! A hash table has a power of two of buckets, at least 16, and is at most three quarters full. The elements come out
-//! by bucket. Within a bucket, they come out as they went in.
+//! A hash table has a power of two of buckets, at least 16, and is at most three quarters full. The elements
+//! come out by bucket. Within a bucket, they come out as they went in.
 
 use uuid::Uuid;
 

@@ -1,7 +1,7 @@
 //! Encodes and decodes Kafka's bytes: requests, responses, records and batches.
 //!
-//! Everything here is a pure function of its arguments: no IO, no clock, no randomness. Bytes from outside are
-//! checked before any memory is allocated for them ([`guard`] for requests, [`wire`] for records).
+//! Everything here is a pure function of its arguments: no IO, no clock, no randomness. Bytes from outside
+//! are checked before any memory is allocated for them ([`guard`] for requests, [`wire`] for records).
 //!
 //! Only this crate uses `kafka-protocol` directly. Other crates use its messages through [`messages`].
 
@@ -47,5 +47,6 @@ pub use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message,
 
 /// The name of this release of minikafka, which is also the first heading in `CHANGELOG.md`.
 ///
-/// The package version cannot tell releases apart: it stays 0.1.0, because released test kits accept no other.
+/// The package version cannot tell releases apart: it stays 0.1.0, because released test kits accept no
+/// other.
 pub const RELEASE: &str = "2027.2-dev";

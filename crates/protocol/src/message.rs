@@ -43,7 +43,8 @@ macro_rules! message {
     )+};
 }
 
-/// Defines structs with the interface of those in `kafka-protocol`. Each field names its builder method after `=>`.
+/// Defines structs with the interface of those in `kafka-protocol`. Each field names its builder method after
+/// `=>`.
 macro_rules! replacement {
     ($($(#[$meta:meta])* pub struct $name:ident $(($($versions:tt)+))? { $($fields:tt)* })+) => {$(
         define_struct!($(#[$meta])* #[non_exhaustive] $name $(($($versions)+))? [unknown_tagged_fields] $($fields)*);
@@ -201,7 +202,8 @@ macro_rules! nullable_struct {
     )+};
 }
 
-/// Implements the traits of `kafka-protocol` for a request, so that callers need not know where a message comes from.
+/// Implements the traits of `kafka-protocol` for a request, so that callers need not know where a message
+/// comes from.
 macro_rules! request {
     ($key:ident, $request:ident, $response:ident) => {
         message_traits!($key, $request, request_header_version);

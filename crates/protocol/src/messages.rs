@@ -1,6 +1,7 @@
 //! The request and response structs. There is one of each per Kafka API, for all of its versions.
 //!
-//! Most come from `kafka-protocol`. The APIs and versions that it lacks are generated from Apache Kafka's schemas.
+//! Most come from `kafka-protocol`. The APIs and versions that it lacks are generated from Apache Kafka's
+//! schemas.
 
 #[cfg(test)]
 mod tests;
@@ -52,7 +53,8 @@ pub mod share_groups {
     };
 }
 
-/// The streams group APIs (KIP-1071). They share some structs with the records in [`crate::internal_topics::offsets`].
+/// The streams group APIs (KIP-1071). They share some structs with the records in
+/// [`crate::internal_topics::offsets`].
 pub mod streams_groups {
     pub use self::streams_group_describe::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
     pub use self::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};

@@ -1,11 +1,13 @@
 //! The request versions that Apache Kafka 3.9 serves, and that Kafka 4 has removed (KIP-896).
 //!
-//! Such a request is translated to the lowest current version, and its response is translated back. It can therefore be
-//! forwarded to a Kafka 4 controller, and the guard, authorization and handlers see only current versions. The translation
-//! follows the generated schema: a field that only the source has is dropped, and one that only the target has gets its default.
+//! Such a request is translated to the lowest current version, and its response is translated back. It can
+//! therefore be forwarded to a Kafka 4 controller, and the guard, authorization and handlers see only current
+//! versions. The translation follows the generated schema: a field that only the source has is dropped, and
+//! one that only the target has gets its default.
 //!
-//! Invariants: a translation keeps the header version, and its size is bounded like that of a decoded request.
-//! Produce, the Fetch response and ListOffsets differ in more than their fields, so their handlers know the old versions.
+//! Invariants: a translation keeps the header version, and its size is bounded like that of a decoded
+//! request. Produce, the Fetch response and ListOffsets differ in more than their fields, so their handlers
+//! know the old versions.
 
 #[cfg(test)]
 mod tests;
@@ -57,8 +59,8 @@ pub struct Translation {
 }
 
 impl Translation {
-    /// Translates the frame of a request, without its size field. `topic_id` looks up a topic by name. The new frame has the
-    /// lowest current version in its header, and still has to pass the guard.
+    /// Translates the frame of a request, without its size field. `topic_id` looks up a topic by name. The
+    /// new frame has the lowest current version in its header, and still has to pass the guard.
     pub fn of_request(
         frame: &[u8],
         topic_id: &dyn Fn(&str) -> Option<Uuid>,
@@ -157,13 +159,15 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Writes a field that the source lacks. In the schemas, an old field directly precedes the one that replaced it.
+    /// Writes a field that the source lacks. In the schemas, an old field directly precedes the one that
+    /// replaced it.
     fn add(&mut self, field: &Field, previous: &[u8]) -> Result<(), GuardError> {
         let mut next = self.input;
         match (field.id, field.shape) {
             (TOPIC_ID, _) => {
                 let name = Reader::new(previous).nullable_string(self.from)?.unwrap_or_default();
-                // An unknown topic gets an id that no topic has: random ids have their version in the upper half.
+                // An unknown topic gets an id that no topic has: random ids have their version in the upper
+                // half.
                 let id = (self.topic_id)(name).unwrap_or(Uuid::from_u64_pair(1, self.names.len() as u64));
                 self.names.insert(id, previous.to_vec());
                 self.out.put_slice(id.as_bytes());

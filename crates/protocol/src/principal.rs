@@ -1,7 +1,7 @@
 //! Who sends a request: Kafka's principal, such as `User:alice`.
 //!
-//! A connection without authentication has [`Principal::anonymous`]. A broker hands the principal on when it forwards a
-//! request in an Envelope.
+//! A connection without authentication has [`Principal::anonymous`]. A broker hands the principal on when it
+//! forwards a request in an Envelope.
 
 use std::fmt;
 

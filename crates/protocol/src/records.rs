@@ -1,8 +1,8 @@
 //! The records of the metadata log, `__cluster_metadata`, and their framing.
 //!
-//! The value of a record has the frame version (1), the key of the record type, its version, and the fields in the
-//! flexible encoding. The three numbers are unsigned variable-length integers. An unknown number is an error: to skip
-//! a record would silently lose metadata. Kafka's `MetadataRecordSerde` does the same.
+//! The value of a record has the frame version (1), the key of the record type, its version, and the fields
+//! in the flexible encoding. The three numbers are unsigned variable-length integers. An unknown number is an
+//! error: to skip a record would silently lose metadata. Kafka's `MetadataRecordSerde` does the same.
 
 use bytes::BytesMut;
 

@@ -1,7 +1,8 @@
 //! The headers of requests and responses.
 //!
-//! The API key, the version and the correlation id have the same place in every header. So they can be read even if
-//! the version is unknown. This is needed for an ApiVersions request of a future version, which must get a response.
+//! The API key, the version and the correlation id have the same place in every header. So they can be read
+//! even if the version is unknown. This is needed for an ApiVersions request of a future version, which must
+//! get a response.
 
 use std::borrow::Cow;
 use std::ops::Range;

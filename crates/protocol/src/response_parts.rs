@@ -1,6 +1,8 @@
-//! Finds the errors and offsets in an encoded response, each with the group, topic or partition that it belongs to.
+//! Finds the errors and offsets in an encoded response, each with the group, topic or partition that it
+//! belongs to.
 //!
-//! This works for every API, because Kafka's schemas use the same few field names, and name a struct before its children.
+//! This works for every API, because Kafka's schemas use the same few field names, and name a struct before
+//! its children.
 
 use uuid::Uuid;
 
@@ -65,7 +67,8 @@ pub struct Part<'a> {
     pub offset: Option<i64>,
 }
 
-/// Passes each part of a response body that has an error or an offset to `found`. It stops at malformed bytes.
+/// Passes each part of a response body that has an error or an offset to `found`. It stops at malformed
+/// bytes.
 pub fn find(api_key: i16, version: i16, body: &[u8], found: &mut dyn FnMut(Part<'_>)) {
     if let Some(api) = api(api_key) {
         let form = api.form(version);

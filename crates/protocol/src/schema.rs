@@ -1,6 +1,8 @@
-//! Apache Kafka's message schemas as data: the APIs with their versions, and the fields of each request and response.
+//! Apache Kafka's message schemas as data: the APIs with their versions, and the fields of each request and
+//! response.
 //!
-//! `cargo xtask codegen` writes the tables. The guard, the translation of old versions and the throttle times walk them.
+//! `cargo xtask codegen` writes the tables. The guard, the translation of old versions and the throttle times
+//! walk them.
 
 pub(crate) mod field;
 #[rustfmt::skip]

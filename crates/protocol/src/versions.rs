@@ -2,11 +2,12 @@
 //!
 //! Traps:
 //! - Listeners also serve the older versions of Kafka 3.9 ([`crate::old_versions`]).
-//! - The response to ApiVersions always has header version 0. If the version of the request is unknown, the response
-//!   has version 0 and lists only ApiVersions (KIP-35, KIP-511).
-//! - The keys 4 to 7 exist only in ZooKeeper mode, up to Kafka 3.9. Older versions than here have no topic ids. A cluster
-//!   with `inter.broker.protocol.version` 3.0 or later does not send them.
-//! - In ZooKeeper mode, the controller has no listener of its own. Its APIs are on the listeners of its broker.
+//! - The response to ApiVersions always has header version 0. If the version of the request is unknown, the
+//!   response has version 0 and lists only ApiVersions (KIP-35, KIP-511).
+//! - The keys 4 to 7 exist only in ZooKeeper mode, up to Kafka 3.9. Older versions than here have no topic
+//!   ids. A cluster with `inter.broker.protocol.version` 3.0 or later does not send them.
+//! - In ZooKeeper mode, the controller has no listener of its own. Its APIs are on the listeners of its
+//!   broker.
 //! - Features whose lowest level is 0 are left out of the response below version 4 (KIP-584).
 
 use std::ops::RangeInclusive;
@@ -51,7 +52,8 @@ pub(crate) fn request_header_version(key: i16, version: i16) -> i16 {
     if is_flexible(key, version) { 2 } else { i16::from((key, version) != (ApiKey::CONTROLLED_SHUTDOWN, 0)) }
 }
 
-/// The version of the response header. Version 0 has only the correlation id; version 1 has tagged fields too.
+/// The version of the response header. Version 0 has only the correlation id; version 1 has tagged fields
+/// too.
 pub fn response_header_version(key: i16, version: i16) -> i16 {
     i16::from(key != ApiKey::API_VERSIONS && is_flexible(key, version))
 }

@@ -1,8 +1,8 @@
 //! The encodings of single fields, for the generated structs and for the hand-written Produce and Fetch.
 //!
 //! A message is read and written in a [`Form`]: its version, and whether that version is "flexible". Flexible
-//! versions have compact lengths and tagged fields (KIP-482). Reading never allocates more than the remaining bytes
-//! justify, whatever a count or length claims.
+//! versions have compact lengths and tagged fields (KIP-482). Reading never allocates more than the remaining
+//! bytes justify, whatever a count or length claims.
 
 mod writer;
 
@@ -325,7 +325,8 @@ fn show_text(text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// A type whose encoding can be null. `Option<Self>` is a nullable field; `Self` is a field that must have a value.
+/// A type whose encoding can be null. `Option<Self>` is a nullable field; `Self` is a field that must have a
+/// value.
 trait Nullable: Sized {
     fn put_some(value: Option<&Self>, form: Form, out: &mut BytesMut) -> Result<(), EncodeError>;
     fn take_some(form: Form, input: &mut Reader<'_>) -> Result<Option<Self>, DecodeError>;
@@ -363,7 +364,8 @@ macro_rules! nullable {
 }
 nullable!([] String, [] StrBytes, [] Bytes, [<T: Wire>] Vec<T>);
 
-/// The string types: `String` in plain structs, and `StrBytes` in those that replace a struct of `kafka-protocol`.
+/// The string types: `String` in plain structs, and `StrBytes` in those that replace a struct of
+/// `kafka-protocol`.
 trait Text: std::ops::Deref<Target = str> + From<String> {}
 impl Text for String {}
 impl Text for StrBytes {}
@@ -406,7 +408,8 @@ impl<T: Wire> Nullable for Vec<T> {
     }
     fn take_some(form: Form, input: &mut Reader<'_>) -> Result<Option<Self>, DecodeError> {
         let Some(count) = input.length(form, false)? else { return Ok(None) };
-        // A false count costs no more memory than there are bytes. A list of larger elements grows as they are read.
+        // A false count costs no more memory than there are bytes. A list of larger elements grows as they
+        // are read.
         let room = (input.left() / size_of::<T>().max(1)).max(16);
         let mut items = Vec::with_capacity(count.min(room));
         for read in 0..count {

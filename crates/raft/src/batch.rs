@@ -1,7 +1,7 @@
 //! Record batches of the metadata log: magic 2, uncompressed, without a producer, all timestamps equal.
 //!
-//! A batch is atomic. Every batch that this module returns has a verified CRC, and a follower appends only such
-//! batches.
+//! A batch is atomic. Every batch that this module returns has a verified CRC, and a follower appends only
+//! such batches.
 
 use bytes::{Bytes, BytesMut};
 use protocol::batch::{self, BatchBuilder, BatchHeader, RawBatch};
@@ -111,8 +111,8 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Iterates over the complete batches in `input`, verifying each CRC. A partial batch at the end is ignored, since a
-/// Fetch response may end with one.
+/// Iterates over the complete batches in `input`, verifying each CRC. A partial batch at the end is ignored,
+/// since a Fetch response may end with one.
 pub fn batches(input: &[u8]) -> impl Iterator<Item = Result<Batch<'_>, BatchError>> {
     batch::batches(input).map(|raw| {
         let raw = raw?;

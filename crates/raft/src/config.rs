@@ -14,7 +14,8 @@ pub struct Config {
     pub directory_id: Uuid,
     /// The cluster id. Other nodes must have exactly the same one.
     pub cluster_id: String,
-    /// `controller.quorum.voters`; empty with a dynamic quorum. Ignored once the log or a snapshot has a voter set.
+    /// `controller.quorum.voters`; empty with a dynamic quorum. Ignored once the log or a snapshot has a
+    /// voter set.
     pub static_voters: VoterSet,
     /// `controller.quorum.bootstrap.servers`. If it is empty, the node asks the static voters for the leader.
     pub bootstrap_servers: Vec<Address>,
@@ -34,7 +35,8 @@ pub struct Config {
     pub request_timeout_ms: i64,
     /// `controller.quorum.retry.backoff.ms`.
     pub retry_backoff_ms: i64,
-    /// How long the leader may delay the response to a Fetch if there is no new record. Apache Kafka uses 500 ms.
+    /// How long the leader may delay the response to a Fetch if there is no new record. Apache Kafka uses 500
+    /// ms.
     pub fetch_max_wait_ms: i64,
     /// Size of the largest response to Fetch and FetchSnapshot, in bytes.
     pub fetch_max_bytes: usize,
@@ -42,7 +44,8 @@ pub struct Config {
     pub fetch_request_bytes: i32,
     /// `controller.quorum.fetch.snapshot.max.bytes`, capped at `fetch_max_bytes`.
     pub snapshot_request_bytes: i32,
-    /// `metadata.max.retention.bytes`, for the log and the snapshots together. A negative value means no limit.
+    /// `metadata.max.retention.bytes`, for the log and the snapshots together. A negative value means no
+    /// limit.
     pub retention_bytes: i64,
     /// `metadata.max.retention.ms`. A negative value means no limit.
     pub retention_ms: i64,

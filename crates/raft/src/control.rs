@@ -1,8 +1,8 @@
 //! Control batches of the metadata log: leader change, snapshot header and footer, `kraft.version`, voters.
 //!
-//! `protocol::batch::control` encodes these records. This module converts them to and from the types of this crate.
-//! LeaderChange is always written in version 0: Apache Kafka 4.1 does so even at `kraft.version` 1, and 3.9 cannot read
-//! any other version.
+//! `protocol::batch::control` encodes these records. This module converts them to and from the types of this
+//! crate. LeaderChange is always written in version 0: Apache Kafka 4.1 does so even at `kraft.version` 1,
+//! and 3.9 cannot read any other version.
 
 use bytes::{Bytes, BytesMut};
 use protocol::batch::control::{

@@ -5,8 +5,8 @@ use crate::message::{Request, Response};
 use crate::quorum_state::QuorumState;
 use crate::replica::{Address, OffsetAndEpoch};
 
-/// An action for the driver. The driver completes each effect before it starts the next one, and all of them before the
-/// next step. `Send` and `Reply` are complete once the message is queued.
+/// An action for the driver. The driver completes each effect before it starts the next one, and all of them
+/// before the next step. `Send` and `Reply` are complete once the message is queued.
 #[derive(Debug)]
 pub enum Effect {
     /// Write the `quorum-state` file durably: temporary file, fsync, rename, fsync of the directory.
@@ -29,8 +29,9 @@ pub enum Effect {
         /// The response.
         response: Response,
     },
-    /// The result of an [`Input::Append`](crate::Input::Append). The records are durable on this node, but not yet
-    /// committed. They are committed if the high watermark passes their last offset within the same epoch.
+    /// The result of an [`Input::Append`](crate::Input::Append). The records are durable on this node, but
+    /// not yet committed. They are committed if the high watermark passes their last offset within the same
+    /// epoch.
     Appended {
         /// The id of the append.
         id: u64,
@@ -161,7 +162,8 @@ pub enum Fault {
         /// The other node that claims to lead the epoch.
         other: i32,
     },
-    /// The epoch has reached its maximum. Elections alone never get there, so a peer must have sent such an epoch.
+    /// The epoch has reached its maximum. Elections alone never get there, so a peer must have sent such an
+    /// epoch.
     #[error("cannot start another election: epoch {} is the maximum", i32::MAX)]
     NoEpochLeft,
 }

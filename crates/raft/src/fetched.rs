@@ -5,8 +5,9 @@ use std::ops::RangeInclusive;
 use crate::batch::{BatchError, batches};
 use crate::control;
 
-/// Checks that the batches are contiguous from offset `expected`, that their epochs lie within `epochs` and never
-/// decrease, and that their control records can be decoded. Returns the total size of the complete batches.
+/// Checks that the batches are contiguous from offset `expected`, that their epochs lie within `epochs` and
+/// never decrease, and that their control records can be decoded. Returns the total size of the complete
+/// batches.
 pub fn check_fetched(
     input: &[u8],
     mut expected: i64,

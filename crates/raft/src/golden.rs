@@ -1,5 +1,5 @@
-//! Decodes files that Apache Kafka 3.9.2 and 4.1.2 wrote (`testdata/`), and checks that they are encoded again byte for
-//! byte.
+//! Decodes files that Apache Kafka 3.9.2 and 4.1.2 wrote (`testdata/`), and checks that they are encoded
+//! again byte for byte.
 
 use bytes::Bytes;
 use protocol::batch::control::ControlRecord;
@@ -80,8 +80,8 @@ fn kafka_bootstrap_snapshot_round_trips() {
     assert_eq!(again, BOOTSTRAP);
 }
 
-/// After `format --standalone` and the first start, one batch has the leader change, the level and the voters, as
-/// in the log of Apache Kafka.
+/// After `format --standalone` and the first start, one batch has the leader change, the level and the
+/// voters, as in the log of Apache Kafka.
 #[test]
 fn first_batch_of_a_standalone_node_matches_kafka() {
     let expected = all(CONTROL_BATCHES)[0];

@@ -10,8 +10,8 @@ use crate::replica::OffsetAndEpoch;
 pub enum Input {
     /// Time has passed, and nothing else has happened. The driver sends this input at `next_deadline`.
     Tick,
-    /// A request from a peer, a broker or an admin client. The response is an [`Effect::Reply`](crate::Effect::Reply)
-    /// with the same id, in this step or later.
+    /// A request from a peer, a broker or an admin client. The response is an
+    /// [`Effect::Reply`](crate::Effect::Reply) with the same id, in this step or later.
     Request {
         /// Chosen by the driver. It must be unique among the requests that have no response yet.
         id: u64,
@@ -28,7 +28,8 @@ pub enum Input {
         /// The response of the peer, or an error.
         result: Result<Response, SendError>,
     },
-    /// A part of the response to an [`Effect::Send`](crate::Effect::Send) has arrived, so its timeout starts again.
+    /// A part of the response to an [`Effect::Send`](crate::Effect::Send) has arrived, so its timeout starts
+    /// again.
     Receiving {
         /// The id from the `Send` effect.
         id: u64,
@@ -37,13 +38,14 @@ pub enum Input {
     Append {
         /// An id that the driver chooses. [`Effect::Appended`](crate::Effect::Appended) returns it.
         id: u64,
-        /// The epoch in which the caller generated the records. The append is rejected if that epoch has ended.
+        /// The epoch in which the caller generated the records. The append is rejected if that epoch has
+        /// ended.
         epoch: i32,
         /// The values of the records (framed metadata records). Each inner list becomes one atomic batch.
         batches: Vec<Vec<Bytes>>,
     },
-    /// Raise the level of `kraft.version` from 0, so that the voters can be changed (KIP-853). The result is an
-    /// [`Effect::Upgraded`](crate::Effect::Upgraded).
+    /// Raise the level of `kraft.version` from 0, so that the voters can be changed (KIP-853). The result is
+    /// an [`Effect::Upgraded`](crate::Effect::Upgraded).
     UpgradeKRaftVersion {
         /// An id that the driver chooses.
         id: u64,
@@ -71,7 +73,8 @@ pub enum Input {
 pub enum SendError {
     /// The connection could not be established, or was closed.
     Disconnected,
-    /// An address that has responded to this node before refuses connections, so the peer's process has ended.
+    /// An address that has responded to this node before refuses connections, so the peer's process has
+    /// ended.
     Refused,
     /// No response came within the request timeout.
     TimedOut,

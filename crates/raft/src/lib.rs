@@ -12,9 +12,11 @@
 //!
 //! Invariants:
 //! - There is no clock, random source or tokio. `now_ms` is an argument, and the seed is part of [`Config`].
-//! - [`Node::step`] returns ordered effects. The driver completes each one before the next, and all of them before the
-//!   next step. A request or response always comes after the `PersistQuorumState` that it depends on.
-//! - The whole log is flushed when `step` returns, so every offset that this node reports to others is durable.
+//! - [`Node::step`] returns ordered effects. The driver completes each one before the next, and all of them
+//!   before the next step. A request or response always comes after the `PersistQuorumState` that it depends
+//!   on.
+//! - The whole log is flushed when `step` returns, so every offset that this node reports to others is
+//!   durable.
 //! - Everything on disk is in Kafka's formats: record batches, control records and the `quorum-state` file.
 //!
 //! Sources: KIP-595 (Raft), KIP-630 (snapshots), KIP-853 (dynamic voters), KIP-996 (pre-vote), and the

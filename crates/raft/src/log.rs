@@ -1,12 +1,12 @@
 //! The log interface that a Raft node needs.
 //!
-//! Every call blocks until it is done. Appended records need not be durable before `flush`. The node flushes within
-//! `step`, before it counts or acknowledges appended records, or bases a vote on them. To save flushes, a driver can
-//! put several batches into one [`Input::Append`](crate::Input::Append).
+//! Every call blocks until it is done. Appended records need not be durable before `flush`. The node flushes
+//! within `step`, before it counts or acknowledges appended records, or bases a vote on them. To save
+//! flushes, a driver can put several batches into one [`Input::Append`](crate::Input::Append).
 //!
-//! An implementation may defer the fsync of `flush` to the end of the step, provided that it happens before any effect
-//! that depends on it: a request, a response or a new high watermark. Any error stops the node with
-//! [`Effect::Fault`](crate::Effect::Fault), so a log is never used after a failed write.
+//! An implementation may defer the fsync of `flush` to the end of the step, provided that it happens before
+//! any effect that depends on it: a request, a response or a new high watermark. Any error stops the node
+//! with [`Effect::Fault`](crate::Effect::Fault), so a log is never used after a failed write.
 
 use std::error::Error;
 
@@ -53,14 +53,16 @@ pub trait Log {
     /// The offset after the last record, whether it is flushed or not.
     fn log_end_offset(&self) -> i64;
 
-    /// The epoch of the last record; `None` if the log has no record. The node then uses the epoch of a snapshot.
+    /// The epoch of the last record; `None` if the log has no record. The node then uses the epoch of a
+    /// snapshot.
     fn last_epoch(&self) -> Option<i32>;
 
-    /// Returns the largest epoch in the log that is at most `epoch`, and its end offset: the start of the next epoch,
-    /// or the log end offset. `None` if the log is empty or only has larger epochs.
+    /// Returns the largest epoch in the log that is at most `epoch`, and its end offset: the start of the
+    /// next epoch, or the log end offset. `None` if the log is empty or only has larger epochs.
     fn end_offset_for_epoch(&self, epoch: i32) -> Option<OffsetAndEpoch>;
 
-    /// Appends complete batches. They must continue at the log end offset, and have their epochs and CRCs set.
+    /// Appends complete batches. They must continue at the log end offset, and have their epochs and CRCs
+    /// set.
     fn append(&mut self, batches: &[u8]) -> Result<(), LogError>;
 
     /// Makes all appended records durable.
@@ -69,8 +71,8 @@ pub trait Log {
     /// Removes the records at and after `end_offset` durably.
     fn truncate_to(&mut self, end_offset: i64) -> Result<(), LogError>;
 
-    /// Reads complete batches, starting with the one that contains `offset`. Returns up to `max_bytes`, but at least
-    /// one batch unless `offset` is the log end.
+    /// Reads complete batches, starting with the one that contains `offset`. Returns up to `max_bytes`, but
+    /// at least one batch unless `offset` is the log end.
     fn read(&self, offset: i64, max_bytes: usize) -> Result<Bytes, LogError>;
 
     /// The size of the log without its snapshots, in bytes.
@@ -93,11 +95,11 @@ pub trait Log {
     /// Appends bytes to the partial snapshot. `position` is its size so far.
     fn append_snapshot(&mut self, id: OffsetAndEpoch, position: u64, bytes: &[u8]) -> Result<(), LogError>;
 
-    /// Completes the partial snapshot and makes it durable. The snapshot then replaces the log: the log is empty, and
-    /// begins and ends at the snapshot's end offset. Older snapshots are removed.
+    /// Completes the partial snapshot and makes it durable. The snapshot then replaces the log: the log is
+    /// empty, and begins and ends at the snapshot's end offset. Older snapshots are removed.
     fn install_snapshot(&mut self, id: OffsetAndEpoch) -> Result<(), LogError>;
 
-    /// Moves the log start to the end of the snapshot `id`, and removes older snapshots and segments. A log that ends
-    /// below `id` becomes empty, and begins and ends there.
+    /// Moves the log start to the end of the snapshot `id`, and removes older snapshots and segments. A log
+    /// that ends below `id` becomes empty, and begins and ends there.
     fn delete_before(&mut self, id: OffsetAndEpoch) -> Result<(), LogError>;
 }

@@ -18,8 +18,8 @@ pub struct MemoryLog {
     batches: Vec<Entry>,
     snapshots: BTreeMap<OffsetAndEpoch, Bytes>,
     partial: Option<(OffsetAndEpoch, BytesMut)>,
-    /// Counts down the writes until a simulated crash in the middle of a step. The write that reaches 0 fails, and so
-    /// do all later ones.
+    /// Counts down the writes until a simulated crash in the middle of a step. The write that reaches 0
+    /// fails, and so do all later ones.
     fuse: Option<u32>,
 }
 

@@ -1,8 +1,8 @@
-//! The requests and responses of the Raft protocol as plain values. They always refer to the metadata partition, so
-//! they have no topics and no framing.
+//! The requests and responses of the Raft protocol as plain values. They always refer to the metadata
+//! partition, so they have no topics and no framing.
 //!
-//! The driver converts them to and from Kafka's messages, and itself responds to requests for any partition other than
-//! `__cluster_metadata-0`. A `-1` or a zero UUID in Kafka's messages is `None` here.
+//! The driver converts them to and from Kafka's messages, and itself responds to requests for any partition
+//! other than `__cluster_metadata-0`. A `-1` or a zero UUID in Kafka's messages is `None` here.
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -29,7 +29,8 @@ pub enum Request {
     RemoveVoter(RemoveVoterRequest),
     /// UpdateRaftVoter (key 82).
     UpdateVoter(UpdateVoterRequest),
-    /// ApiVersions (key 18). This node only sends it, to learn which levels of `kraft.version` the peer supports.
+    /// ApiVersions (key 18). This node only sends it, to learn which levels of `kraft.version` the peer
+    /// supports.
     KRaftVersions,
 }
 
@@ -116,7 +117,8 @@ pub struct BeginQuorumEpochRequest {
     pub leader_id: i32,
     /// The leader's epoch.
     pub leader_epoch: i32,
-    /// The leader's listeners (from version 1 on). If they are empty, the receiver looks them up in the voter set.
+    /// The leader's listeners (from version 1 on). If they are empty, the receiver looks them up in the voter
+    /// set.
     pub leader_endpoints: Vec<Endpoint>,
 }
 
@@ -163,7 +165,8 @@ pub struct FetchRequest {
     pub fetch_offset: i64,
     /// The epoch of the replica's last record.
     pub last_fetched_epoch: i32,
-    /// The high watermark that the replica knows: -1 for none, `i64::MAX` if the version does not have this field.
+    /// The high watermark that the replica knows: -1 for none, `i64::MAX` if the version does not have this
+    /// field.
     pub high_watermark: i64,
 }
 
@@ -235,7 +238,8 @@ pub struct AddVoterRequest {
     pub voter: ReplicaKey,
     /// The controller listeners of the new voter.
     pub endpoints: Vec<Endpoint>,
-    /// If true, the response is sent after the commit, and otherwise after the append. Always true before version 1.
+    /// If true, the response is sent after the commit, and otherwise after the append. Always true before
+    /// version 1.
     pub ack_when_committed: bool,
 }
 

@@ -10,21 +10,21 @@
 //! The node is a state machine. Its driver passes each [`Input`] to [`Node::step`], and executes the returned
 //! [`Effect`]s in order. A record takes this path from the append to its commit:
 //!
-//! 1. The leader receives an [`Input::Append`]. `handle_append` checks the epoch, and `append_data` appends and
-//!    flushes the batch.
-//! 2. The leader never pushes records. Each follower keeps a Fetch waiting at the leader, and `leader_log_grew`
-//!    calls `complete_delayed_fetches` to respond to those with the new batch.
-//! 3. On a follower, `handle_fetch_response` calls `append_fetched`, which appends and flushes the batch. `poll`
-//!    runs at the end of every step, and sends the next Fetch.
-//! 4. The offset of that Fetch acknowledges the record. On the leader, `handle_fetch` checks that the logs match
-//!    (`position`), and `record_fetch` stores the follower's progress.
+//! 1. The leader receives an [`Input::Append`]. `handle_append` checks the epoch, and `append_data` appends
+//!    and flushes the batch.
+//! 2. The leader never pushes records. Each follower keeps a Fetch waiting at the leader, and
+//!    `leader_log_grew` calls `complete_delayed_fetches` to respond to those with the new batch.
+//! 3. On a follower, `handle_fetch_response` calls `append_fetched`, which appends and flushes the batch.
+//!    `poll` runs at the end of every step, and sends the next Fetch.
+//! 4. The offset of that Fetch acknowledges the record. On the leader, `handle_fetch` checks that the logs
+//!    match (`position`), and `record_fetch` stores the follower's progress.
 //! 5. Once a majority of the voters has the record, `update_leader_high_watermark` commits it and emits
 //!    [`Effect::HighWatermark`]. The followers learn the new high watermark from their Fetch responses.
 //!
 //! If the leader fails in between, an election decides whether the record survives:
 //!
-//! 1. A follower's fetch timeout expires, and `start_pre_vote` polls the voters without changing the epoch. With
-//!    a majority, `become_candidate` increments the epoch, and `send_votes` requests the real votes.
+//! 1. A follower's fetch timeout expires, and `start_pre_vote` polls the voters without changing the epoch.
+//!    With a majority, `become_candidate` increments the epoch, and `send_votes` requests the real votes.
 //! 2. `decide_vote` rejects a candidate whose log is behind the voter's. The winner therefore has every
 //!    committed record.
 //! 3. `become_leader` appends a LeaderChange record. Committing it also commits the uncommitted records that
@@ -37,8 +37,9 @@
 //! - The leader, vote and epoch are persisted (by an effect) before any message reveals them to other nodes.
 //! - `high_watermark` never decreases while the node runs, and the log is never truncated below it.
 //! - A leader appends data only after the first batch of its epoch is committed.
-//! - An observer never runs an election. It is Unattached or Follower, unless it was the leader of the current
-//!   epoch: a leader that is removed from the voters leads until its removal is committed, and then resigns.
+//! - An observer never runs an election. It is Unattached or Follower, unless it was the leader of the
+//!   current epoch: a leader that is removed from the voters leads until its removal is committed, and then
+//!   resigns.
 
 mod begin_end;
 mod committed;
@@ -129,8 +130,8 @@ impl Role {
         }
     }
 
-    /// The leader's endpoints, as learned when this node started to follow it. A prospective node keeps them. Empty in
-    /// all other roles.
+    /// The leader's endpoints, as learned when this node started to follow it. A prospective node keeps them.
+    /// Empty in all other roles.
     fn leader_endpoints(&self) -> &[Endpoint] {
         match self {
             Role::Prospective(state) => state.leader.as_ref().map_or(&[], |leader| &leader.endpoints),
@@ -192,8 +193,8 @@ pub enum StartError {
 impl<L: Log> Node<L> {
     /// Starts a replica from its log and its `quorum-state`, which is `None` if the file does not exist.
     ///
-    /// Reads the control records of the latest snapshot and of the whole log. The driver must complete the returned
-    /// effects before the first step. A sole voter becomes leader immediately.
+    /// Reads the control records of the latest snapshot and of the whole log. The driver must complete the
+    /// returned effects before the first step. A sole voter becomes leader immediately.
     pub fn start(
         config: Config,
         log: L,
@@ -243,8 +244,8 @@ impl<L: Log> Node<L> {
         self.now_ms = self.now_ms.max(now_ms);
         let before = (self.epoch, self.voted, self.high_watermark);
 
-        // Check the quorum before handling the input. If the process was suspended for too long, there may be a new
-        // leader, and a stale message must not extend this node's leadership.
+        // Check the quorum before handling the input. If the process was suspended for too long, there may be
+        // a new leader, and a stale message must not extend this node's leadership.
         if self.has_lost_quorum() {
             self.become_resigned();
         }
@@ -315,8 +316,8 @@ impl<L: Log> Node<L> {
         self.role.leader_id(self.config.node_id)
     }
 
-    /// The id of the leader and its endpoint on the quorum's listener. `None` if the leader is unknown, or if it is
-    /// this node and has resigned.
+    /// The id of the leader and its endpoint on the quorum's listener. `None` if the leader is unknown, or if
+    /// it is this node and has resigned.
     pub fn leader(&self) -> Option<(i32, Option<&Endpoint>)> {
         let leads = matches!(self.role, Role::Leader(_));
         let id = self.leader_id().filter(|id| leads || *id != self.config.node_id)?;
@@ -334,8 +335,8 @@ impl<L: Log> Node<L> {
         self.high_watermark
     }
 
-    /// Whether this node has had all committed records at some time since it started. Knowing the leader does not show
-    /// that, because the leader is remembered across restarts.
+    /// Whether this node has had all committed records at some time since it started. Knowing the leader does
+    /// not show that, because the leader is remembered across restarts.
     pub fn has_caught_up(&self) -> bool {
         self.has_caught_up
     }
@@ -473,7 +474,8 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// The epoch of the last record. Falls back to the epoch of the latest snapshot if the log is empty, and then to 0.
+    /// The epoch of the last record. Falls back to the epoch of the latest snapshot if the log is empty, and
+    /// then to 0.
     fn last_epoch(&self) -> i32 {
         self.log.last_epoch().unwrap_or_else(|| self.latest_snapshot().map_or(0, |id| id.epoch))
     }

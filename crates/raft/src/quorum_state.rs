@@ -1,8 +1,9 @@
-//! The `quorum-state` file, which stores the epoch, leader and vote across restarts. It is one line of JSON, as in
-//! Apache Kafka.
+//! The `quorum-state` file, which stores the epoch, leader and vote across restarts. It is one line of JSON,
+//! as in Apache Kafka.
 //!
-//! Version 0 is used at `kraft.version` 0, and version 1 (KIP-853) at higher levels. This module only encodes and
-//! decodes the text. The driver writes the file on [`Effect::PersistQuorumState`](crate::Effect::PersistQuorumState).
+//! Version 0 is used at `kraft.version` 0, and version 1 (KIP-853) at higher levels. This module only encodes
+//! and decodes the text. The driver writes the file on
+//! [`Effect::PersistQuorumState`](crate::Effect::PersistQuorumState).
 
 use serde::{Deserialize, Serialize};
 
@@ -24,8 +25,8 @@ pub struct QuorumState {
     /// The voter ids, which only version 0 of the file has. If this is `None`, the file is written in version
     /// 1.
     pub current_voters: Option<Vec<i32>>,
-    /// Whether this voter does not have the quorum's log yet. It is stored as an `appliedOffset` of -1, a field that
-    /// Apache Kafka always sets to 0 and never reads. Version 1 does not need this flag.
+    /// Whether this voter does not have the quorum's log yet. It is stored as an `appliedOffset` of -1, a
+    /// field that Apache Kafka always sets to 0 and never reads. Version 1 does not need this flag.
     pub is_newcomer: bool,
 }
 

@@ -60,8 +60,8 @@ impl Endpoint {
     }
 }
 
-/// A position in the log, with the epoch of the record before it. It also serves as the id of a snapshot that ends at
-/// this position.
+/// A position in the log, with the epoch of the record before it. It also serves as the id of a snapshot that
+/// ends at this position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OffsetAndEpoch {
     /// The offset after the last record.

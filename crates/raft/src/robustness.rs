@@ -1,5 +1,5 @@
-//! Feeds a node arbitrary messages from peers and clients. It must respond to or ignore them, and never panic, fail
-//! without cause or contradict its persisted state.
+//! Feeds a node arbitrary messages from peers and clients. It must respond to or ignore them, and never
+//! panic, fail without cause or contradict its persisted state.
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -1,7 +1,7 @@
 //! Tests of one voter in a quorum of several: votes, pre-votes, the high watermark and check quorum.
 //!
-//! The node under test has id 1, and each test plays the other replicas. The rules are those of KIP-595 (Raft),
-//! KIP-853 (directory ids) and KIP-996 (pre-vote).
+//! The node under test has id 1, and each test plays the other replicas. The rules are those of KIP-595
+//! (Raft), KIP-853 (directory ids) and KIP-996 (pre-vote).
 
 mod election;
 mod follower;

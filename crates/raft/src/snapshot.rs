@@ -19,8 +19,8 @@ pub fn file_name(id: OffsetAndEpoch) -> String {
     format!("{:020}-{:010}{SUFFIX}", id.offset, id.epoch)
 }
 
-/// Validates a snapshot chunk by chunk while it is fetched. It must consist of complete batches with valid CRCs and
-/// decodable control records.
+/// Validates a snapshot chunk by chunk while it is fetched. It must consist of complete batches with valid
+/// CRCs and decodable control records.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotCheck {
     /// The start of a batch whose end has not arrived yet.
@@ -62,12 +62,12 @@ pub fn parse_file_name(name: &str) -> Option<OffsetAndEpoch> {
     Some(OffsetAndEpoch { offset: offset.parse().ok()?, epoch: epoch.parse().ok()? })
 }
 
-/// If the oldest snapshot can be deleted, returns the next one, where the log should then start. That requires at least
-/// two snapshots. In addition, the log and the snapshots together must exceed `retention_bytes`, or the oldest snapshot
-/// must be older than `retention_ms`.
+/// If the oldest snapshot can be deleted, returns the next one, where the log should then start. That
+/// requires at least two snapshots. In addition, the log and the snapshots together must exceed
+/// `retention_bytes`, or the oldest snapshot must be older than `retention_ms`.
 ///
-/// `snapshots` must be sorted by id. A negative limit means no limit. The caller asks again after each deletion, since
-/// that may have deleted log segments too.
+/// `snapshots` must be sorted by id. A negative limit means no limit. The caller asks again after each
+/// deletion, since that may have deleted log segments too.
 pub fn next_start(
     snapshots: &[SnapshotInfo],
     log_size: u64,

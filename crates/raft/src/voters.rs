@@ -1,7 +1,7 @@
 //! Voter sets, and their history in the log.
 //!
-//! Invariant: the current set is the last one in the log, whether it is committed or not (KIP-853). If the log has
-//! none, the static set applies.
+//! Invariant: the current set is the last one in the log, whether it is committed or not (KIP-853). If the
+//! log has none, the static set applies.
 
 use std::collections::BTreeMap;
 use std::fmt;

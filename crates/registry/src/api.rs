@@ -1,4 +1,5 @@
-//! The REST API, as a pure function from the state and a request to the records that it writes and its response.
+//! The REST API, as a pure function from the state and a request to the records that it writes and its
+//! response.
 
 mod call;
 mod compatibility;
@@ -105,7 +106,8 @@ const ROUTES: &[(&str, &str, Handler)] = &[
 ];
 
 impl Request {
-    /// A request for `target`, which is the path with the query. `content_type` is empty if the request has none.
+    /// A request for `target`, which is the path with the query. `content_type` is empty if the request has
+    /// none.
     pub fn new(method: &str, target: &str, content_type: &str, body: Bytes) -> Self {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let method = if method == "HEAD" { "GET" } else { method };

@@ -1,4 +1,5 @@
-//! Turns the variables of Bitnami's image into Confluent's properties. `SCHEMA_REGISTRY_KAFKA_BROKERS` arrives as `kafka.brokers`.
+//! Turns the variables of Bitnami's image into Confluent's properties. `SCHEMA_REGISTRY_KAFKA_BROKERS`
+//! arrives as `kafka.brokers`.
 
 use std::collections::BTreeMap;
 use std::path::Path;

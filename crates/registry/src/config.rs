@@ -73,8 +73,8 @@ const HARMLESS: [&str; 8] = [
     "kafkastore.group.id",
     "heap.opts",
 ];
-/// Settings that restrict access or changes, each with the value that does not. Ignoring another value would lift the
-/// restriction.
+/// Settings that restrict access or changes, each with the value that does not. Ignoring another value would
+/// lift the restriction.
 const RESTRICTIONS: [(&str, &str); 8] = [
     ("rest.servlet.initializor.classes", ""),
     ("resource.extension.class", ""),
@@ -109,12 +109,13 @@ pub struct Listener {
 }
 
 impl Config {
-    /// `java_options` may name a JAAS file, which is read only if it is needed. The caller derives `memory` from
-    /// `memory.limit.bytes`, as for a broker.
+    /// `java_options` may name a JAAS file, which is read only if it is needed. The caller derives `memory`
+    /// from `memory.limit.bytes`, as for a broker.
     ///
     /// # Errors
     ///
-    /// A property is missing or invalid, asks for something that is not supported, or names a file that cannot be used.
+    /// A property is missing or invalid, asks for something that is not supported, or names a file that
+    /// cannot be used.
     pub fn new(
         supplied: &BTreeMap<String, String>,
         java_options: &str,

@@ -1,7 +1,8 @@
 //! Checks that a broker can drop a registry's delayed write.
 //!
-//! Kafka drops that write only while it remembers the producer id of the write that came first. Each of the two can be delayed
-//! until the broker closes its connection as idle, and the id's expiration counts from the timestamp of its batch.
+//! Kafka drops that write only while it remembers the producer id of the write that came first. Each of the
+//! two can be delayed until the broker closes its connection as idle, and the id's expiration counts from the
+//! timestamp of its batch.
 
 const IDLE: &str = "connections.max.idle.ms";
 /// Before Kafka 3.4, the second one applies to producer ids too.
@@ -9,7 +10,8 @@ const EXPIRATIONS: [&str; 2] = ["producer.id.expiration.ms", "transactional.id.e
 /// The broker configs that [`check`] needs.
 pub(crate) const KEYS: [&str; 3] = [IDLE, EXPIRATIONS[0], EXPIRATIONS[1]];
 
-/// `config` returns the value of a broker config. A broker that does not report one is assumed to have safe values.
+/// `config` returns the value of a broker config. A broker that does not report one is assumed to have safe
+/// values.
 pub(crate) fn check(broker: i32, config: impl Fn(&str) -> Option<i64>) -> Result<(), String> {
     let expiration = EXPIRATIONS.into_iter().find_map(|key| Some((key, config(key)?)));
     let (Some((key, expiration)), Some(idle)) = (expiration, config(IDLE)) else { return Ok(()) };

@@ -1,6 +1,8 @@
-//! JSON that keeps the order of its keys and the digits of its numbers, because both are part of a schema's identity.
+//! JSON that keeps the order of its keys and the digits of its numbers, because both are part of a schema's
+//! identity.
 //!
-//! `serde_json` has features for that, but they would change it for the whole workspace and for users of the test kit.
+//! `serde_json` has features for that, but they would change it for the whole workspace and for users of the
+//! test kit.
 
 use std::fmt::{self, Write};
 use std::vec;

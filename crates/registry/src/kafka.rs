@@ -41,7 +41,8 @@ impl From<client::Error> for TopicError {
     fn from(error: client::Error) -> Self {
         match error {
             client::Error::Authentication { .. } | client::Error::Tls { .. } => Self::permanent(error),
-            // Its code alone can look final, such as BROKER_NOT_AVAILABLE for a broker that is still starting.
+            // Its code alone can look final, such as BROKER_NOT_AVAILABLE for a broker that is still
+            // starting.
             _ if error.is_retriable() => Self::new(error, None),
             _ => Self::new(&error, error.code()),
         }
@@ -174,8 +175,9 @@ impl Topic for KafkaTopic {
         fetch.boxed()
     }
 
-    /// Checks the end of the log and writes on the same connection, without retries. If this process is paused in between, the
-    /// broker closes that connection as idle, before it forgets the producer id of a competing write.
+    /// Checks the end of the log and writes on the same connection, without retries. If this process is
+    /// paused in between, the broker closes that connection as idle, before it forgets the producer id of a
+    /// competing write.
     fn produce(
         &self,
         request: ProduceRequest,

@@ -7,11 +7,11 @@
 //!         the `_schemas` topic
 //! ```
 //!
-//! `api`, `schema` and `state` neither wait nor do IO. `schemas`, `remote` and `wire` are the side of a client: they fetch
-//! schemas from any registry, and convert records for the console tools and the dashboard.
+//! `api`, `schema` and `state` neither wait nor do IO. `schemas`, `remote` and `wire` are the side of a
+//! client: they fetch schemas from any registry, and convert records for the console tools and the dashboard.
 //!
-//! Invariants: the state changes only by replaying the topic, so a response never shows what is not replicated. An id never
-//! gets a second schema.
+//! Invariants: the state changes only by replaying the topic, so a response never shows what is not
+//! replicated. An id never gets a second schema.
 
 mod access;
 mod api;

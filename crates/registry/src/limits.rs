@@ -11,7 +11,8 @@ pub(crate) const BODY_VALUES: usize = 5_000;
 /// The size of a schema with its references that is allowed by default, however small the memory is.
 pub(crate) const JSON_VALUES: usize = 100_000;
 pub(crate) const PROTOBUF_DECLARATIONS: usize = 10_000;
-/// The memory that a request needs for each Protobuf declaration, or for ten JSON values, when it compares two such schemas.
+/// The memory that a request needs for each Protobuf declaration, or for ten JSON values, when it compares
+/// two such schemas.
 const DECLARATION_BYTES: usize = 4_400;
 /// The memory of everything else in the process.
 const OTHER_BYTES: usize = 12 << 20;
@@ -116,7 +117,8 @@ impl Budget {
         result
     }
 
-    /// Checks the size of something before it is held in memory. `limit` is the one that goes with [`PROTOBUF_DECLARATIONS`].
+    /// Checks the size of something before it is held in memory. `limit` is the one that goes with
+    /// [`PROTOBUF_DECLARATIONS`].
     pub(crate) fn admit(&self, size: usize, limit: usize, unit: &str) -> Result<(), String> {
         let allowed = limit.saturating_mul(self.declarations) / PROTOBUF_DECLARATIONS;
         if size > allowed && !self.admits_all.get() {

@@ -1,12 +1,14 @@
-//! The records of the `_schemas` topic, in the format of Confluent's server. The order of each struct's fields is theirs.
+//! The records of the `_schemas` topic, in the format of Confluent's server. The order of each struct's
+//! fields is theirs.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::schema::Format;
 
-/// The `DELETE_SUBJECT` record of this subject has the highest id that was ever issued, in place of a version. It outlives
-/// the schema with that id, and has no effect on Confluent's server, because the subject has no versions.
+/// The `DELETE_SUBJECT` record of this subject has the highest id that was ever issued, in place of a
+/// version. It outlives the schema with that id, and has no effect on Confluent's server, because the subject
+/// has no versions.
 pub(crate) const HIGHEST_ID_SUBJECT: &str = "__minikafka_highest_id";
 
 /// A record as it is written.

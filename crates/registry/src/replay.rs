@@ -1,7 +1,8 @@
 //! Turns the batches of the topic into the state.
 //!
-//! Nothing reads the topic between requests, so it may have been truncated or compacted meanwhile. Therefore a read starts with
-//! the last known batch. If that has changed, or if an offset after it is missing, the replay starts again.
+//! Nothing reads the topic between requests, so it may have been truncated or compacted meanwhile. Therefore
+//! a read starts with the last known batch. If that has changed, or if an offset after it is missing, the
+//! replay starts again.
 
 use bytes::Bytes;
 use protocol::batch::{BatchBuilder, BatchHeader, batches, verify_crc};
@@ -14,7 +15,8 @@ use crate::state::State;
 /// Far above the producer ids that Kafka issues, so that no real producer is affected.
 const FIRST_PRODUCER_ID: i64 = 1 << 62;
 
-/// A batch that counts only if it gets this offset. Kafka drops it if it remembers another one that was made for the same offset.
+/// A batch that counts only if it gets this offset. Kafka drops it if it remembers another one that was made
+/// for the same offset.
 pub(crate) fn conditional_batch(records: &[Record], offset: i64, now_ms: i64) -> Bytes {
     let mut batch = BatchBuilder::default().producer(FIRST_PRODUCER_ID + offset, 0, 0);
     for Record { key, value } in records {
@@ -23,8 +25,8 @@ pub(crate) fn conditional_batch(records: &[Record], offset: i64, now_ms: i64) ->
     batch.build().freeze()
 }
 
-/// Whether a conditional batch came after the log had changed. Kafka appends it if the log was truncated, or if the write before
-/// it was not conditional or is older than `producer.id.expiration.ms`.
+/// Whether a conditional batch came after the log had changed. Kafka appends it if the log was truncated, or
+/// if the write before it was not conditional or is older than `producer.id.expiration.ms`.
 fn is_late(header: &BatchHeader) -> bool {
     header.producer_id >= FIRST_PRODUCER_ID && header.base_offset != header.producer_id - FIRST_PRODUCER_ID
 }
@@ -34,7 +36,8 @@ pub(crate) struct Replay {
     pub(crate) state: State,
     /// The topic's id and the next offset. `None` before the topic is found.
     pub(crate) position: Option<(Uuid, i64)>,
-    /// The records of the last write, and their offset. Those that have been read back are removed from the front.
+    /// The records of the last write, and their offset. Those that have been read back are removed from the
+    /// front.
     pub(crate) unconfirmed: (Vec<Record>, i64),
     /// The base offset and the checksum of the last batch.
     last_batch: Option<(i64, u32)>,
@@ -53,13 +56,15 @@ impl Replay {
         self.last_batch.map(|(offset, _)| offset)
     }
 
-    /// Applies the batches that a fetch at `from` has returned. Returns whether the end of the topic is reached.
+    /// Applies the batches that a fetch at `from` has returned. Returns whether the end of the topic is
+    /// reached.
     pub(crate) fn apply(&mut self, bytes: &[u8], from: i64, high_watermark: i64) -> Result<bool, String> {
         let Some((id, start)) = self.position else { return Ok(false) };
         let first = batches(bytes).next().and_then(|batch| batch.ok()?.header().ok());
         let first = first.map(|header| (header.base_offset, header.crc));
 
-        // Without a batch, either a new leader's high watermark lags, or the log is shorter. The next fetch tells.
+        // Without a batch, either a new leader's high watermark lags, or the log is shorter. The next fetch
+        // tells.
         if from < start && from >= high_watermark && bytes.is_empty() {
             return Ok(false);
         }

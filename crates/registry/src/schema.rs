@@ -1,4 +1,5 @@
-//! What the registry does with a schema of any format: parse it, render it, compare it, and convert records with it.
+//! What the registry does with a schema of any format: parse it, render it, compare it, and convert records
+//! with it.
 
 mod avro;
 mod example;
@@ -99,7 +100,8 @@ impl Parsed {
         }
     }
 
-    /// Why this would be refused as a new schema. Older servers have stored such schemas, and they stay usable.
+    /// Why this would be refused as a new schema. Older servers have stored such schemas, and they stay
+    /// usable.
     pub(crate) fn flaw(&self) -> Option<&str> {
         match self {
             Self::Avro(schema) => schema.flaw.as_deref(),

@@ -21,7 +21,8 @@ use crate::wire::{Codec, Codecs, Decoded, SchemaId};
 pub(crate) const UNREACHABLE: &str = "cannot reach the Schema Registry";
 const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
-/// Any bytes that start with a zero look like an id, so a decoder gives up on new ids after this many failures.
+/// Any bytes that start with a zero look like an id, so a decoder gives up on new ids after this many
+/// failures.
 const MAX_FAILED_IDS: usize = 50;
 
 /// The way to a registry.
@@ -89,7 +90,8 @@ impl Schemas {
         self.codecs.lock().keep(id, Ok(codec))
     }
 
-    /// A decoder like [`Decoder`](crate::Decoder), for a blocking thread of the current runtime. The id of a GUID is 0.
+    /// A decoder like [`Decoder`](crate::Decoder), for a blocking thread of the current runtime. The id of a
+    /// GUID is 0.
     pub fn into_decoder(self, style: Style) -> impl FnMut(&[u8], Option<&[u8]>) -> Option<Decoded> + Send {
         let (runtime, mut failures) = (tokio::runtime::Handle::current(), HashMap::<SchemaId, String>::new());
         move |data, header| {
@@ -112,7 +114,8 @@ impl Schemas {
         }
     }
 
-    /// The schema with an id, unless it has rules. Ignoring those could write a field in clear that must be encrypted.
+    /// The schema with an id, unless it has rules. Ignoring those could write a field in clear that must be
+    /// encrypted.
     pub async fn for_writing(&self, id: i32) -> Result<Arc<Codec>, String> {
         let text: SchemaText = self.get(&schema_path(SchemaId::Number(id))).await?;
         if is_set(&text.rule_set) {

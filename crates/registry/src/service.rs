@@ -1,9 +1,9 @@
 //! Runs requests against the topic: read it to its end, decide, write, and read the write back.
 //!
-//! A write is conditional on the end of the log that its decision saw. The batch's producer id is made of that offset, so
-//! Kafka's idempotence drops every other batch that was decided at the same offset, and the replay skips one that Kafka lets
-//! through. That makes retries safe, and also a second instance or a delayed request: there is no leader to elect, and nothing
-//! runs between requests.
+//! A write is conditional on the end of the log that its decision saw. The batch's producer id is made of
+//! that offset, so Kafka's idempotence drops every other batch that was decided at the same offset, and the
+//! replay skips one that Kafka lets through. That makes retries safe, and also a second instance or a delayed
+//! request: there is no leader to elect, and nothing runs between requests.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -51,7 +51,8 @@ pub trait Topic: Send + Sync {
     /// Creates it as a compacted topic with one partition, unless it exists.
     fn create(&self) -> BoxFuture<'_, Result<(), TopicError>>;
 
-    /// Reads without waiting for new records. Returns `None` if the topic with this id is gone, or does not have the offset.
+    /// Reads without waiting for new records. Returns `None` if the topic with this id is gone, or does not
+    /// have the offset.
     fn fetch(&self, id: Uuid, offset: i64) -> BoxFuture<'_, Result<Option<Fetched>, TopicError>>;
 
     /// Sends the request to the partition's leader. It may fail instead if the log does not end at `end`.
@@ -136,7 +137,8 @@ pub struct Registry {
     writing: tokio::sync::Mutex<()>,
     /// Locked by the request that is reading the topic.
     replay: tokio::sync::Mutex<Replay>,
-    /// The state when the end of the topic was last reached, or `None` if the topic must be read from its start.
+    /// The state when the end of the topic was last reached, or `None` if the topic must be read from its
+    /// start.
     loaded: Mutex<Option<State>>,
 }
 
@@ -177,7 +179,8 @@ impl Registry {
         self
     }
 
-    /// Sets the compatibility level that applies unless one is stored. Returns `None` if there is no such level.
+    /// Sets the compatibility level that applies unless one is stored. Returns `None` if there is no such
+    /// level.
     pub(crate) fn with_default_level(mut self, name: &str) -> Option<Self> {
         self.replay.get_mut().state.default_level = from_name::<Level>(name)?;
         Some(self)
@@ -187,7 +190,8 @@ impl Registry {
     ///
     /// # Errors
     ///
-    /// Kafka is not available, or the topic cannot be used. The second value tells whether another attempt may succeed.
+    /// Kafka is not available, or the topic cannot be used. The second value tells whether another attempt
+    /// may succeed.
     pub async fn load(&self) -> Result<(), (String, bool)> {
         let loaded = async {
             let replay = self.snapshot().await?;
@@ -204,8 +208,8 @@ impl Registry {
         replay.state.check_supported().map_err(|why| (why, false))
     }
 
-    /// Lets the caller replace the topic's log. Requests wait until the result is dropped, and then read the new log from its
-    /// start. The ids that were issued so far still resolve, and are not issued again.
+    /// Lets the caller replace the topic's log. Requests wait until the result is dropped, and then read the
+    /// new log from its start. The ids that were issued so far still resolve, and are not issued again.
     pub async fn suspend(&self) -> Suspended<'_> {
         let writing = self.writing.lock().await;
         let mut replay = self.replay.lock().await;
@@ -273,7 +277,8 @@ impl Registry {
         // A read does not depend on the repair, and the next request tries again.
         let _ = timeout(REPAIR_TIMEOUT, self.repair(replay.clone())).await;
 
-        // Decided without the lock first, so that an expensive check or refusal does not keep the writers waiting.
+        // Decided without the lock first, so that an expensive check or refusal does not keep the writers
+        // waiting.
         let Decision { records, response } = self.workers.decide(replay.state, request).await;
         if records.is_empty() {
             return Ok(response);
@@ -295,7 +300,8 @@ impl Registry {
         self.catch_up(replay).await.map(|()| replay.clone())
     }
 
-    /// Makes one step at the end of the topic. `written` is the response that is due if the last write turns out to be in the log.
+    /// Makes one step at the end of the topic. `written` is the response that is due if the last write turns
+    /// out to be in the log.
     async fn attempt(
         &self,
         request: &Arc<Request>,
@@ -338,7 +344,8 @@ impl Registry {
         self.append(batch, id, end).await.map(|()| None)
     }
 
-    /// Writes all records that late writes have overwritten. Its first batch may roll the segment, so the others cannot wait.
+    /// Writes all records that late writes have overwritten. Its first batch may roll the segment, so the
+    /// others cannot wait.
     async fn repair(&self, mut replay: Replay) -> Result<(), TopicError> {
         while let (Some((id, end)), records @ [_, ..]) = (replay.position, &*replay.state.repairs()) {
             self.append(conditional_batch(records, end, net::wall_ms()), id, end).await?;

@@ -37,7 +37,8 @@ pub(crate) struct Schema {
     pub(crate) id: i32,
     pub(crate) guid: Uuid,
     pub(crate) content: Content,
-    /// A hash of [`Parsed::canonical`], made by the first lookup that needs it. `None` if the schema cannot be parsed.
+    /// A hash of [`Parsed::canonical`], made by the first lookup that needs it. `None` if the schema cannot
+    /// be parsed.
     pub(crate) fingerprint: OnceLock<Option<Uuid>>,
 }
 
@@ -62,7 +63,8 @@ pub(crate) struct State {
     pub(crate) modes: OrdMap<Option<String>, Mode>,
     /// The level that applies unless one is stored.
     pub(crate) default_level: Level,
-    /// Keys that another server has written with other bytes. Compaction needs a tombstone with exactly those.
+    /// Keys that another server has written with other bytes. Compaction needs a tombstone with exactly
+    /// those.
     spellings: OrdMap<Key, OrdSet<Vec<u8>>>,
     /// The current records that cannot be honoured, by key, with the reason.
     unsupported: OrdMap<Vec<u8>, String>,
@@ -137,7 +139,8 @@ fn version_keys_of(subject: &str) -> RangeInclusive<VersionKey> {
 
 /// Queries.
 impl State {
-    /// Serving the other records without an unsupported one could skip a rule that encrypts a field, or reuse an id.
+    /// Serving the other records without an unsupported one could skip a rule that encrypts a field, or reuse
+    /// an id.
     pub(crate) fn check_supported(&self) -> Result<(), String> {
         self.unsupported.get_min().map_or(Ok(()), |(key, why)| {
             let remedy = "Remove it with the server that wrote it, or produce a null value for its key";
@@ -240,7 +243,8 @@ impl State {
         budget.for_stored(|| self.parse_within_limits(content, budget))
     }
 
-    /// Parses the schema of a request. It may exceed the size limits only if the subject's latest version does.
+    /// Parses the schema of a request. It may exceed the size limits only if the subject's latest version
+    /// does.
     pub(crate) fn parse_new(
         &self,
         subject: &str,
@@ -295,7 +299,8 @@ impl State {
 impl State {
     /// The state before the first record of another topic, or of the same one from the start.
     ///
-    /// There, a subject and a version may mean another schema. So the schemas that are kept refer to stand-ins instead.
+    /// There, a subject and a version may mean another schema. So the schemas that are kept refer to
+    /// stand-ins instead.
     pub(crate) fn restarted(&self) -> Self {
         let (mut ids, mut targets) = (self.ids.clone(), Vec::new());
         for Schema { id, guid, content, .. } in self.ids.schemas.values().map(Arc::as_ref) {

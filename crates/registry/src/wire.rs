@@ -1,6 +1,7 @@
 //! Converts between JSON and the keys and values of Confluent's serializers.
 //!
-//! They start with a zero byte and the schema's id. Alternatively, a header has that prefix, or a one and the schema's GUID.
+//! They start with a zero byte and the schema's id. Alternatively, a header has that prefix, or a one and the
+//! schema's GUID.
 
 use std::borrow::Cow;
 use std::collections::HashMap;

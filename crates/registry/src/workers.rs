@@ -1,7 +1,8 @@
 //! Runs decisions on blocking threads, and bounds the memory that they take together.
 //!
-//! The size of a request does not tell its cost, because a small schema may be compared with a large one. So each request is
-//! first tried with a light budget. The few that need more take turns, without holding up the others.
+//! The size of a request does not tell its cost, because a small schema may be compared with a large one. So
+//! each request is first tried with a light budget. The few that need more take turns, without holding up the
+//! others.
 
 use std::sync::Arc;
 

@@ -1,7 +1,9 @@
-//! Extracts the names from a certificate. A client's principal is derived from its subject, which is formatted as in Java.
+//! Extracts the names from a certificate. A client's principal is derived from its subject, which is
+//! formatted as in Java.
 //!
-//! The format is that of RFC 2253, with the most specific attribute first. Only nine attribute types have a keyword. All
-//! others, including the email address, are written as an object id with the value in hexadecimal.
+//! The format is that of RFC 2253, with the most specific attribute first. Only nine attribute types have a
+//! keyword. All others, including the email address, are written as an object id with the value in
+//! hexadecimal.
 
 use crate::der::{self, DerReader, Element, OBJECT_ID, OCTET_STRING, SEQUENCE, SET};
 
@@ -48,7 +50,8 @@ fn find_alternative_names(certificate: &[u8]) -> Option<Vec<Vec<u8>>> {
     None
 }
 
-/// Returns the subject, and a reader for the fields after it. The subject follows the optional version, the serial number, the algorithm, the issuer and the validity period.
+/// Returns the subject, and a reader for the fields after it. The subject follows the optional version, the
+/// serial number, the algorithm, the issuer and the validity period.
 fn subject_and_rest(certificate: &[u8]) -> Option<(Element<'_>, DerReader<'_>)> {
     const VERSION: u8 = 0xa0;
     let signed = DerReader(certificate).expect(SEQUENCE)?;

@@ -1,6 +1,7 @@
 //! A minimal reader and writer for the DER elements (tag, length, value) of certificates and keystores.
 //!
-//! It checks only the lengths. The input must be a file of the operator, or a certificate that the TLS library or the X.509 parser has already parsed.
+//! It checks only the lengths. The input must be a file of the operator, or a certificate that the TLS
+//! library or the X.509 parser has already parsed.
 
 /// A DER element.
 #[derive(Clone, Copy, Debug)]
@@ -54,13 +55,15 @@ pub(crate) fn inside(bytes: &[u8]) -> Vec<Element<'_>> {
     std::iter::from_fn(|| reader.next()).collect()
 }
 
-/// Re-encodes the first element with definite lengths, as in DER. BER also allows indefinite lengths, and octet strings that are split into pieces.
+/// Re-encodes the first element with definite lengths, as in DER. BER also allows indefinite lengths, and
+/// octet strings that are split into pieces.
 pub(crate) fn from_ber(mut bytes: &[u8]) -> Option<Vec<u8>> {
     const MAX_DEPTH: usize = 24;
     definite(&mut bytes, MAX_DEPTH).map(|(tag, content)| put(tag, &content))
 }
 
-/// Consumes one BER element, and returns its tag and its content with definite lengths. `depth` limits the nesting.
+/// Consumes one BER element, and returns its tag and its content with definite lengths. `depth` limits the
+/// nesting.
 fn definite(bytes: &mut &[u8], depth: usize) -> Option<(u8, Vec<u8>)> {
     const CONSTRUCTED: u8 = 0x20;
 

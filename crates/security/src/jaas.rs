@@ -4,9 +4,10 @@
 //!   org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";
 //! ```
 //!
-//! There are two grammars. The value of a property such as `sasl.jaas.config` is a single entry ([`parse_entry`]). A file
-//! consists of named blocks of entries ([`parse_file`]), and does not allow single quotes. Both are tokenized with the rules of
-//! Java's `StreamTokenizer`, so a value that begins with a digit or a minus sign must be quoted.
+//! There are two grammars. The value of a property such as `sasl.jaas.config` is a single entry
+//! ([`parse_entry`]). A file consists of named blocks of entries ([`parse_file`]), and does not allow single
+//! quotes. Both are tokenized with the rules of Java's `StreamTokenizer`, so a value that begins with a digit
+//! or a minus sign must be quoted.
 
 use std::collections::BTreeMap;
 use std::{fmt, io};
@@ -54,8 +55,8 @@ impl JaasEntry {
     }
 }
 
-/// Why a JAAS configuration is invalid. Unlike Kafka's messages, this one does not include the offending token. If a quote is
-/// missing, that token may be part of a password.
+/// Why a JAAS configuration is invalid. Unlike Kafka's messages, this one does not include the offending
+/// token. If a quote is missing, that token may be part of a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct JaasError(pub String);
@@ -113,7 +114,8 @@ fn entry(module: &Token, tokenizer: &mut Tokenizer<'_>) -> Result<JaasEntry, Jaa
     }
     let flag = flag(flag_token.text())?;
 
-    // Read `key=value` pairs up to the semicolon. An error identifies a key by its position, because the token may be part of a password.
+    // Read `key=value` pairs up to the semicolon. An error identifies a key by its position, because the
+    // token may be part of a password.
     let mut options = BTreeMap::new();
     loop {
         let key = match tokenizer.next() {
@@ -174,7 +176,8 @@ pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
     }
 }
 
-/// Returns a warning for each line that uses curly quotes instead of `"`. Java treats them as letters, so they become part of the password.
+/// Returns a warning for each line that uses curly quotes instead of `"`. Java treats them as letters, so
+/// they become part of the password.
 pub fn warnings(text: &str) -> Vec<Warning> {
     let (mut tokenizer, mut warnings) = (Tokenizer::new(text), Vec::new());
     loop {
@@ -195,8 +198,8 @@ pub fn warnings(text: &str) -> Vec<Warning> {
 /// The system property that specifies the path of the JAAS file.
 const FILE_PROPERTY: &str = "java.security.auth.login.config";
 
-/// Reads the JAAS file that JVM options such as `KAFKA_OPTS` specify. `read` returns the contents of a path. If the options
-/// specify no file, the result is empty.
+/// Reads the JAAS file that JVM options such as `KAFKA_OPTS` specify. `read` returns the contents of a path.
+/// If the options specify no file, the result is empty.
 ///
 /// # Errors
 ///
@@ -208,7 +211,8 @@ pub fn named_file(options: &str, read: impl Fn(&str) -> io::Result<String>) -> R
     let named = java_options::split(options).into_iter().rev().find_map(java_options::jaas_paths);
     let Some([whole, first]) = named else { return Ok(JaasFile::new()) };
 
-    // The path may contain spaces, so try all of it first, and then only its first word. If both fail, report the whole path.
+    // The path may contain spaces, so try all of it first, and then only its first word. If both fail, report
+    // the whole path.
     let (path, text) = match read(whole) {
         Err(error) if first != whole => read(first).map_or((whole, Err(error)), |text| (first, Ok(text))),
         text => (whole, text),

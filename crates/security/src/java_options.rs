@@ -1,7 +1,7 @@
 //! Parses JVM options, such as those in `KAFKA_OPTS`.
 //!
-//! No shell has processed the text, so quotes may surround a value, an option or the whole text. Quotes therefore do not show
-//! where a path with spaces ends. Such a path is taken to extend to the next option.
+//! No shell has processed the text, so quotes may surround a value, an option or the whole text. Quotes
+//! therefore do not show where a path with spaces ends. Such a path is taken to extend to the next option.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ const QUOTES: [char; 2] = ['"', '\''];
 /// The option that names a JAAS file.
 pub const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 
-/// Splits the text into options. Each option includes the words that follow it, up to the next word that starts with `-`.
+/// Splits the text into options. Each option includes the words that follow it, up to the next word that
+/// starts with `-`.
 pub fn split(text: &str) -> Vec<&str> {
     let is_option = |rest: &str| {
         let name = rest.trim_start_matches(QUOTES).strip_prefix('-');
@@ -35,8 +36,9 @@ pub fn system_properties(text: &str) -> BTreeMap<&str, &str> {
     pairs.map(|(name, value)| (name, value.trim_matches(QUOTES))).collect()
 }
 
-/// If the option specifies a JAAS file, returns two candidates for its path: the whole value, and only its first word. The
-/// second is the fallback, because the other words may not belong to the path, like a backslash at the end of a line.
+/// If the option specifies a JAAS file, returns two candidates for its path: the whole value, and only its
+/// first word. The second is the fallback, because the other words may not belong to the path, like a
+/// backslash at the end of a line.
 pub fn jaas_paths(option: &str) -> Option<[&str; 2]> {
     let whole = option.trim_matches(QUOTES).strip_prefix(JAAS_OPTION)?.trim_matches(QUOTES);
     Some([whole, whole.split_whitespace().next().unwrap_or_default().trim_matches(QUOTES)])

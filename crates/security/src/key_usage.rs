@@ -1,4 +1,5 @@
-//! Checks the key usage extensions of certificates (RFC 5280, sections 4.2.1.3 and 4.2.1.12) the way Java does.
+//! Checks the key usage extensions of certificates (RFC 5280, sections 4.2.1.3 and 4.2.1.12) the way Java
+//! does.
 //!
 //! These checks are needed because rustls ignores `keyUsage` and does not recognize `anyExtendedKeyUsage`.
 
@@ -27,7 +28,8 @@ pub enum Purpose {
 pub fn check_purpose(certificate: &[u8], purpose: Purpose) -> Result<(), &'static str> {
     let parsed = parse(certificate).ok_or("the certificate cannot be read")?;
 
-    // Every supported cipher suite signs the handshake with this key. A certificate without keyUsage is unrestricted.
+    // Every supported cipher suite signs the handshake with this key. A certificate without keyUsage is
+    // unrestricted.
     if !parsed.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.digital_signature())) {
         return Err("the keyUsage of the certificate lacks digitalSignature");
     }
@@ -59,8 +61,9 @@ pub fn may_sign_certificates(certificate: &[u8]) -> bool {
     })
 }
 
-/// A fallback for validating a chain that rustls rejects for its extended key usage, as it does with `anyExtendedKeyUsage`.
-/// CAs with name constraints are rejected, because this code does not evaluate the constraints.
+/// A fallback for validating a chain that rustls rejects for its extended key usage, as it does with
+/// `anyExtendedKeyUsage`. CAs with name constraints are rejected, because this code does not evaluate the
+/// constraints.
 pub struct Chain<'a> {
     /// The intermediate CAs that the peer presented, each followed by its issuer.
     pub intermediates: &'a [CertificateDer<'a>],
@@ -73,10 +76,11 @@ pub struct Chain<'a> {
 }
 
 impl Chain<'_> {
-    /// Whether a valid chain of signatures leads from `certificate` to the truststore. The caller must check the validity
-    /// period and the extensions of `certificate` itself.
+    /// Whether a valid chain of signatures leads from `certificate` to the truststore. The caller must check
+    /// the validity period and the extensions of `certificate` itself.
     pub fn vouches_for(&self, certificate: &[u8], purpose: Purpose) -> bool {
-        // Walk up the chain until a certificate is signed by a trusted root. Any later intermediates are ignored.
+        // Walk up the chain until a certificate is signed by a trusted root. Any later intermediates are
+        // ignored.
         let mut current = certificate;
         for (intermediates_below, issuer) in self.intermediates.iter().take(MAX_INTERMEDIATES).enumerate() {
             if self.is_signed_by_root(current) {
@@ -112,7 +116,8 @@ impl Chain<'_> {
             return false;
         }
 
-        // RFC 5280 requires rejecting a certificate with a critical extension that the validator does not process.
+        // RFC 5280 requires rejecting a certificate with a critical extension that the validator does not
+        // process.
         let has_unchecked_critical_extension = parsed.extensions().iter().any(|extension| {
             let is_checked = matches!(
                 extension.parsed_extension(),

@@ -5,8 +5,8 @@
 //!   key stores ──▶ TLS (in `net`) ──▶ subject ──▶ rules ───────┴──▶ Principal
 //! ```
 //!
-//! Everything here is a pure function, or a state machine whose inputs are bytes and the current time. The `net` crate does
-//! the IO and the waiting. Secrets never appear in `Debug` output or in errors.
+//! Everything here is a pure function, or a state machine whose inputs are bytes and the current time. The
+//! `net` crate does the IO and the waiting. Secrets never appear in `Debug` output or in errors.
 
 pub mod certificate_name;
 mod der;

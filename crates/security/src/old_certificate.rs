@@ -1,7 +1,7 @@
 //! Certificates without extensions, which Java accepts and rustls does not.
 //!
-//! Most guides for Kafka sign with `openssl x509 -req`. Up to OpenSSL 3.1, that produces an X.509 version 1 certificate,
-//! which has the host name only in its subject.
+//! Most guides for Kafka sign with `openssl x509 -req`. Up to OpenSSL 3.1, that produces an X.509 version 1
+//! certificate, which has the host name only in its subject.
 
 use rustls_pki_types::{SignatureVerificationAlgorithm, TrustAnchor};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
@@ -30,7 +30,8 @@ impl<'a> OldCertificate<'a> {
         self.parsed.public_key().raw
     }
 
-    /// Whether this CA has signed the certificate. CAs with name constraints are rejected, because those are not evaluated.
+    /// Whether this CA has signed the certificate. CAs with name constraints are rejected, because those are
+    /// not evaluated.
     pub fn is_issued_by(&self, authority: &TrustAnchor<'_>, algorithms: Algorithms<'_>) -> bool {
         is_issued_by(self.bytes, authority, algorithms)
     }
@@ -75,7 +76,8 @@ fn parts(certificate: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     Some((parts.expect(SEQUENCE)?.whole, parts.expect(SEQUENCE)?.content, bits(&mut parts)?))
 }
 
-/// Whether the subject's common name matches this host. As in Java, the common name is ignored if the certificate has a DNS subject alternative name.
+/// Whether the subject's common name matches this host. As in Java, the common name is ignored if the
+/// certificate has a DNS subject alternative name.
 pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
     let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
     let Ok(others) = parsed.subject_alternative_name() else { return false };
@@ -88,7 +90,8 @@ pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
     name.is_some_and(|name| names_host(name, host))
 }
 
-/// Whether a trusted certificate may sign others. As in Java, it must be marked as a CA or be a version 1 certificate.
+/// Whether a trusted certificate may sign others. As in Java, it must be marked as a CA or be a version 1
+/// certificate.
 pub fn is_authority(certificate: &[u8]) -> bool {
     X509Certificate::from_der(certificate).is_ok_and(|(_, parsed)| {
         let may_sign =
@@ -97,7 +100,8 @@ pub fn is_authority(certificate: &[u8]) -> bool {
     })
 }
 
-/// The validity period of a certificate of any version, in seconds since the Unix epoch. Both ends are inclusive.
+/// The validity period of a certificate of any version, in seconds since the Unix epoch. Both ends are
+/// inclusive.
 pub fn validity(certificate: &[u8]) -> Option<(i64, i64)> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     Some((parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp()))
@@ -117,7 +121,8 @@ fn names_host(name: &str, host: &str) -> bool {
     }
 }
 
-/// Verifies a signature. `key` is the content of a SubjectPublicKeyInfo: the algorithm identifier, then the key bits.
+/// Verifies a signature. `key` is the content of a SubjectPublicKeyInfo: the algorithm identifier, then the
+/// key bits.
 fn verifies(
     algorithm: &dyn SignatureVerificationAlgorithm,
     key: &[u8],

@@ -4,15 +4,18 @@
 //!   RULE:^CN=(.*?),.*$/$1/L,DEFAULT
 //! ```
 //!
-//! The first rule whose pattern matches the whole subject applies. Patterns have Java's syntax, including lookahead.
+//! The first rule whose pattern matches the whole subject applies. Patterns have Java's syntax, including
+//! lookahead.
 
 use fancy_regex::{Captures, Regex};
 
-/// The maximum number of backtracking steps for one match. An expensive pattern then fails the connection instead of stalling the server.
+/// The maximum number of backtracking steps for one match. An expensive pattern then fails the connection
+/// instead of stalling the server.
 const BACKTRACK_LIMIT: usize = 100_000;
 
-/// Java's character classes, with their ASCII-only equivalents. In Java these classes match only ASCII, but in the regex library
-/// they match Unicode. Without a translation, a subject with a look-alike letter could be mapped to another user's name.
+/// Java's character classes, with their ASCII-only equivalents. In Java these classes match only ASCII, but
+/// in the regex library they match Unicode. Without a translation, a subject with a look-alike letter could
+/// be mapped to another user's name.
 const CLASSES: [(&str, &str); 13] = [
     ("w", "[[:word:]]"),
     ("W", "[[:^word:]]"),
@@ -29,7 +32,8 @@ const CLASSES: [(&str, &str); 13] = [
     ("p{XDigit}", "[[:xdigit:]]"),
 ];
 
-/// The Kelvin sign and the long s. In a case-insensitive pattern, the regex library matches them with `k` and `s`, but Java does not.
+/// The Kelvin sign and the long s. In a case-insensitive pattern, the regex library matches them with `k` and
+/// `s`, but Java does not.
 const LIKE_ASCII: [char; 2] = ['\u{212a}', '\u{17f}'];
 
 /// The rules of a listener.
@@ -88,14 +92,16 @@ impl PrincipalRules {
         Ok(Self(rules))
     }
 
-    /// Maps a subject to a principal name. Returns `None` if no rule applies, in which case the connection must be closed.
+    /// Maps a subject to a principal name. Returns `None` if no rule applies, in which case the connection
+    /// must be closed.
     pub fn name(&self, subject: &str) -> Option<String> {
         for rule in &self.0 {
             let Rule::Pattern { pattern, ignores_case, replacement, case } = rule else {
                 return Some(subject.to_owned());
             };
 
-            // Fail if it is unclear whether this rule would match in Java, or if the match exceeds the backtracking limit. Trying the next rule could yield the wrong name.
+            // Fail if it is unclear whether this rule would match in Java, or if the match exceeds the
+            // backtracking limit. Trying the next rule could yield the wrong name.
             if *ignores_case && subject.contains(LIKE_ASCII) {
                 return None;
             }
@@ -117,7 +123,8 @@ fn rule(text: &str) -> Option<(Rule, &str)> {
         return Some((Rule::Default, rest));
     }
 
-    // The syntax is `RULE:pattern/replacement/`, optionally followed by `L` or `U` to change the case of the result.
+    // The syntax is `RULE:pattern/replacement/`, optionally followed by `L` or `U` to change the case of the
+    // result.
     let (pattern, rest) = up_to_slash(text.strip_prefix("RULE:")?)?;
     let (replacement, rest) = up_to_slash(rest)?;
     let (case, rest) = match rest.as_bytes().first() {
@@ -154,7 +161,8 @@ fn translated(pattern: &str) -> String {
             output.extend(text.chars().map(|c| format!(r"\u{{{:x}}}", u32::from(c))));
             rest = after;
         } else {
-            // Copy any other escape together with its next character, so that `\\w` is not mistaken for a class.
+            // Copy any other escape together with its next character, so that `\\w` is not mistaken for a
+            // class.
             let mut after = escaped.chars();
             output.push('\\');
             output.extend(after.next());
@@ -175,7 +183,8 @@ fn up_to_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Substitutes the captured groups into a replacement, with Java's rules: if there is no group 12, `$12` means group 1 followed by the digit 2.
+/// Substitutes the captured groups into a replacement, with Java's rules: if there is no group 12, `$12`
+/// means group 1 followed by the digit 2.
 fn expanded(replacement: &str, groups: &Captures<'_, str>) -> String {
     let mut name = String::new();
     let mut rest = replacement.chars().peekable();

@@ -1,7 +1,7 @@
 //! The SASL mechanisms, for both clients and servers.
 //!
-//! Every exchange is a state machine. It receives the peer's message and the current time, and returns the message to send.
-//! The caller does the IO.
+//! Every exchange is a state machine. It receives the peer's message and the current time, and returns the
+//! message to send. The caller does the IO.
 
 pub mod assertion;
 mod bearer;

@@ -1,9 +1,10 @@
 //! Reads keystores and truststores in the formats PEM, PKCS12, JKS and JCEKS.
 //!
-//! The binary format is detected from the first bytes, and not taken from the configured type. Java reads JKS and PKCS12 under
-//! either type, and existing deployments rely on that.
+//! The binary format is detected from the first bytes, and not taken from the configured type. Java reads JKS
+//! and PKCS12 under either type, and existing deployments rely on that.
 //!
-//! As in Java, all certificates of a truststore are trusted. From the chain of a key entry, only the key's own certificate is.
+//! As in Java, all certificates of a truststore are trusted. From the chain of a key entry, only the key's
+//! own certificate is.
 
 mod des_keys;
 mod jks;
@@ -80,7 +81,8 @@ impl From<PemError> for StoreError {
 /// The content of a store.
 #[derive(Default)]
 struct Content {
-    /// The private keys. Each has its own result, because a truststore is usable even if a key in it cannot be decrypted.
+    /// The private keys. Each has its own result, because a truststore is usable even if a key in it cannot
+    /// be decrypted.
     keys: Vec<Result<KeyEntry, StoreError>>,
     /// The certificates that are trusted if the file is used as a truststore.
     certificates: Vec<CertificateDer<'static>>,
@@ -111,7 +113,8 @@ enum Kind {
 fn kind_of(bytes: &[u8]) -> Kind {
     match bytes {
         [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => Kind::Jks,
-        // A PKCS12 file is a sequence that begins with its version, 3. Any other sequence is taken for a certificate or a key.
+        // A PKCS12 file is a sequence that begins with its version, 3. Any other sequence is taken for a
+        // certificate or a key.
         [SEQUENCE, 0x80..=0x84, ..] if inside(bytes).first().is_some_and(|first| first.content != [3]) => {
             Kind::Der
         }
@@ -126,7 +129,8 @@ fn single_der() -> StoreError {
     StoreError::Malformed(why.to_owned())
 }
 
-/// Reads the private key of a JKS or PKCS12 keystore. If there are several keys, the first one with a certificate is used.
+/// Reads the private key of a JKS or PKCS12 keystore. If there are several keys, the first one with a
+/// certificate is used.
 ///
 /// # Errors
 ///

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// `off`, or a list of `http://host:port` and `unix:/path`. An empty host means every address, and port 0 a free port.
+/// `off`, or a list of `http://host:port` and `unix:/path`. An empty host means every address, and port 0 a
+/// free port.
 pub const METRICS_LISTENER: &str = "metrics.listener";
 
 /// The property that enables reloading of certificates.

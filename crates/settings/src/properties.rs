@@ -1,9 +1,9 @@
 //! Reads a node's properties from the file, the `KAFKA_*` environment and `--override`. A later source
 //! overrides an earlier one.
 //!
-//! The sources are flat figment providers. Names keep their dots and are never nested, because some keys of Kafka are
-//! both a value and a prefix (`broker.id`, `broker.id.generation.enable`). Values stay text until the type of their key
-//! is known, so a rack named `1` stays text.
+//! The sources are flat figment providers. Names keep their dots and are never nested, because some keys of
+//! Kafka are both a value and a prefix (`broker.id`, `broker.id.generation.enable`). Values stay text until
+//! the type of their key is known, so a rack named `1` stays text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

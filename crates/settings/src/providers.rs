@@ -1,4 +1,5 @@
-//! `config.providers`: resolves placeholders from other files or the environment, such as mounted secrets (KIP-297, KIP-421).
+//! `config.providers`: resolves placeholders from other files or the environment, such as mounted secrets
+//! (KIP-297, KIP-421).
 //!
 //! ```text
 //!   config.providers=file
@@ -6,7 +7,8 @@
 //!   ssl.key.password=${file:/run/secrets/kafka.properties:key}
 //! ```
 //!
-//! Kafka keeps an unresolved placeholder as the value. Here startup fails, because it could become a guessable password.
+//! Kafka keeps an unresolved placeholder as the value. Here startup fails, because it could become a
+//! guessable password.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -93,7 +95,8 @@ pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), Placehol
     Ok(())
 }
 
-/// Whether the value looks as if it wanted a provider that is not listed. It may be a password that only looks so.
+/// Whether the value looks as if it wanted a provider that is not listed. It may be a password that only
+/// looks so.
 fn names_another(value: &str, providers: &BTreeMap<&str, Option<Provider>>) -> bool {
     let mut names =
         value.split("${").skip(1).filter_map(|after| Some(after.split_once('}')?.0.split_once(':')?.0));

@@ -78,13 +78,15 @@ pub enum Steer {
 pub struct Setup {
     /// The id and the directory of each node, in the order in which they start.
     pub nodes: Vec<(i32, PathBuf)>,
-    /// The host name that the user has configured for the cluster. It is accepted in the Host header of HTTP requests.
+    /// The host name that the user has configured for the cluster. It is accepted in the Host header of HTTP
+    /// requests.
     pub host: String,
     /// The value of `--steer`. `None` if the option is not set.
     pub steer: Option<Steer>,
     /// If set, clients are offered only the API versions of this older Kafka release.
     pub apis: Option<broker::refusals::Release>,
-    /// The initial settings. They override the defaults, and those of a snapshot that the cluster starts from.
+    /// The initial settings. They override the defaults, and those of a snapshot that the cluster starts
+    /// from.
     pub settings: SettingsChange,
     /// Whether the cluster has TLS, SASL or an authorizer.
     pub is_protected: bool,
@@ -96,13 +98,15 @@ pub struct Setup {
     pub controllers: usize,
     /// Whether the metadata is in ZooKeeper.
     pub has_zookeeper: bool,
-    /// Whether all data and metadata is deleted when the cluster shuts down. Only such a cluster can be reset.
+    /// Whether all data and metadata is deleted when the cluster shuts down. Only such a cluster can be
+    /// reset.
     pub is_throw_away: bool,
     /// The limits of the whole process.
     pub capacity: broker::Capacity,
 }
 
-/// Runs a node on the calling thread, until [`Slot::stop_signal`] is cancelled or its process is killed. An error describes why the node failed.
+/// Runs a node on the calling thread, until [`Slot::stop_signal`] is cancelled or its process is killed. An
+/// error describes why the node failed.
 pub type Launcher = dyn Fn(&Arc<Slot>) -> Result<(), String> + Send + Sync;
 
 /// A cluster of nodes in this process.
@@ -116,11 +120,13 @@ pub struct Cluster {
     launcher: OnceLock<Arc<Launcher>>,
     /// Set when the cluster shuts down. No node may start after that.
     is_shut_down: AtomicBool,
-    /// Serializes the calls that start or stop nodes, and those that must not overlap with them, such as taking a snapshot.
+    /// Serializes the calls that start or stop nodes, and those that must not overlap with them, such as
+    /// taking a snapshot.
     lifecycle_lock: Mutex<()>,
     /// Notified whenever something has happened that a test may wait for.
     changed: Arc<Notify>,
-    /// The failure of a node, which shuts the cluster down. It is not set for a node that fails after a test has injected a fault.
+    /// The failure of a node, which shuts the cluster down. It is not set for a node that fails after a test
+    /// has injected a fault.
     failure: watch::Sender<Option<String>>,
     scram: ScramUsers,
     has_explained_localhost: AtomicBool,
@@ -191,7 +197,8 @@ impl Cluster {
         })
     }
 
-    /// Returns the brokers that are neither frozen nor down. Do not hold on to them: a killed node's directory stays locked as long as a reference to its broker exists.
+    /// Returns the brokers that are neither frozen nor down. Do not hold on to them: a killed node's
+    /// directory stays locked as long as a reference to its broker exists.
     fn brokers(&self) -> impl Iterator<Item = (&Arc<Slot>, Arc<BrokerService>)> {
         self.slots.iter().filter_map(|slot| Some((slot, slot.running()?.broker)))
     }

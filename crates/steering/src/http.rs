@@ -1,10 +1,12 @@
-//! The HTTP server. `/v1` is the control API, `/schema-registry` is the Schema Registry, and all other paths belong to the dashboard.
+//! The HTTP server. `/v1` is the control API, `/schema-registry` is the Schema Registry, and all other paths
+//! belong to the dashboard.
 //!
-//! It keeps up to 256 connections, and closes an idle one to make room for a new one. Each route allows 192 concurrent
-//! requests and returns 429 beyond that. Unless `--steer all` is set, other machines have a separate pool of 32
-//! connections and 24 requests per route, so they cannot crowd out local tests.
+//! It keeps up to 256 connections, and closes an idle one to make room for a new one. Each route allows 192
+//! concurrent requests and returns 429 beyond that. Unless `--steer all` is set, other machines have a
+//! separate pool of 32 connections and 24 requests per route, so they cannot crowd out local tests.
 //!
-//! One thread parses all requests and renders all responses, so at most one response at a time is not covered by the budgets in [`memory`]. Kafka connections are accepted on another thread.
+//! One thread parses all requests and renders all responses, so at most one response at a time is not covered
+//! by the budgets in [`memory`]. Kafka connections are accepted on another thread.
 
 mod guard;
 mod memory;
@@ -47,14 +49,17 @@ const HEADER_BYTES: usize = 16 * 1024;
 const BODY_BYTES: usize = 4 * 1024 * 1024;
 /// The maximum body size for a route that ignores its body.
 const IGNORED_BODY_BYTES: usize = 1024;
-/// A parsed body can be this many times as large as its text. The limits on arrays keep large bodies below that ratio.
+/// A parsed body can be this many times as large as its text. The limits on arrays keep large bodies below
+/// that ratio.
 const PARSED_RATIO: usize = 64;
 const PARSED_BYTES_MAX: usize = 10 * BODY_BYTES;
-/// How long the rest of a rejected body is read and discarded. Many clients read the response only after they have sent the whole request.
+/// How long the rest of a rejected body is read and discarded. Many clients read the response only after they
+/// have sent the whole request.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 const PROBLEM: &str = "application/problem+json";
-/// The same path as on a node's metrics listener, so that `minikafka health` works with the bootstrap address.
+/// The same path as on a node's metrics listener, so that `minikafka health` works with the bootstrap
+/// address.
 const READINESS: &str = "/health/ready";
 const OPENAPI: &str = "/v1/openapi.json";
 
@@ -68,7 +73,8 @@ struct Connection {
     entry: Arc<PoolEntry>,
 }
 
-/// The memory reserved for a request's body, as received and as parsed. The leases are held until the response has its own lease.
+/// The memory reserved for a request's body, as received and as parsed. The leases are held until the
+/// response has its own lease.
 type BodyLeases = [Lease; 2];
 
 /// Serves the HTTP connections of all ports, each in its own task.
@@ -80,7 +86,8 @@ pub(crate) async fn serve(cluster: Arc<Cluster>, mut connections: mpsc::Receiver
         let is_local = http_connection.peer().is_local();
         let pool =
             if is_local || cluster.setup.steer == Some(Steer::All) { &local_pool } else { &remote_pool };
-        // If the pool is full and no connection in it is idle, the new connection is dropped, which closes it.
+        // If the pool is full and no connection in it is idle, the new connection is dropped, which closes
+        // it.
         let Some(entry) =
             http_connection.on_this_runtime().ok().and_then(|http_connection| pool.take(http_connection))
         else {
@@ -117,7 +124,8 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
     let (mut head, mut body) = request.into_parts();
     let (budget, mut reserved) = (&connection.entry.memory().responses, Lease::default());
 
-    // If the response does not fit into the budget, wait for memory. A write must not be repeated, so it keeps its response while it waits.
+    // If the response does not fit into the budget, wait for memory. A write must not be repeated, so it
+    // keeps its response while it waits.
     let (response, lease) = loop {
         let mut leases = BodyLeases::default();
         let handled = dispatch(connection, &mut head, &mut body, &mut leases).await;
@@ -126,7 +134,8 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
         match budget.try_resize(reserved, bytes) {
             Some(lease) => break (response, lease),
             None if !head.method.is_safe() => break (response, budget.take(bytes).await),
-            // A read can be repeated, so it frees its response and is handled again after the wait. The extra quarter reserved below allows the data to grow in the meantime.
+            // A read can be repeated, so it frees its response and is handled again after the wait. The extra
+            // quarter reserved below allows the data to grow in the meantime.
             None => drop((response, leases)),
         }
         reserved = budget.take(bytes + bytes / 4).await;
@@ -153,7 +162,8 @@ fn problem_response(problem: &Problem, path: &str) -> Response<Bytes> {
     response
 }
 
-/// Passes a request to the Schema Registry, the dashboard, the readiness check or the control API, depending on its path.
+/// Passes a request to the Schema Registry, the dashboard, the readiness check or the control API, depending
+/// on its path.
 async fn dispatch(
     connection: &Connection,
     head: &mut Parts,
@@ -163,7 +173,8 @@ async fn dispatch(
     guard::normalize_host(head)?;
     let path = head.uri.path();
 
-    // Some clients drop the path of the registry's URL, so its routes are also recognized without the prefix. Errors use the registry's own format.
+    // Some clients drop the path of the registry's URL, so its routes are also recognized without the prefix.
+    // Errors use the registry's own format.
     if path.strip_prefix(REGISTRY_PATH).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         || registry::has_path(path)
     {
@@ -192,7 +203,8 @@ async fn dispatch(
     Ok(page::response(StatusCode::OK, content_type, body))
 }
 
-/// The cluster is ready if all its nodes are running. This endpoint has no access control, so the response does not name any node.
+/// The cluster is ready if all its nodes are running. This endpoint has no access control, so the response
+/// does not name any node.
 fn readiness(cluster: &Cluster) -> Response<Bytes> {
     let (status, body) = match cluster.view().nodes.iter().all(|node| node.state == NodeState::Running) {
         true => (StatusCode::OK, r#"{"status":"ready","reasons":[]}"#),
@@ -226,7 +238,8 @@ async fn handle_registry(
         return Ok(response);
     }
 
-    // A rule wants the connection closed without a response. Cancelling the token ends the connection's task, which drops this future.
+    // A rule wants the connection closed without a response. Cancelling the token ends the connection's task,
+    // which drops this future.
     entry.lost.cancel();
     std::future::pending().await
 }
@@ -241,7 +254,8 @@ async fn handle_dashboard_api(
     let Connection { cluster, is_local, entry } = connection;
     guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
 
-    // A client that may not read through the control API gets the view of an anonymous Kafka client instead, so that the dashboard cannot bypass the cluster's security.
+    // A client that may not read through the control API gets the view of an anonymous Kafka client instead,
+    // so that the dashboard cannot bypass the cluster's security.
     let [injected_error, read_only] = [false, true]
         .map(|is_write| guard::check_access(&cluster.setup, *is_local, is_write).err().map(|why| why.detail));
     let source: Arc<dyn page::source::Source> = match injected_error {
@@ -296,7 +310,8 @@ async fn handle_control_api(
         return Ok((JSON, openapi::file(&ROUTES).into()));
     }
 
-    // Check access before reading the body. Downloading a snapshot archive exposes all of the cluster's data, so it needs the same permission as a write.
+    // Check access before reading the body. Downloading a snapshot archive exposes all of the cluster's data,
+    // so it needs the same permission as a write.
     let (route, in_path) = find(&method, path)?;
     let is_write = method != Method::GET || route.response.0 != JSON;
     guard::check_access(&cluster.setup, *is_local, is_write)?;
@@ -324,7 +339,8 @@ async fn handle_control_api(
         }));
         (result, *leases) = task.await.map_err(|error| Problem::new(500, error.to_string()))?;
     } else {
-        // A read or an `expect` may wait for minutes, so it does not hold on to the parsing budget. It has few conditions, which take little more memory than their text.
+        // A read or an `expect` may wait for minutes, so it does not hold on to the parsing budget. It has
+        // few conditions, which take little more memory than their text.
         drop(parsed);
         result = tokio::select! {
             biased;
@@ -338,7 +354,8 @@ async fn handle_control_api(
     Ok((route.response.0, result?))
 }
 
-/// Returns the routes of the first path template that matches `path`, each with its path parameters encoded as a query.
+/// Returns the routes of the first path template that matches `path`, each with its path parameters encoded
+/// as a query.
 fn routes_at(path: &str) -> impl Iterator<Item = (&'static Route, String)> {
     let template = ROUTES.iter().find(|route| route.matches(path).is_some()).map(|route| route.path);
     let routes = ROUTES.iter().filter(move |route| Some(route.path) == template);

@@ -5,11 +5,14 @@
 //!   Kafka's clients ─▶ port ─▶ service (rules, request log) ─▶ the broker's own handlers
 //! ```
 //!
-//! Each feature is a module with its own types, [`Cluster`] methods and routes. The same types parse the requests and generate the OpenAPI document.
+//! Each feature is a module with its own types, [`Cluster`] methods and routes. The same types parse the
+//! requests and generate the OpenAPI document.
 //!
 //! Invariants:
-//! - When a call returns, its change has taken effect on every running broker that is connected and not fenced.
-//! - Nothing in a request is ignored silently. An unknown field is an error. A duplicate key, or a body on a route that takes none, logs a warning.
+//! - When a call returns, its change has taken effect on every running broker that is connected and not
+//!   fenced.
+//! - Nothing in a request is ignored silently. An unknown field is an error. A duplicate key, or a body on a
+//!   route that takes none, logs a warning.
 //! - The control API has its own runtime, so it keeps working while a node hangs or is frozen.
 
 mod cluster;
@@ -26,12 +29,14 @@ pub use self::cluster::*;
 pub use self::duration::Span;
 pub use self::problem::Problem;
 
-/// Creates a cluster without starting its nodes. It accepts connections and serves HTTP on `runtime`, which has one thread.
+/// Creates a cluster without starting its nodes. It accepts connections and serves HTTP on `runtime`, which
+/// has one thread.
 pub fn cluster(setup: Setup, runtime: &Handle) -> Arc<Cluster> {
     cluster_with_runtimes(setup, runtime, runtime)
 }
 
-/// Like [`cluster()`], but with a separate runtime for HTTP, so that a slow response does not delay Kafka clients.
+/// Like [`cluster()`], but with a separate runtime for HTTP, so that a slow response does not delay Kafka
+/// clients.
 pub fn cluster_with_runtimes(setup: Setup, ports: &Handle, http: &Handle) -> Arc<Cluster> {
     let (sender, connections) = mpsc::channel(setup.connections_per_stage());
     let cluster = Cluster::new(setup, ports.clone(), sender);

@@ -1,7 +1,8 @@
-//! Finds the parts of a log that are "cold": they are not in the page cache, so reading them blocks on the disk.
+//! Finds the parts of a log that are "cold": they are not in the page cache, so reading them blocks on the
+//! disk.
 //!
-//! A thread that serves many clients must not block. Before it reads, it calls [`crate::Log::cold_part`]. If the data
-//! is cold, another thread loads it into the page cache without holding the log's lock.
+//! A thread that serves many clients must not block. Before it reads, it calls [`crate::Log::cold_part`]. If
+//! the data is cold, another thread loads it into the page cache without holding the log's lock.
 
 use std::fs::File;
 use std::ops::Range;
@@ -14,8 +15,8 @@ use crate::segment_file::SegmentFile;
 
 /// The distance between the bytes that are tested to find out whether a range is in the page cache.
 ///
-/// Each test costs a system call. A sample is enough, because the kernel evicts long-unused data in larger pieces than
-/// this.
+/// Each test costs a system call. A sample is enough, because the kernel evicts long-unused data in larger
+/// pieces than this.
 const SAMPLE_INTERVAL_BYTES: u64 = 512 * 1024;
 /// The size of each read with which [`ColdPart::load`] loads records.
 const CHUNK_BYTES: usize = 256 * 1024;
@@ -32,13 +33,15 @@ enum Part {
 }
 
 impl ColdPart {
-    /// Returns the range `bytes` of a segment as a part to load from disk, or `None` if it is in the page cache.
+    /// Returns the range `bytes` of a segment as a part to load from disk, or `None` if it is in the page
+    /// cache.
     pub(crate) fn of_records(file: &Arc<SegmentFile>, bytes: Range<u64>) -> Option<Self> {
         let is_cold = file.with_file(|file| Ok(!is_in_memory(file, bytes.clone()))).unwrap_or(false);
         is_cold.then(|| Self(Part::Records(file.clone(), bytes)))
     }
 
-    /// Returns the index files at `paths` as a part to load from disk, or `None` if they are all in the page cache.
+    /// Returns the index files at `paths` as a part to load from disk, or `None` if they are all in the page
+    /// cache.
     pub(crate) fn of_indexes(paths: Vec<PathBuf>) -> Option<Self> {
         let is_cold = |path: &PathBuf| {
             let Ok(file) = File::open(path) else { return false };
@@ -48,14 +51,14 @@ impl ColdPart {
         paths.iter().any(is_cold).then_some(Self(Part::Indexes(paths)))
     }
 
-    /// Reads this part from the disk, so that it is in the page cache afterwards. Errors are ignored here, because the
-    /// actual read that follows reports them.
+    /// Reads this part from the disk, so that it is in the page cache afterwards. Errors are ignored here,
+    /// because the actual read that follows reports them.
     pub fn load(&self) {
         self.load_in_pieces(|| ());
     }
 
-    /// Like [`ColdPart::load`], but calls `begin` before each read, so that the caller can detect a hanging disk. Each
-    /// read is small, so the calls keep coming as long as the disk is merely slow.
+    /// Like [`ColdPart::load`], but calls `begin` before each read, so that the caller can detect a hanging
+    /// disk. Each read is small, so the calls keep coming as long as the disk is merely slow.
     pub fn load_in_pieces(&self, mut begin: impl FnMut()) {
         match &self.0 {
             Part::Records(file, bytes) => {
@@ -80,8 +83,8 @@ impl ColdPart {
     }
 }
 
-/// Whether a range of a file is in the page cache, judged by testing a sample of its bytes. Returns true if the file
-/// system does not support this test, so reads from such a file system are assumed to be fast.
+/// Whether a range of a file is in the page cache, judged by testing a sample of its bytes. Returns true if
+/// the file system does not support this test, so reads from such a file system are assumed to be fast.
 fn is_in_memory(file: &impl AsFd, bytes: Range<u64>) -> bool {
     if bytes.is_empty() {
         return true;
@@ -102,15 +105,16 @@ mod tests {
 
     const SIZE: u64 = 4 << 20;
 
-    /// Whether the file system of a cached file can evict it, and then refuse a read that would wait. Nothing is ever cold on tmpfs
-    /// or overlayfs, for example.
+    /// Whether the file system of a cached file can evict it, and then refuse a read that would wait. Nothing
+    /// is ever cold on tmpfs or overlayfs, for example.
     fn can_be_cold(file: &File) -> bool {
         const TMPFS: rustix::fs::FsWord = 0x0102_1994;
         let read = preadv2(file, &mut [IoSliceMut::new(&mut [0])], 0, ReadWriteFlags::NOWAIT);
         read.is_ok() && rustix::fs::fstatfs(file).unwrap().f_type != TMPFS
     }
 
-    /// Asking starts a read-ahead, which sometimes finishes before the kernel replies. So this tries a few times.
+    /// Asking starts a read-ahead, which sometimes finishes before the kernel replies. So this tries a few
+    /// times.
     fn after_eviction(file: &File, find_cold_part: impl Fn() -> Option<ColdPart>) -> Option<ColdPart> {
         (0..20).find_map(|_| {
             platform::evict(file.as_fd(), 0, SIZE).unwrap();

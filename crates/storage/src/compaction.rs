@@ -1,10 +1,10 @@
 //! Log compaction keeps the last record of every key, at its original offset.
 //!
-//! A cleaning is one run of compaction on one log, and has two passes. The first pass reads the dirty (not yet
-//! compacted) part of the log, and builds the offset map, which holds the last offset of each key. The second pass
-//! copies the log up to the last offset that the map covers, leaving out superseded records. It merges each group of
-//! adjacent segments into one cleaned segment, which then replaces the group. Only the steps marked `lock` hold the
-//! log's lock:
+//! A cleaning is one run of compaction on one log, and has two passes. The first pass reads the dirty (not
+//! yet compacted) part of the log, and builds the offset map, which holds the last offset of each key. The
+//! second pass copies the log up to the last offset that the map covers, leaving out superseded records. It
+//! merges each group of adjacent segments into one cleaned segment, which then replaces the group. Only the
+//! steps marked `lock` hold the log's lock:
 //!
 //! ```text
 //!   lock    list the segments                                 Log::prepare_cleaning
@@ -21,7 +21,8 @@
 //! - A segment is replaced only if it has not changed since it was read.
 //! - A batch is rewritten only if its CRC is valid.
 //! - A tombstone expires only after all older records of its key are gone, even if a batch had to be skipped.
-//! - A reader that has an old file open can keep using it. Old files are deleted after `file.delete.delay.ms`.
+//! - A reader that has an old file open can keep using it. Old files are deleted after
+//!   `file.delete.delay.ms`.
 //! - Once a transaction's marker has been removed, no producer snapshot lists that transaction as open.
 //!
 //! Source: Kafka's `LogCleaner`, `Cleaner`; KIP-534.
@@ -51,20 +52,21 @@ use crate::error::StorageError;
 pub struct CleanArgs<'a> {
     /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// Every assigned replica has the records below this offset. Tombstones and transaction markers at or above it are
-    /// kept regardless of their age.
+    /// Every assigned replica has the records below this offset. Tombstones and transaction markers at or
+    /// above it are kept regardless of their age.
     pub replicated_offset: i64,
     /// `log.cleaner.dedupe.buffer.size`: the maximum size of the offset map.
     pub memory_bytes: u64,
-    /// Returns the bytes of memory that are free now. It is called for large batches, and one that needs more is kept as it is.
-    /// The argument is what the cleaner is about to allocate. Others must not take that until the next call, or the next batch.
+    /// Returns the bytes of memory that are free now. It is called for large batches, and one that needs more
+    /// is kept as it is. The argument is what the cleaner is about to allocate. Others must not take that
+    /// until the next call, or the next batch.
     pub free_memory: &'a dyn Fn(usize) -> usize,
     /// `log.cleaner.io.buffer.load.factor`: how full the offset map may get.
     pub load_factor: f64,
     /// The random seed of the offset map's hash function.
     pub hash_seed: RandomState,
-    /// A callback that the cleaner calls between batches, with the number of bytes read and written since the last
-    /// call. The callback may block to throttle the cleaner. If it returns true, the cleaning ends with
+    /// A callback that the cleaner calls between batches, with the number of bytes read and written since the
+    /// last call. The callback may block to throttle the cleaner. If it returns true, the cleaning ends with
     /// [`CleanError::Stopped`].
     pub stop: &'a dyn Fn(usize) -> bool,
 }
@@ -80,7 +82,8 @@ pub struct Cleaned {
     pub bytes_after: u64,
     /// Number of removed records, not counting transaction markers.
     pub records_removed: u64,
-    /// The offset of the first batch that was too large to be cleaned. No tombstone from there on has expired.
+    /// The offset of the first batch that was too large to be cleaned. No tombstone from there on has
+    /// expired.
     pub skipped_offset: Option<i64>,
 }
 
@@ -100,7 +103,8 @@ pub enum CleanError {
         /// What is wrong.
         reason: String,
     },
-    /// The log was truncated, or segments were deleted, during the cleaning. The caller may start a new cleaning.
+    /// The log was truncated, or segments were deleted, during the cleaning. The caller may start a new
+    /// cleaning.
     #[error("the log was truncated or lost segments during the cleaning")]
     Stale,
     /// [`CleanArgs::stop`] returned true.

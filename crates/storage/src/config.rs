@@ -9,16 +9,16 @@ pub struct LogConfig {
     pub segment_bytes: u32,
     /// `segment.ms`: a non-empty segment older than this is rolled by the next append.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: each segment is rolled earlier than `segment.ms` by a pseudo-random time of up to this
-    /// much.
+    /// `segment.jitter.ms`: each segment is rolled earlier than `segment.ms` by a pseudo-random time of up to
+    /// this much.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: the size limit of an offset index or time index. The segment is rolled when either is
-    /// full.
+    /// `segment.index.bytes`: the size limit of an offset index or time index. The segment is rolled when
+    /// either is full.
     pub segment_index_bytes: u32,
     /// `preallocate`: a new segment reserves `segment_bytes` of disk space up front.
     pub preallocate: bool,
-    /// `index.interval.bytes`: an index entry is added once more than this many bytes were appended since the previous
-    /// entry.
+    /// `index.interval.bytes`: an index entry is added once more than this many bytes were appended since the
+    /// previous entry.
     pub index_interval_bytes: u32,
     /// `max.message.bytes`: limit of one batch, checked by validation.
     pub max_message_bytes: u32,
@@ -30,7 +30,8 @@ pub struct LogConfig {
     pub cleanup_delete: bool,
     /// `cleanup.policy` contains `compact`.
     pub cleanup_compact: bool,
-    /// The topic's configuration is not known for certain, so neither retention nor compaction may delete records.
+    /// The topic's configuration is not known for certain, so neither retention nor compaction may delete
+    /// records.
     pub is_cleanup_suspended: bool,
     /// `file.delete.delay.ms`: the caller removes [`crate::log::PendingDeletion`] after this time.
     pub file_delete_delay_ms: i64,
@@ -38,7 +39,8 @@ pub struct LogConfig {
     pub flush_messages: i64,
     /// `flush.ms`: the caller flushes the log when its oldest unflushed record is older than this.
     pub flush_ms: i64,
-    /// `producer.id.expiration.ms`: a producer that is idle for this time and has no open transaction is forgotten.
+    /// `producer.id.expiration.ms`: a producer that is idle for this time and has no open transaction is
+    /// forgotten.
     pub producer_id_expiration_ms: i64,
     /// `delete.retention.ms`: how long compaction keeps tombstones.
     pub delete_retention_ms: i64,

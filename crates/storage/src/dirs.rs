@@ -1,12 +1,12 @@
-//! A log directory (an entry of `log.dirs`). It contains a lock file, `meta.properties`, the checkpoint files that all
-//! its logs share, and one subdirectory for each replica.
+//! A log directory (an entry of `log.dirs`). It contains a lock file, `meta.properties`, the checkpoint files
+//! that all its logs share, and one subdirectory for each replica.
 //!
-//! Invariants: the lock is taken before anything else in the directory is opened or written, and is held until the
-//! [`LogDir`] is dropped. So a second process that is started on the same directory cannot damage it. Small files are
-//! always replaced atomically ([`crate::durable`]).
+//! Invariants: the lock is taken before anything else in the directory is opened or written, and is held
+//! until the [`LogDir`] is dropped. So a second process that is started on the same directory cannot damage
+//! it. Small files are always replaced atomically ([`crate::durable`]).
 //!
-//! Each file is protected against a power loss in one of two ways. Either the file and its directory are synced before
-//! anything depends on the file, or the file can be rebuilt:
+//! Each file is protected against a power loss in one of two ways. Either the file and its directory are
+//! synced before anything depends on the file, or the file can be rebuilt:
 //!
 //! | file | synced | if it is missing, empty or zero-filled |
 //! |---|---|---|
@@ -75,8 +75,8 @@ pub enum Checkpoint {
     RecoveryPoint,
     /// `replication-offset-checkpoint`: high watermarks.
     HighWatermark,
-    /// `log-start-offset-checkpoint`: log start offsets. A log is only listed if its start offset is above the base
-    /// offset of its first segment.
+    /// `log-start-offset-checkpoint`: log start offsets. A log is only listed if its start offset is above
+    /// the base offset of its first segment.
     LogStart,
     /// `cleaner-offset-checkpoint`: the offset where the next compaction begins.
     Cleaner,
@@ -149,12 +149,14 @@ impl LogDir {
 
     /// Reads a checkpoint file; empty if it is missing.
     ///
-    /// After [`DirError::Malformed`] the node can still start: a full scan of the logs finds all these offsets again.
+    /// After [`DirError::Malformed`] the node can still start: a full scan of the logs finds all these
+    /// offsets again.
     pub fn read_checkpoint(&self, kind: Checkpoint) -> Result<HashMap<TopicPartition, i64>, DirError> {
         let path = self.path.join(kind.file_name());
 
-        // Apache Kafka leaves the cleaner checkpoint empty until the first compaction, so treat that as having no
-        // entries. Any other empty checkpoint may have lost its content, and is reported as malformed below.
+        // Apache Kafka leaves the cleaner checkpoint empty until the first compaction, so treat that as
+        // having no entries. Any other empty checkpoint may have lost its content, and is reported as
+        // malformed below.
         if kind == Checkpoint::Cleaner && fs::metadata(&path).is_ok_and(|file| file.len() == 0) {
             return Ok(HashMap::new());
         }
@@ -174,7 +176,8 @@ impl LogDir {
 
     /// Lists the replicas' directories in no particular order, excluding the metadata log.
     ///
-    /// As in Kafka, a directory with an unrecognized name is an error. Plain files and hidden directories are skipped.
+    /// As in Kafka, a directory with an unrecognized name is an error. Plain files and hidden directories are
+    /// skipped.
     pub fn partition_dirs(&self) -> Result<Vec<(PathBuf, PartitionDir)>, DirError> {
         let mut found = Vec::new();
         for entry in fs::read_dir(&self.path).map_err(StorageError::of("list", &self.path))? {
@@ -217,15 +220,16 @@ impl LogDir {
 
     /// Detects a name collision on a case-insensitive file system (see [`ignores_case`]).
     ///
-    /// There, the path for `partition` may lead to the directory of another topic whose name differs only in letter
-    /// case. If so, returns the name of that other directory.
+    /// There, the path for `partition` may lead to the directory of another topic whose name differs only in
+    /// letter case. If so, returns the name of that other directory.
     pub fn namesake(&self, partition: &TopicPartition) -> Result<Option<String>, StorageError> {
         let dir_name = partition.to_string();
         if !self.path.join(&dir_name).exists() {
             return Ok(None);
         }
 
-        // List the directory, because that is the only way to see the letter case with which a name was created.
+        // List the directory, because that is the only way to see the letter case with which a name was
+        // created.
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.map_err(StorageError::of("list", &self.path))?;
         let dirs = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
@@ -234,9 +238,9 @@ impl LogDir {
         Ok(if alike.contains(&dir_name) { None } else { alike.pop() })
     }
 
-    /// Renames a replica's directory to `<topic>-<partition>.<id>-<mark>`, and returns the new path. `id` must be
-    /// unique. `mark` is `delete` for a deleted replica, `stray` for a stray one, or `future` for one that is being
-    /// moved.
+    /// Renames a replica's directory to `<topic>-<partition>.<id>-<mark>`, and returns the new path. `id`
+    /// must be unique. `mark` is `delete` for a deleted replica, `stray` for a stray one, or `future` for one
+    /// that is being moved.
     ///
     /// The new name is durable after [`LogDir::sync`]. The caller later removes a deleted directory with
     /// [`remove_dir`].
@@ -252,8 +256,9 @@ impl LogDir {
         Ok(to)
     }
 
-    /// Copies a replica's entry from `log-start-offset-checkpoint` to a file in the replica's own directory, `dir`.
-    /// This preserves the log start offset of a stray replica, which is about to be dropped from the shared checkpoint.
+    /// Copies a replica's entry from `log-start-offset-checkpoint` to a file in the replica's own directory,
+    /// `dir`. This preserves the log start offset of a stray replica, which is about to be dropped from the
+    /// shared checkpoint.
     pub fn save_log_start(&self, dir: &Path, partition: &TopicPartition) -> Result<(), DirError> {
         let log_starts = self.read_checkpoint(Checkpoint::LogStart).unwrap_or_default();
         let Some(&offset) = log_starts.get(partition) else { return Ok(()) };
@@ -308,8 +313,8 @@ impl VolumeSpace {
     }
 }
 
-/// Whether a log directory is on a case-insensitive file system, as is usual on macOS. The test looks for the lock file
-/// under an upper-case name, so it only works if the directory has been locked at least once.
+/// Whether a log directory is on a case-insensitive file system, as is usual on macOS. The test looks for the
+/// lock file under an upper-case name, so it only works if the directory has been locked at least once.
 pub fn ignores_case(dir: &Path) -> bool {
     dir.join(LOCK_FILE.to_ascii_uppercase()).exists()
 }

@@ -12,19 +12,20 @@ use std::sync::{PoisonError, RwLock};
 use crate::error::StorageError;
 use crate::platform;
 
-/// The size of the chunks that [`sync_and_verify`] evicts and compares. The kernel evicts only whole folios (groups of
-/// pages), so this is a multiple of the folio size.
+/// The size of the chunks that [`sync_and_verify`] evicts and compares. The kernel evicts only whole folios
+/// (groups of pages), so this is a multiple of the folio size.
 const VERIFY_CHUNK_BYTES: u64 = 4 << 20;
 
 static THROW_AWAY: RwLock<Vec<PathBuf>> = RwLock::new(Vec::new());
 
-/// Marks a temporary directory that does not outlive the process. While this value exists, syncs of files in that
-/// directory are skipped.
+/// Marks a temporary directory that does not outlive the process. While this value exists, syncs of files in
+/// that directory are skipped.
 #[derive(Debug)]
 pub struct ThrowAway(PathBuf);
 
 impl ThrowAway {
-    /// Disables syncs for all paths that start with `root`. Paths are compared literally, without resolving links.
+    /// Disables syncs for all paths that start with `root`. Paths are compared literally, without resolving
+    /// links.
     pub fn at(root: &Path) -> Self {
         THROW_AWAY.write().unwrap_or_else(PoisonError::into_inner).push(root.to_owned());
         Self(root.to_owned())
@@ -55,17 +56,17 @@ pub fn sync_data(file: &File, path: &Path) -> io::Result<()> {
 
 /// Syncs a file written by an earlier process, and makes sure that the disk matches the page cache.
 ///
-/// After a failed sync, Linux marks the unwritten pages as clean but keeps them in the page cache, so later syncs skip
-/// them. To find such pages, this function reads each chunk from the cache, evicts it, and reads it again from the
-/// disk. If the two differ, it writes the cached copy to the file again. Evicting the pages without this comparison
-/// would lose their data.
+/// After a failed sync, Linux marks the unwritten pages as clean but keeps them in the page cache, so later
+/// syncs skip them. To find such pages, this function reads each chunk from the cache, evicts it, and reads
+/// it again from the disk. If the two differ, it writes the cached copy to the file again. Evicting the pages
+/// without this comparison would lose their data.
 pub fn sync_and_verify(path: &Path) -> io::Result<()> {
     if !is_persistent(path) {
         return Ok(());
     }
 
-    // Sync first, because dirty pages cannot be evicted. Retry once after an error, because it may only be the delayed
-    // report of an earlier failed write. The comparison below finds and repairs such a write.
+    // Sync first, because dirty pages cannot be evicted. Retry once after an error, because it may only be
+    // the delayed report of an earlier failed write. The comparison below finds and repairs such a write.
     let file = File::open(path)?;
     file.sync_data().or_else(|_| file.sync_data())?;
 
@@ -115,8 +116,8 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.is_dir()).collect();
     fs::create_dir_all(path)?;
 
-    // The parent of a relative path like `data` is the empty path, which cannot be opened. Joining it to `.` fixes
-    // that.
+    // The parent of a relative path like `data` is the empty path, which cannot be opened. Joining it to `.`
+    // fixes that.
     let mut parents = missing.iter().filter(|dir| is_persistent(dir)).filter_map(|dir| dir.parent());
     parents.try_for_each(|parent| File::open(Path::new(".").join(parent))?.sync_all())
 }

@@ -9,8 +9,8 @@ use rustix::io::Errno;
 
 use crate::names::FileKind;
 
-/// An IO error, with the operation and the path that caused it. The caller takes the log directory offline, unless
-/// [`is_shortage`] returns true for the error.
+/// An IO error, with the operation and the path that caused it. The caller takes the log directory offline,
+/// unless [`is_shortage`] returns true for the error.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {path}: {source}")]
 pub struct StorageError {
@@ -29,14 +29,15 @@ impl StorageError {
         move |source| StorageError { operation, path: path.into(), source }
     }
 
-    /// Converts the error so that [`is_shortage`] returns false for it, which tells the caller not to retry. Use this
-    /// when an operation failed halfway and has already changed the log.
+    /// Converts the error so that [`is_shortage`] returns false for it, which tells the caller not to retry.
+    /// Use this when an operation failed halfway and has already changed the log.
     pub(crate) fn lasting(self) -> StorageError {
         let source = if is_shortage(&self) { io::Error::other(self.source.to_string()) } else { self.source };
         StorageError { source, ..self }
     }
 
-    /// If this error says that a segment's `.log` file does not exist, returns the base offset of that segment.
+    /// If this error says that a segment's `.log` file does not exist, returns the base offset of that
+    /// segment.
     pub fn missing_segment(&self) -> Option<i64> {
         let (kind, base_offset) = FileKind::parse(self.path.file_name()?.to_str()?)?;
         (kind == FileKind::Log && self.source.kind() == io::ErrorKind::NotFound).then_some(base_offset)
@@ -56,8 +57,8 @@ impl StorageError {
 #[error("the file was deleted while it was closed to stay within the open file limit")]
 pub(crate) struct Closed;
 
-/// Whether an operation failed because the process ran out of file descriptors or memory. The disk is fine, the log is
-/// unchanged, and a retry may succeed.
+/// Whether an operation failed because the process ran out of file descriptors or memory. The disk is fine,
+/// the log is unchanged, and a retry may succeed.
 pub fn is_shortage(error: &(dyn Error + 'static)) -> bool {
     let causes = std::iter::successors(Some(error), |error| (*error).source());
     causes.filter_map(|error| error.downcast_ref::<io::Error>()).any(|error| {

@@ -1,14 +1,15 @@
-//! The sparse indexes of a segment: offsets to file positions (`.index`) and timestamps to offsets (`.timeindex`).
+//! The sparse indexes of a segment: offsets to file positions (`.index`) and timestamps to offsets
+//! (`.timeindex`).
 //!
 //!   file:    │ block 0 │ block 1 │ … │ tail, as far as it is written │
 //!   memory:  │ first   │ first   │ … │ tail: all entries             │   and a block for each reader
 //!
-//! A 1 GB segment has 250,000 index entries, so most of them stay on disk. The entries are divided into blocks of a
-//! fixed size. Memory holds the first entry of each full block, a few recently read blocks, and the tail, which is the
-//! entries after the full blocks. New entries are written one block at a time.
+//! A 1 GB segment has 250,000 index entries, so most of them stay on disk. The entries are divided into
+//! blocks of a fixed size. Memory holds the first entry of each full block, a few recently read blocks, and
+//! the tail, which is the entries after the full blocks. New entries are written one block at a time.
 //!
-//! The file only has to be complete when its segment is synced, because recovery rebuilds the indexes of unsynced
-//! segments.
+//! The file only has to be complete when its segment is synced, because recovery rebuilds the indexes of
+//! unsynced segments.
 //!
 //! Invariants:
 //!
@@ -16,8 +17,8 @@
 //! - All full blocks are in the file. After [`Index::write`], the file holds all entries and nothing else.
 //! - The tail is empty only if the whole index is empty.
 //!
-//! The contents of the file are never trusted. If they are invalid, [`Index::load`] returns `None`, or a lookup fails.
-//! Callers also check each entry against the batch that it points to.
+//! The contents of the file are never trusted. If they are invalid, [`Index::load`] returns `None`, or a
+//! lookup fails. Callers also check each entry against the batch that it points to.
 
 use std::fs::{self, File};
 use std::io;
@@ -28,8 +29,8 @@ use crate::names::FilePath;
 
 /// Entries per block. An idle index keeps one block in memory, so 1,000 partitions cost a few megabytes.
 const BLOCK_ENTRIES: usize = 128;
-/// A segment caches lookup state for up to this many readers at different positions. For each of them, one block of the
-/// offset index (1 KiB) stays in memory.
+/// A segment caches lookup state for up to this many readers at different positions. For each of them, one
+/// block of the offset index (1 KiB) stays in memory.
 pub(crate) const MAX_TRACKED_READERS: usize = 128;
 
 /// An entry of fixed size.
@@ -42,13 +43,13 @@ pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
     fn encode(&self, out: &mut Vec<u8>);
     /// Reads an entry from exactly [`Entry::SIZE`] bytes.
     fn decode(bytes: &[u8]) -> Self;
-    /// Whether this entry is valid after the entry `previous`. If `previous` is `None`, whether it is valid as the
-    /// first entry.
+    /// Whether this entry is valid after the entry `previous`. If `previous` is `None`, whether it is valid
+    /// as the first entry.
     fn follows(&self, previous: Option<&Self>) -> bool;
 }
 
-/// An entry of the offset index. `relative` is the last offset of an append minus the base offset of the segment;
-/// `position` is the byte in the `.log` file where this append begins.
+/// An entry of the offset index. `relative` is the last offset of an append minus the base offset of the
+/// segment; `position` is the byte in the `.log` file where this append begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OffsetEntry {
     pub(crate) relative: u32,
@@ -125,8 +126,8 @@ pub(crate) struct Index<E> {
     tail: Vec<E>,
     /// How many entries of `tail` are in the file.
     written: usize,
-    /// Whether the file may have extra bytes after the last entry, which the next write truncates. This happens if
-    /// Kafka preallocated the file, or if entries were removed in memory only.
+    /// Whether the file may have extra bytes after the last entry, which the next write truncates. This
+    /// happens if Kafka preallocated the file, or if entries were removed in memory only.
     slack: bool,
 }
 
@@ -135,8 +136,8 @@ pub(crate) struct Index<E> {
 struct Blocks<E> {
     /// The first entry of each block.
     firsts: Vec<E>,
-    /// A cache of recently used blocks, as (block number, entries). A sequential reader looks up the same block many
-    /// times before it moves on to the next block.
+    /// A cache of recently used blocks, as (block number, entries). A sequential reader looks up the same
+    /// block many times before it moves on to the next block.
     seen: Vec<(usize, Vec<E>)>,
 }
 
@@ -195,8 +196,8 @@ impl<E: Entry> Index<E> {
 
     /// Reads only the last entry of an index file.
     ///
-    /// Returns `Some(None)` if the file is empty. Returns `None` if the file is missing or does not end with a valid
-    /// entry, for example because it still has preallocated space.
+    /// Returns `Some(None)` if the file is empty. Returns `None` if the file is missing or does not end with
+    /// a valid entry, for example because it still has preallocated space.
     pub(crate) fn last_on_disk(path: &Path) -> io::Result<Option<Option<E>>> {
         let file = match File::open(path) {
             Ok(file) => file,
@@ -229,8 +230,8 @@ impl<E: Entry> Index<E> {
         self.tail.last()
     }
 
-    /// Adds an entry, and writes the tail once it fills a block. An entry that does not increase ([`Entry::follows`])
-    /// is ignored.
+    /// Adds an entry, and writes the tail once it fills a block. An entry that does not increase
+    /// ([`Entry::follows`]) is ignored.
     pub(crate) fn push(&mut self, entry: E) -> io::Result<()> {
         if entry.follows(self.last()) {
             self.add(entry);
@@ -238,8 +239,8 @@ impl<E: Entry> Index<E> {
         if self.tail.len() >= BLOCK_ENTRIES { self.write() } else { Ok(()) }
     }
 
-    /// Adds an entry to the tail. Before that, any full blocks that have been written are removed from the tail, and
-    /// only their first entries stay in memory.
+    /// Adds an entry to the tail. Before that, any full blocks that have been written are removed from the
+    /// tail, and only their first entries stay in memory.
     fn add(&mut self, entry: E) {
         while self.written >= BLOCK_ENTRIES {
             let first = self.tail[0];
@@ -248,8 +249,8 @@ impl<E: Entry> Index<E> {
             self.written -= BLOCK_ENTRIES;
         }
 
-        // Allocate room for just one entry at first. The time index of a small segment only ever has one entry, which
-        // is added when the segment is sealed.
+        // Allocate room for just one entry at first. The time index of a small segment only ever has one
+        // entry, which is added when the segment is sealed.
         self.tail.reserve_exact(usize::from(self.tail.is_empty()));
         self.tail.push(entry);
     }
@@ -325,8 +326,8 @@ impl<E: Entry> Index<E> {
             }
         }
 
-        // That block has no matching entry. The result is the first entry of the next block or, after the last block,
-        // an entry in `tail`.
+        // That block has no matching entry. The result is the first entry of the next block or, after the
+        // last block, an entry in `tail`.
         Ok(self.firsts().get(next).or_else(|| self.tail.get(self.tail.partition_point(below))).copied())
     }
 
@@ -339,8 +340,8 @@ impl<E: Entry> Index<E> {
         let entries = self.read_block(number)?;
         let seen = &mut self.blocks_mut().seen;
 
-        // Make room in the cache. If the preceding block is cached, evict it, since its reader has probably just moved
-        // on to this block. Otherwise, evict the oldest block if the cache is full.
+        // Make room in the cache. If the preceding block is cached, evict it, since its reader has probably
+        // just moved on to this block. Otherwise, evict the oldest block if the cache is full.
         let before = seen.iter().position(|(seen, _)| seen + 1 == number);
         if let Some(at) = before.or((seen.len() == E::CACHED_BLOCKS).then_some(0)) {
             seen.remove(at);
@@ -349,8 +350,8 @@ impl<E: Entry> Index<E> {
         Ok(&seen[seen.len() - 1].1)
     }
 
-    /// Reads a full block from the file. Fails unless its entries increase and its first entry equals the copy in
-    /// memory.
+    /// Reads a full block from the file. Fails unless its entries increase and its first entry equals the
+    /// copy in memory.
     fn read_block(&self, number: usize) -> io::Result<Vec<E>> {
         let mut bytes = vec![0; BLOCK_ENTRIES * E::SIZE];
         File::open(self.path())?.read_exact_at(&mut bytes, (number * BLOCK_ENTRIES * E::SIZE) as u64)?;

@@ -1,10 +1,11 @@
-//! The start offset of each leader epoch, and the format of `leader-epoch-checkpoint`. This module does no IO.
+//! The start offset of each leader epoch, and the format of `leader-epoch-checkpoint`. This module does no
+//! IO.
 //!
 //! Invariants: epochs and start offsets both increase from entry to entry, and neither is negative.
 //!
-//! When [`LeaderEpochs::assign`] reports a change, the caller must write the checkpoint file before it appends records
-//! in the new epoch. After entries are truncated, the write may be deferred, because the next startup can repeat the
-//! truncation.
+//! When [`LeaderEpochs::assign`] reports a change, the caller must write the checkpoint file before it
+//! appends records in the new epoch. After entries are truncated, the write may be deferred, because the next
+//! startup can repeat the truncation.
 //!
 //! Source: Kafka's `LeaderEpochFileCache`, `LeaderEpochCheckpointFile`; KIP-101, KIP-279.
 
@@ -90,8 +91,8 @@ impl LeaderEpochs {
         text
     }
 
-    /// Records that `epoch` starts at `start_offset`, and drops conflicting entries. Returns false if nothing changed,
-    /// because the epoch is already the latest one or an argument is negative.
+    /// Records that `epoch` starts at `start_offset`, and drops conflicting entries. Returns false if nothing
+    /// changed, because the epoch is already the latest one or an argument is negative.
     pub fn assign(&mut self, epoch: i32, start_offset: i64) -> bool {
         let known =
             self.latest().is_some_and(|last| last.epoch == epoch && last.start_offset <= start_offset);
@@ -109,20 +110,20 @@ impl LeaderEpochs {
         true
     }
 
-    /// Corrects the entries so that they agree with `run`, a sequence of batches with the same leader epoch that was
-    /// read from the log. Returns whether anything changed.
+    /// Corrects the entries so that they agree with `run`, a sequence of batches with the same leader epoch
+    /// that was read from the log. Returns whether anything changed.
     ///
-    /// A correction also drops all later entries. To restore them, the caller must pass every run up to the log end, in
-    /// order.
+    /// A correction also drops all later entries. To restore them, the caller must pass every run up to the
+    /// log end, in order.
     pub(crate) fn agree_with(&mut self, run: &EpochRun) -> bool {
-        // If a higher epoch is recorded as starting within this run, that entry is stale. Drop it and all later
-        // entries.
+        // If a higher epoch is recorded as starting within this run, that entry is stale. Drop it and all
+        // later entries.
         let later = self.entries.iter().find(|entry| entry.epoch > run.epoch).map(|entry| entry.start_offset);
         let was_stale =
             later.is_some_and(|start| run.offsets.contains(&start) && self.truncate_from_end(start));
 
-        // Add an entry for the run's epoch if the existing entries give its first offset a lower epoch, or no epoch at
-        // all.
+        // Add an entry for the run's epoch if the existing entries give its first offset a lower epoch, or no
+        // epoch at all.
         let known = self.epoch_for_offset(run.offsets.start).or(self.earliest().map(|entry| entry.epoch));
         let was_missing = known < Some(run.epoch) && self.assign(run.epoch, run.offsets.start);
 
@@ -158,8 +159,8 @@ impl LeaderEpochs {
         self.entries.len() != before
     }
 
-    /// Forgets the epochs that end at or before `start_offset`, and moves the start of the epoch that contains
-    /// `start_offset` up to that offset. Returns true if anything changed.
+    /// Forgets the epochs that end at or before `start_offset`, and moves the start of the epoch that
+    /// contains `start_offset` up to that offset. Returns true if anything changed.
     pub fn truncate_from_start(&mut self, start_offset: i64) -> bool {
         let above = self.entries.partition_point(|entry| entry.start_offset <= start_offset);
         let Some(first) = above.checked_sub(1) else {

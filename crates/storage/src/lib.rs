@@ -1,13 +1,13 @@
 //! Replica logs in Apache Kafka's file formats.
 //!
 //! Each replica of a partition has one [`Log`]. A log consists of segments (`.log`, `.index`, `.timeindex`,
-//! `.txnindex`), producer snapshots and the leader epoch checkpoint. [`dirs`] handles the files that exist once per log
-//! directory: the lock, `meta.properties`, offset checkpoints and the clean shutdown marker. [`compaction`] cleans
-//! compacted logs.
+//! `.txnindex`), producer snapshots and the leader epoch checkpoint. [`dirs`] handles the files that exist
+//! once per log directory: the lock, `meta.properties`, offset checkpoints and the clean shutdown marker.
+//! [`compaction`] cleans compacted logs.
 //!
-//! Invariants: this crate does blocking file IO and nothing else. It has no clock and no random source, so times and
-//! ids are passed in as arguments. Its internal locks are only held briefly. Callers need one lock around each `Log`,
-//! and no other.
+//! Invariants: this crate does blocking file IO and nothing else. It has no clock and no random source, so
+//! times and ids are passed in as arguments. Its internal locks are only held briefly. Callers need one lock
+//! around each `Log`, and no other.
 
 mod advances;
 mod cold;

@@ -1,4 +1,5 @@
-//! The log of one partition replica: a sequence of segments, of which only the last (active) one is appended to.
+//! The log of one partition replica: a sequence of segments, of which only the last (active) one is appended
+//! to.
 //!
 //! ```text
 //!   log start                 high watermark        log end
@@ -8,16 +9,17 @@
 //!
 //! A produced batch takes this path from the append to a consumer:
 //!
-//! 1. The broker validates the batch and passes it to [`Log::append_as_leader`], which writes the next offsets
-//!    and the leader epoch into its header.
-//! 2. The producer state's `prepare` checks the producer's epoch and sequence number. If the batch is a retry,
-//!    the append ends here and returns the original offsets.
-//! 3. `assign_leader_epoch` records the start of a new leader epoch, before any record of that epoch is written.
+//! 1. The broker validates the batch and passes it to [`Log::append_as_leader`], which writes the next
+//!    offsets and the leader epoch into its header.
+//! 2. The producer state's `prepare` checks the producer's epoch and sequence number. If the batch is a
+//!    retry, the append ends here and returns the original offsets.
+//! 3. `assign_leader_epoch` records the start of a new leader epoch, before any record of that epoch is
+//!    written.
 //! 4. `write` rolls a new segment if `must_roll` requires one. It then calls `Segment::append`, which writes
 //!    and indexes the batch, and advances the log end offset. Only after that does `commit_producers` update
 //!    the producer state.
-//! 5. Followers fetch the batch with [`Log::read`], bounded by the log end offset. They store it unchanged with
-//!    [`Log::append_as_follower`].
+//! 5. Followers fetch the batch with [`Log::read`], bounded by the log end offset. They store it unchanged
+//!    with [`Log::append_as_follower`].
 //! 6. Once the in-sync replicas have the batch, the broker calls [`Log::set_high_watermark`].
 //! 7. A consumer's [`Log::read`] is bounded by the high watermark or the last stable offset. `segment_index`
 //!    selects the segment, and `Segment::find` locates the batch in it. The result is a [`LogSlice`]: a range
@@ -32,7 +34,8 @@
 //! - log start offset <= high watermark <= log end offset.
 //! - A read returns only batches that were appended or recovered since the log was opened, or whose headers
 //!   `Segment::plausible_end` has checked. The CRCs of such older batches are left to the reader to verify.
-//! - After a failed write, the file is truncated to its last valid batch, at the latest before the next append.
+//! - After a failed write, the file is truncated to its last valid batch, at the latest before the next
+//!   append.
 //! - If a flush fails to sync, the log rejects appends until it is reopened, because the kernel may have
 //!   discarded data that never reached the disk.
 
@@ -95,7 +98,8 @@ pub struct Log {
     recovery_point: i64,
     /// A flush has been started for everything below this offset.
     flushing_to: i64,
-    /// The log end offset at the time the indexes of the active segment were last synced. -1 if they may be unsynced.
+    /// The log end offset at the time the indexes of the active segment were last synced. -1 if they may be
+    /// unsynced.
     indexes_synced_at: i64,
     epochs: epochs::Epochs,
     producers: producers::Producers,
@@ -103,10 +107,11 @@ pub struct Log {
     poisoned: Option<Box<str>>,
     /// Counts the changes to the log's directory, such as created or replaced files.
     dir_changes: u64,
-    /// The value of `dir_changes` when the directory was last synced. If it is lower than `dir_changes`, the next flush
-    /// syncs the directory.
+    /// The value of `dir_changes` when the directory was last synced. If it is lower than `dir_changes`, the
+    /// next flush syncs the directory.
     dir_synced: u64,
-    /// Whether the log's directory may be newly created. If so, the next flush also syncs the parent directory.
+    /// Whether the log's directory may be newly created. If so, the next flush also syncs the parent
+    /// directory.
     unsynced_parent: bool,
     /// Whether the log has lost records and has not recovered from that loss yet. See [`missing`].
     lacks_records: bool,
@@ -115,25 +120,29 @@ pub struct Log {
     listed_to: i64,
     /// Whether a valid manifest existed when the log was opened.
     had_manifest: bool,
-    /// Whether the last retention check stopped at a segment with a timestamp in the future. Used to warn only once.
+    /// Whether the last retention check stopped at a segment with a timestamp in the future. Used to warn
+    /// only once.
     is_retention_blocked: bool,
-    /// Incremented by each truncation. Flushes, cleanings and searches run without the log's lock, and compare this
-    /// value afterwards to detect that the log was truncated in the meantime.
+    /// Incremented by each truncation. Flushes, cleanings and searches run without the log's lock, and
+    /// compare this value afterwards to detect that the log was truncated in the meantime.
     generation: u64,
     /// The log is compacted below this offset.
     clean_offset: i64,
-    /// The base offset of the segment with the first batch that the last cleaning has skipped. `i64::MAX` if there is none.
+    /// The base offset of the segment with the first batch that the last cleaning has skipped. `i64::MAX` if
+    /// there is none.
     skipped_from: i64,
     /// Time of the last append, or of the opening of the log.
     appended_ms: i64,
-    /// The base offset of the cleaned segment that compaction is currently swapping into the log. -1 if there is none.
+    /// The base offset of the cleaned segment that compaction is currently swapping into the log. -1 if there
+    /// is none.
     swapping: i64,
     /// Whether a read has opened a sealed segment since the last [`Log::release_idle`].
     opened_sealed: AtomicBool,
-    /// The log end offset at the last call of [`Log::release_idle`]. If it is the same at the next call, the log is
-    /// idle.
+    /// The log end offset at the last call of [`Log::release_idle`]. If it is the same at the next call, the
+    /// log is idle.
     idle_end: i64,
-    /// How much the log's data has aged because a test has advanced the clock. `None` if that has not happened.
+    /// How much the log's data has aged because a test has advanced the clock. `None` if that has not
+    /// happened.
     ages: Option<Box<LogAges>>,
 }
 
@@ -180,8 +189,8 @@ impl Log {
         self.high_watermark
     }
 
-    /// Sets the high watermark, clamped to the bounds of the log, and returns the new value. The broker computes the
-    /// high watermark. The log needs it for retention and for the last stable offset.
+    /// Sets the high watermark, clamped to the bounds of the log, and returns the new value. The broker
+    /// computes the high watermark. The log needs it for retention and for the last stable offset.
     pub fn set_high_watermark(&mut self, offset: i64) -> i64 {
         self.high_watermark = offset.clamp(self.log_start_offset, self.log_end_offset);
         self.producers.states.on_high_watermark(self.high_watermark);
@@ -214,8 +223,8 @@ impl Log {
         self.segments.get(at + 1).map_or(i64::MAX, Segment::base_offset)
     }
 
-    /// The exclusive end of the offset range of the segment at index `at`. This is the base offset of the next segment,
-    /// or the log end offset for the active segment.
+    /// The exclusive end of the offset range of the segment at index `at`. This is the base offset of the
+    /// next segment, or the log end offset for the active segment.
     fn segment_end_offset(&self, at: usize) -> i64 {
         self.segments.get(at + 1).map_or(self.log_end_offset, Segment::base_offset)
     }

@@ -97,8 +97,9 @@ fn parse_topic_partition(name: &str) -> Option<TopicPartition> {
     Some(TopicPartition::new(topic, partition.parse().ok()?))
 }
 
-/// The name of a replica's directory with the suffix `mark`: `delete` for a deleted replica, `stray` for a stray one,
-/// or `future` for one that is being moved. As in Kafka, the topic name is shortened if the result would be too long.
+/// The name of a replica's directory with the suffix `mark`: `delete` for a deleted replica, `stray` for a
+/// stray one, or `future` for one that is being moved. As in Kafka, the topic name is shortened if the result
+/// would be too long.
 pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> String {
     let tail = format!("-{}.{}-{mark}", partition.partition, id.simple());
     let mut end = partition.topic.len().min(MAX_NAME.saturating_sub(tail.len()));
@@ -110,12 +111,12 @@ pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> Stri
 
 /// The name of a log's manifest, a file that Apache Kafka does not have.
 ///
-/// Apache Kafka and earlier minikafka releases would not update the manifest when they change the log. The name
-/// therefore ends in `.deleted`, which makes them remove the file when they open the log.
+/// Apache Kafka and earlier minikafka releases would not update the manifest when they change the log. The
+/// name therefore ends in `.deleted`, which makes them remove the file when they open the log.
 pub const MANIFEST_FILE: &str = "minikafka-manifest.may-be.deleted";
 
-/// Parses a file name of the form `<offset>.missing`, and returns the offset. Older releases (data formats 2 and 3)
-/// created such a file to record that the records from this offset on were lost.
+/// Parses a file name of the form `<offset>.missing`, and returns the offset. Older releases (data formats 2
+/// and 3) created such a file to record that the records from this offset on were lost.
 pub(crate) fn missing_offset(name: &OsStr) -> Option<i64> {
     name.to_str()?.strip_suffix(".missing")?.parse().ok()
 }

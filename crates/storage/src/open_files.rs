@@ -1,14 +1,14 @@
 //! A process-wide, bounded cache of open `.log` files.
 //!
-//! A [`CachedFile`] represents one file, whether or not it is currently open. When the limit is exceeded, files that
-//! have not been used recently are closed (the clock algorithm), and are reopened on their next use. So no number of
-//! partitions, segments or slow readers can exhaust the file descriptors.
+//! A [`CachedFile`] represents one file, whether or not it is currently open. When the limit is exceeded,
+//! files that have not been used recently are closed (the clock algorithm), and are reopened on their next
+//! use. So no number of partitions, segments or slow readers can exhaust the file descriptors.
 //!
-//! Invariants: a file is never closed while it is in use. Reopening always yields the same file, and never a new one
-//! that has taken its name.
+//! Invariants: a file is never closed while it is in use. Reopening always yields the same file, and never a
+//! new one that has taken its name.
 //!
-//! A file may be closed before it is synced. Linux still reports a failed write to the next sync, as long as the inode
-//! is in memory.
+//! A file may be closed before it is synced. Linux still reports a failed write to the next sync, as long as
+//! the inode is in memory.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -36,8 +36,8 @@ pub fn limit_open_files(limit: usize) {
 pub(crate) struct OpenFiles {
     limit: AtomicUsize,
     count: AtomicUsize,
-    /// The queue of the clock algorithm: all open files, in the order in which they are considered for closing. It may
-    /// also hold dead references to files that have been dropped.
+    /// The queue of the clock algorithm: all open files, in the order in which they are considered for
+    /// closing. It may also hold dead references to files that have been dropped.
     clock: Mutex<VecDeque<Weak<CachedFile>>>,
 }
 
@@ -68,8 +68,8 @@ impl OpenFiles {
     fn add(&self, added: &Arc<CachedFile>) {
         let count = self.count.fetch_add(1, Ordering::Relaxed) + 1;
 
-        // Go through the queue at most twice. The first pass clears the `is_used` flag of each file, so the second pass
-        // can close it.
+        // Go through the queue at most twice. The first pass clears the `is_used` flag of each file, so the
+        // second pass can close it.
         let rounds = 2 * self.clock.lock().len();
         for _ in 0..rounds {
             if self.count.load(Ordering::Relaxed) <= self.limit.load(Ordering::Relaxed) {
@@ -92,8 +92,8 @@ impl OpenFiles {
     }
 }
 
-/// Identifies a file by its inode number and, if available, its creation time. The inode number alone is not enough,
-/// because a new file often reuses the inode of a deleted one.
+/// Identifies a file by its inode number and, if available, its creation time. The inode number alone is not
+/// enough, because a new file often reuses the inode of a deleted one.
 type Identity = (u64, Option<SystemTime>);
 
 fn open(path: &Path, create: bool) -> io::Result<(File, Identity)> {
@@ -114,8 +114,8 @@ pub(crate) struct CachedFile {
 }
 
 impl CachedFile {
-    /// Calls `f` with the open file, reopening it if necessary. If reopening fails, [`is_shortage`] is true for the
-    /// error.
+    /// Calls `f` with the open file, reopening it if necessary. If reopening fails, [`is_shortage`] is true
+    /// for the error.
     pub(crate) fn with<T>(self: &Arc<Self>, f: impl FnOnce(&File) -> io::Result<T>) -> io::Result<T> {
         self.is_used.store(true, Ordering::Relaxed);
         let mut open = self.file.read_recursive();
@@ -133,14 +133,14 @@ impl CachedFile {
         let same = |path: &Path| match open(path, false) {
             Ok((file, identity)) if identity == self.identity => Ok(file),
             Err(error) if is_shortage(&error) => Err(error),
-            // The file is gone, was replaced or cannot be opened. Return `Closed`, which does not count as a disk
-            // failure, because the segment may simply have been deleted. If the file should still exist, the log
-            // reports the real error.
+            // The file is gone, was replaced or cannot be opened. Return `Closed`, which does not count as a
+            // disk failure, because the segment may simply have been deleted. If the file should still exist,
+            // the log reports the real error.
             _ => Err(io::Error::other(Closed)),
         };
 
-        // Try the original name, and then the name with `.deleted`, since the segment may have been renamed for
-        // deletion.
+        // Try the original name, and then the name with `.deleted`, since the segment may have been renamed
+        // for deletion.
         let path = self.path.to_path_buf();
         let file = same(&path).or_else(|error| same(&path.with_added_extension("deleted")).or(Err(error)))?;
 

@@ -1,7 +1,7 @@
 //! What differs between operating systems: locks, syncs of many files, and the page cache.
 //!
-//! There is a Linux backend and a portable backend, with the same interface. The Cargo feature `portable` selects the
-//! portable backend on Linux, so that it can be tested there.
+//! There is a Linux backend and a portable backend, with the same interface. The Cargo feature `portable`
+//! selects the portable backend on Linux, so that it can be tested there.
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;
@@ -27,8 +27,8 @@ fn open_lock_file(path: &Path) -> Result<File, StorageError> {
     file.map_err(StorageError::of("open", path))
 }
 
-/// Takes an exclusive `flock` lock, which is held until `file` is closed. It excludes other processes as well as other
-/// threads of this process. Returns false if the lock is already held.
+/// Takes an exclusive `flock` lock, which is held until `file` is closed. It excludes other processes as well
+/// as other threads of this process. Returns false if the lock is already held.
 fn try_lock(file: &File, path: &Path) -> Result<bool, StorageError> {
     match flock(file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(true),
@@ -37,11 +37,11 @@ fn try_lock(file: &File, path: &Path) -> Result<bool, StorageError> {
     }
 }
 
-/// Takes a POSIX record lock, as Java's `FileChannel.tryLock` does, so that Apache Kafka and minikafka cannot use the
-/// same directory at once. Returns false if the lock is already held.
+/// Takes a POSIX record lock, as Java's `FileChannel.tryLock` does, so that Apache Kafka and minikafka cannot
+/// use the same directory at once. Returns false if the lock is already held.
 ///
-/// A process loses a record lock as soon as it closes any descriptor of the file. So minikafka processes rely on
-/// [`try_lock`] to exclude each other.
+/// A process loses a record lock as soon as it closes any descriptor of the file. So minikafka processes rely
+/// on [`try_lock`] to exclude each other.
 fn try_lock_as_java(file: &File, path: &Path) -> Result<bool, StorageError> {
     match fcntl_lock(file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(true),

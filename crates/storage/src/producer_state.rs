@@ -1,4 +1,5 @@
-//! The producer state of a partition: each producer's last batches, for idempotence, and the open transactions.
+//! The producer state of a partition: each producer's last batches, for idempotence, and the open
+//! transactions.
 //!
 //! A leader appends in four steps:
 //! 1. The log assigns offsets.
@@ -6,14 +7,15 @@
 //! 3. The log writes the bytes.
 //! 4. [`ProducerStates::commit`] applies the change.
 //!
-//! Followers and recovery call [`ProducerStates::replay`] for each batch, which accepts whatever a leader has accepted.
+//! Followers and recovery call [`ProducerStates::replay`] for each batch, which accepts whatever a leader has
+//! accepted.
 //!
 //! Invariants:
 //!
 //! - The last 5 batches of each producer's current epoch are retained.
 //! - A transaction is in `Transactions::ongoing` if and only if its producer's entry lists it as open.
-//! - A transaction is unstable while it is open, and until its marker is below the high watermark. The first unstable
-//!   offset is the lowest first offset of all unstable transactions.
+//! - A transaction is unstable while it is open, and until its marker is below the high watermark. The first
+//!   unstable offset is the lowest first offset of all unstable transactions.
 //!
 //! This module does no IO. A snapshot is just a byte buffer here, and the log reads and writes the files.
 //!
@@ -39,8 +41,8 @@ pub use self::snapshot::SnapshotError;
 /// How many of the producers that look expired survive the replay of a log.
 const MAX_EXPIRED_IN_REPLAY: usize = 1_000;
 
-/// How many of a producer's last batches are retained to detect duplicates. An idempotent producer may have at most
-/// this many batches in flight.
+/// How many of a producer's last batches are retained to detect duplicates. An idempotent producer may have
+/// at most this many batches in flight.
 pub const BATCHES_TO_RETAIN: usize = 5;
 
 /// Where an append comes from.
@@ -63,8 +65,8 @@ pub struct BatchMetadata {
     pub last_offset: i64,
     /// The batch's last offset minus its first offset.
     pub offset_delta: i32,
-    /// The max timestamp in the batch's header (ms). A batch loaded from a snapshot may have the producer's last append
-    /// time here instead.
+    /// The max timestamp in the batch's header (ms). A batch loaded from a snapshot may have the producer's
+    /// last append time here instead.
     pub timestamp: i64,
 }
 
@@ -150,8 +152,8 @@ impl ProducerEntry {
         self.last_timestamp = next.last_timestamp;
     }
 
-    /// Returns the retained batch that has the same producer epoch and sequence numbers as `header`. If there is one,
-    /// `header` belongs to a retry of that batch.
+    /// Returns the retained batch that has the same producer epoch and sequence numbers as `header`. If there
+    /// is one, `header` belongs to a retry of that batch.
     fn duplicate_of(&self, header: &BatchHeader) -> Option<BatchMetadata> {
         if header.producer_epoch != self.producer_epoch {
             return None;
@@ -193,15 +195,15 @@ pub enum ProducerError {
         offset: i64,
         /// The batch's first sequence number.
         sequence: i32,
-        /// The sequence number that `sequence` was checked against, usually the last one of the producer's previous
-        /// batch.
+        /// The sequence number that `sequence` was checked against, usually the last one of the producer's
+        /// previous batch.
         expected_after: i32,
         /// Describes `expected_after`, for the error message.
         meaning: &'static str,
     },
-    /// The marker is a late retry from the producer's previous transaction (INVALID_PRODUCER_EPOCH, KIP-1228). This is
-    /// detected from its producer epoch, which equals that of the open transaction. A marker for the open transaction
-    /// would have a higher epoch.
+    /// The marker is a late retry from the producer's previous transaction (INVALID_PRODUCER_EPOCH,
+    /// KIP-1228). This is detected from its producer epoch, which equals that of the open transaction. A
+    /// marker for the open transaction would have a higher epoch.
     #[error(
         "The marker of producer {producer_id} at offset {offset} is late: its epoch {epoch} has an open transaction"
     )]
@@ -213,8 +215,8 @@ pub enum ProducerError {
         /// The epoch of the marker and of the open transaction.
         epoch: i16,
     },
-    /// A non-transactional batch arrived during an open transaction, or a transactional batch does not belong to a
-    /// verified transaction (INVALID_TXN_STATE).
+    /// A non-transactional batch arrived during an open transaction, or a transactional batch does not belong
+    /// to a verified transaction (INVALID_TXN_STATE).
     #[error("{reason} (producer {producer_id} at offset {offset})")]
     TxnState {
         /// The producer.
@@ -263,14 +265,15 @@ impl ProducerError {
     }
 }
 
-/// A token for one verification, in which the broker asks the transaction coordinator whether this partition is part of
-/// the producer's transaction (KIP-890). The first append of a transaction is only accepted with the guard that the
-/// partition most recently issued for that producer.
+/// A token for one verification, in which the broker asks the transaction coordinator whether this partition
+/// is part of the producer's transaction (KIP-890). The first append of a transaction is only accepted with
+/// the guard that the partition most recently issued for that producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VerificationGuard(u64);
 
 impl VerificationGuard {
-    /// The guard for an append that needs no verification, because its transaction is already open in this partition.
+    /// The guard for an append that needs no verification, because its transaction is already open in this
+    /// partition.
     pub const NONE: VerificationGuard = VerificationGuard(0);
 }
 
@@ -288,8 +291,8 @@ struct Verification {
 pub struct ProducerArgs {
     /// Where the batches come from.
     pub origin: AppendOrigin,
-    /// The guard that [`ProducerStates::start_verification`] returned for this request. `None` skips the check, for
-    /// example if `transaction.partition.verification.enable` is false.
+    /// The guard that [`ProducerStates::start_verification`] returned for this request. `None` skips the
+    /// check, for example if `transaction.partition.verification.enable` is false.
     pub guard: Option<VerificationGuard>,
 }
 
@@ -305,15 +308,16 @@ impl From<AppendOrigin> for ProducerArgs {
 pub enum Prepared {
     /// The batches are accepted. The caller commits the update after it has written them.
     Update(ProducerUpdate),
-    /// The batch is a duplicate. The caller writes nothing, and responds with the offset and timestamp of the original.
+    /// The batch is a duplicate. The caller writes nothing, and responds with the offset and timestamp of the
+    /// original.
     Duplicate(BatchMetadata),
 }
 
 /// The producers of one partition.
 #[derive(Debug)]
 pub struct ProducerStates {
-    /// The producers by id. This is a tree because a hash table that grows would rehash all its entries at once,
-    /// possibly a million of them, while the log is locked.
+    /// The producers by id. This is a tree because a hash table that grows would rehash all its entries at
+    /// once, possibly a million of them, while the log is locked.
     entries: BTreeMap<i64, Box<ProducerEntry>>,
     /// `None` until the first transaction.
     transactions: Option<Box<Transactions>>,
@@ -333,7 +337,8 @@ struct Transactions {
     last_guard: u64,
     /// Open transactions: first offset → producer id.
     ongoing: BTreeMap<i64, i64>,
-    /// Completed transactions whose marker is not yet below the high watermark: first offset → offset of the marker.
+    /// Completed transactions whose marker is not yet below the high watermark: first offset → offset of the
+    /// marker.
     unreplicated: BTreeMap<i64, i64>,
 }
 
@@ -354,8 +359,8 @@ impl ProducerStates {
 
     /// Validates a leader's batches, which have their offsets but are not written yet.
     ///
-    /// If a client's batch is a duplicate, that is reported immediately, without checking its sequence number. Nothing
-    /// is allocated unless a batch has a producer id.
+    /// If a client's batch is a duplicate, that is reported immediately, without checking its sequence
+    /// number. Nothing is allocated unless a batch has a producer id.
     pub fn prepare(&self, records: &[u8], args: ProducerArgs) -> Result<Prepared, ProducerError> {
         let mut update = ProducerUpdate::default();
         for batch in batch::batches(records) {
@@ -378,13 +383,13 @@ impl ProducerStates {
         Ok(Prepared::Update(update))
     }
 
-    /// Applies `update` after its batches have been written. `now_ms` is the time of the write, and `next_offset` is
-    /// the new log end offset. Returns the transactions that the batches aborted, which the caller adds to the
-    /// transaction index.
+    /// Applies `update` after its batches have been written. `now_ms` is the time of the write, and
+    /// `next_offset` is the new log end offset. Returns the transactions that the batches aborted, which the
+    /// caller adds to the transaction index.
     pub fn commit(&mut self, update: ProducerUpdate, next_offset: i64, now_ms: i64) -> Vec<AbortedTxn> {
         for append in &update.appends {
-            // Remove the producer's pending verification. It is not needed once the transaction is open, and must not
-            // be reused after a marker has ended the transaction.
+            // Remove the producer's pending verification. It is not needed once the transaction is open, and
+            // must not be reused after a marker has ended the transaction.
             if append.transactional {
                 self.transactions.get_or_insert_default().verifications.remove(&append.producer_id);
             }
@@ -400,7 +405,8 @@ impl ProducerStates {
             }
         }
 
-        // A completed transaction holds back the last stable offset until its marker is below the high watermark.
+        // A completed transaction holds back the last stable offset until its marker is below the high
+        // watermark.
         let mut aborted = Vec::new();
         for txn in update.completed {
             if txn.aborted {
@@ -420,17 +426,18 @@ impl ProducerStates {
         aborted
     }
 
-    /// Batches from this offset on were appended just now, whatever their timestamps say. Their producers may still retry.
+    /// Batches from this offset on were appended just now, whatever their timestamps say. Their producers may
+    /// still retry.
     pub fn set_leader_high_watermark(&mut self, offset: i64) {
         self.leader_high_watermark = offset;
     }
 
-    /// Applies a batch that is already in the log, on a follower or during recovery. If it is an abort marker,
-    /// returns the aborted transaction. The time of its append is not stored, so for a committed batch its own timestamp
-    /// is used, as in Kafka.
+    /// Applies a batch that is already in the log, on a follower or during recovery. If it is an abort
+    /// marker, returns the aborted transaction. The time of its append is not stored, so for a committed
+    /// batch its own timestamp is used, as in Kafka.
     ///
-    /// Fails only if the batch or its transaction marker cannot be read. Batches of message formats 0 and 1 have no
-    /// producer id, so they change no producer's state.
+    /// Fails only if the batch or its transaction marker cannot be read. Batches of message formats 0 and 1
+    /// have no producer id, so they change no producer's state.
     pub fn replay(&mut self, batch: &RawBatch<'_>, now_ms: i64) -> Result<Option<AbortedTxn>, ProducerError> {
         let header = batch.header()?;
         if self.entries.len() >= self.replay_limit.max(2 * MAX_EXPIRED_IN_REPLAY) {
@@ -448,8 +455,8 @@ impl ProducerStates {
         Ok(self.commit(update, header.next_offset(), appended_ms).pop())
     }
 
-    /// Keeps the replay of a long log from collecting every producer that it ever had. The last writers stay until the next
-    /// regular expiration: they may only be sending old timestamps, and may be about to retry.
+    /// Keeps the replay of a long log from collecting every producer that it ever had. The last writers stay
+    /// until the next regular expiration: they may only be sending old timestamps, and may be about to retry.
     fn forget_oldest_expired(&mut self, now_ms: i64) {
         let last_offset = |entry: &ProducerEntry| entry.batches().last().map(|batch| batch.last_offset);
         let expired = self.entries.iter().filter(|(_, entry)| self.has_expired(entry, now_ms));
@@ -460,8 +467,8 @@ impl ProducerStates {
         self.replay_limit = 2 * self.entries.len();
     }
 
-    /// Validates a batch, and records its effect on its producer in `update`. `origin` is `None` if the batch is being
-    /// replayed from the log.
+    /// Validates a batch, and records its effect on its producer in `update`. `origin` is `None` if the batch
+    /// is being replayed from the log.
     fn collect(
         &self,
         update: &mut ProducerUpdate,
@@ -482,8 +489,8 @@ impl ProducerStates {
         Ok(())
     }
 
-    /// Checks that a transactional batch either continues an open transaction in this partition, or carries the guard
-    /// of the current verification.
+    /// Checks that a transactional batch either continues an open transaction in this partition, or carries
+    /// the guard of the current verification.
     fn check_verified(
         &self,
         header: &BatchHeader,
@@ -505,8 +512,9 @@ impl ProducerStates {
             return Ok(());
         }
 
-        // The append is rejected, because its transaction was not verified. If its producer epoch is also stale, report
-        // the epoch error instead. A producer can recover from INVALID_PRODUCER_EPOCH, but not from INVALID_TXN_STATE.
+        // The append is rejected, because its transaction was not verified. If its producer epoch is also
+        // stale, report the epoch error instead. A producer can recover from INVALID_PRODUCER_EPOCH, but not
+        // from INVALID_TXN_STATE.
         match entry {
             Some(entry) if epoch < entry.producer_epoch => {
                 Err(ProducerError::Epoch { producer_id, offset, epoch, current: entry.producer_epoch })
@@ -524,8 +532,8 @@ impl ProducerStates {
         entry.is_some_and(|e| e.current_txn_first_offset.is_some() && e.producer_epoch == producer_epoch)
     }
 
-    /// Starts verifying a transaction before its first append. Returns [`VerificationGuard::NONE`] if the transaction
-    /// is already open in this partition.
+    /// Starts verifying a transaction before its first append. Returns [`VerificationGuard::NONE`] if the
+    /// transaction is already open in this partition.
     ///
     /// `supports_epoch_bump` means that the producer increases its epoch with each transaction
     /// (KIP-890 part 2, Produce 12).
@@ -554,8 +562,9 @@ impl ProducerStates {
             }
         });
 
-        // Track the lowest sequence number that was seen in the latest epoch. The transaction's first append must have
-        // that sequence number, so a later batch cannot overtake an earlier one that is still being verified.
+        // Track the lowest sequence number that was seen in the latest epoch. The transaction's first append
+        // must have that sequence number, so a later batch cannot overtake an earlier one that is still being
+        // verified.
         if epoch > entry.epoch {
             entry.epoch = epoch;
             entry.lowest_sequence = sequence;
@@ -591,14 +600,14 @@ impl ProducerStates {
         self.map_end_offset
     }
 
-    /// Records that the log ends at `offset`. The log calls this after it appends batches without a producer id,
-    /// because those batches are not passed to the producer state.
+    /// Records that the log ends at `offset`. The log calls this after it appends batches without a producer
+    /// id, because those batches are not passed to the producer state.
     pub fn set_map_end_offset(&mut self, offset: i64) {
         self.map_end_offset = offset;
     }
 
-    /// The first offset of the earliest unstable transaction. A transaction is unstable while it is open, and until its
-    /// marker is below the high watermark.
+    /// The first offset of the earliest unstable transaction. A transaction is unstable while it is open, and
+    /// until its marker is below the high watermark.
     pub fn first_unstable_offset(&self) -> Option<i64> {
         let transactions = self.transactions.as_ref()?;
         let ongoing = transactions.ongoing.first_key_value().map(|(first, _)| *first);
@@ -611,7 +620,8 @@ impl ProducerStates {
         self.transactions.as_ref()?.ongoing.first_key_value().map(|(first, _)| *first)
     }
 
-    /// Last timestamp (ms) of the producer with the oldest open transaction. Used to find hanging transactions.
+    /// Last timestamp (ms) of the producer with the oldest open transaction. Used to find hanging
+    /// transactions.
     pub fn oldest_txn_timestamp(&self) -> Option<i64> {
         let (_, producer_id) = self.transactions.as_ref()?.ongoing.first_key_value()?;
         self.entries.get(producer_id).map(|entry| entry.last_timestamp)
@@ -626,16 +636,16 @@ impl ProducerStates {
         }
     }
 
-    /// Updates the state for a new log start offset. `latest_snapshot` is the offset of the newest remaining snapshot
-    /// file.
+    /// Updates the state for a new log start offset. `latest_snapshot` is the offset of the newest remaining
+    /// snapshot file.
     pub fn on_log_start_offset(&mut self, log_start_offset: i64, latest_snapshot: Option<i64>) {
         self.on_high_watermark(log_start_offset);
         self.map_end_offset = self.map_end_offset.max(log_start_offset);
         self.snapshot_offset = latest_snapshot.unwrap_or(log_start_offset);
     }
 
-    /// Removes the producers that have been idle for the expiration time and have no open transaction. Also removes the
-    /// verifications that were started at least that long ago.
+    /// Removes the producers that have been idle for the expiration time and have no open transaction. Also
+    /// removes the verifications that were started at least that long ago.
     pub fn remove_expired(&mut self, now_ms: i64) {
         let expiration_ms = self.expiration_ms;
         self.entries.retain(|_, entry| !is_expired(entry, now_ms, expiration_ms));

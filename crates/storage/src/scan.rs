@@ -26,11 +26,12 @@ const BATCH_CHUNK: usize = 256 * 1024;
 /// A larger buffer is freed after the batch that needed it.
 const OVERSIZED_BYTES: usize = 4 * 1024 * 1024;
 
-/// A disk writes sectors of at least this size, in any order. A power loss can therefore tear even a single page.
+/// A disk writes sectors of at least this size, in any order. A power loss can therefore tear even a single
+/// page.
 pub(crate) const SECTOR_BYTES: u64 = 512;
 
-/// The [`Step::Bad`] reason for a complete but invalid message of format 0 or 1. The bytes may also be a format 2 batch
-/// whose magic byte is corrupted.
+/// The [`Step::Bad`] reason for a complete but invalid message of format 0 or 1. The bytes may also be a
+/// format 2 batch whose magic byte is corrupted.
 pub(crate) const OLD_FORMAT: &str = "damaged message of format 0 or 1";
 
 /// The [`Step::Bad`] reason for a batch that extends beyond the end of the file.
@@ -39,11 +40,12 @@ pub(crate) const CUT_OFF: &str = "truncated within a batch";
 /// How much of each batch is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// Only the header. For a compressed wrapper message of format 0 or 1 ([`BatchHeader::is_wrapper`]), the header
-    /// does not give the real base offset.
+    /// Only the header. For a compressed wrapper message of format 0 or 1 ([`BatchHeader::is_wrapper`]), the
+    /// header does not give the real base offset.
     Header,
-    /// All bytes. The CRC is verified, and the header has the real base offset even for a wrapper message. If a batch
-    /// is intact but this version cannot read it, the step fails with an error (see [`is_unknown_format`]).
+    /// All bytes. The CRC is verified, and the header has the real base offset even for a wrapper message. If
+    /// a batch is intact but this version cannot read it, the step fails with an error (see
+    /// [`is_unknown_format`]).
     Checked,
 }
 
@@ -120,8 +122,8 @@ impl<'a> BatchScan<'a> {
         self.step_if(|_| true)
     }
 
-    /// Like [`BatchScan::step`], but reads only the header of a batch unless `fits` accepts the growth of the buffer. Then
-    /// [`BatchScan::batch_bytes`] is empty.
+    /// Like [`BatchScan::step`], but reads only the header of a batch unless `fits` accepts the growth of the
+    /// buffer. Then [`BatchScan::batch_bytes`] is empty.
     #[inline]
     pub(crate) fn step_if(&mut self, fits: impl FnOnce(usize) -> bool) -> io::Result<Step> {
         self.position = self.next;
@@ -163,14 +165,15 @@ impl<'a> BatchScan<'a> {
         Ok(Step::Batch(header))
     }
 
-    /// Determines why the bytes at the current position are not a valid batch of a known format. `left` is the number
-    /// of bytes from there to the end of the scan.
+    /// Determines why the bytes at the current position are not a valid batch of a known format. `left` is
+    /// the number of bytes from there to the end of the scan.
     #[cold]
     fn classify_invalid(&self, left: u64, reason: &'static str) -> io::Result<Step> {
         let bytes = self.buffered();
 
-        // If the bytes look like a batch of a newer message format, return an error, so that they are not removed as
-        // damage. The exception is a format 2 batch that merely has one flipped bit in its magic byte.
+        // If the bytes look like a batch of a newer message format, return an error, so that they are not
+        // removed as damage. The exception is a format 2 batch that merely has one flipped bit in its magic
+        // byte.
         if self.depth == Depth::Checked
             && let Some((unknown, size)) = Unknown::magic(bytes, self.file.base_offset(), left)
         {
@@ -189,8 +192,8 @@ impl<'a> BatchScan<'a> {
     /// Rereads the batch that [`BatchScan::step`] last read, this time in full and with a CRC check
     /// ([`Depth::Checked`]).
     pub(crate) fn check_last(&self) -> io::Result<Step> {
-        // If the last step returned `Step::Bad`, the end of its batch is unknown, so allow reading up to the end of the
-        // scan.
+        // If the last step returned `Step::Bad`, the end of its batch is unknown, so allow reading up to the
+        // end of the scan.
         let end = if self.next > self.position { self.next } else { self.end };
         BatchScan::new(self.file, self.position, end, Depth::Checked).step()
     }
@@ -200,7 +203,8 @@ impl<'a> BatchScan<'a> {
         &self.buffer[(self.position - self.buffer_at) as usize..self.filled]
     }
 
-    /// Makes sure that the buffer has `len` bytes from the current position on. Returns false if the file is too short.
+    /// Makes sure that the buffer has `len` bytes from the current position on. Returns false if the file is
+    /// too short.
     #[inline]
     fn fill(&mut self, len: usize) -> io::Result<bool> {
         let available = (self.buffer_at + self.filled as u64).saturating_sub(self.position);
@@ -214,8 +218,8 @@ impl<'a> BatchScan<'a> {
     fn read_chunk(&mut self, len: usize) -> io::Result<bool> {
         let chunk = match self.depth {
             Depth::Checked => BATCH_CHUNK,
-            // The last batch was larger than a chunk, and the next batch probably is too. A whole chunk would then
-            // contain only one header, so read just that header.
+            // The last batch was larger than a chunk, and the next batch probably is too. A whole chunk would
+            // then contain only one header, so read just that header.
             Depth::Header if self.last_size > HEADER_CHUNK => len,
             Depth::Header => HEADER_CHUNK,
         };
@@ -233,10 +237,11 @@ impl<'a> BatchScan<'a> {
 }
 
 impl SegmentFile {
-    /// Reads the header of the batch at `position`. Returns `None` if there is no complete batch before `end`.
+    /// Reads the header of the batch at `position`. Returns `None` if there is no complete batch before
+    /// `end`.
     ///
-    /// A compressed wrapper message of format 0 or 1 ([`BatchHeader::is_wrapper`]) is read in full, to find its real
-    /// base offset.
+    /// A compressed wrapper message of format 0 or 1 ([`BatchHeader::is_wrapper`]) is read in full, to find
+    /// its real base offset.
     pub fn header_at(&self, position: u64, end: u64) -> io::Result<Option<BatchHeader>> {
         let mut bytes = [0; batch::HEADER_SIZE];
         let filled = self.read_at(&mut bytes, position)?;

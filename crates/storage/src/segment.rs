@@ -3,8 +3,8 @@
 //! Invariants: the first `size` bytes of the file are complete batches with increasing offsets, starting at
 //! `base_offset`. Any bytes after them are left over from a failed write and are never read.
 //!
-//! Files and indexes are opened on first use. An index is validated when it is loaded, and each entry again when it is
-//! used. An index that does not match the `.log` file is rebuilt from it.
+//! Files and indexes are opened on first use. An index is validated when it is loaded, and each entry again
+//! when it is used. An index that does not match the `.log` file is rebuilt from it.
 
 mod cleaned;
 mod cold;
@@ -49,10 +49,11 @@ pub(crate) struct Segment {
     torn: bool,
     /// Disk space beyond the end of the file may be reserved for it (`preallocate`).
     reserved: bool,
-    /// The batches from this file position on need no check before they are served, because they were written or
-    /// validated after the log was opened.
+    /// The batches from this file position on need no check before they are served, because they were written
+    /// or validated after the log was opened.
     trusted_from: u64,
-    /// The byte range whose batch headers were most recently checked for corruption. It lies below `trusted_from`.
+    /// The byte range whose batch headers were most recently checked for corruption. It lies below
+    /// `trusted_from`.
     walked: Mutex<Walked>,
     lazy: Mutex<Lazy>,
     tail: Tail,
@@ -65,8 +66,8 @@ struct Lazy {
     indexes: Option<Box<Indexes>>,
     /// The largest timestamp, once it is known. It stays when the indexes are released.
     largest: Option<Largest>,
-    /// Whether the segment has been truncated since its indexes were last written in full. If so, the time index may
-    /// lack its final entry, which holds the segment's largest timestamp.
+    /// Whether the segment has been truncated since its indexes were last written in full. If so, the time
+    /// index may lack its final entry, which holds the segment's largest timestamp.
     is_cut: bool,
     /// Ranges that were recently found in the page cache, one per reader.
     warm: Vec<Warm>,
@@ -88,8 +89,8 @@ struct Indexes {
     bytes_since_entry: u64,
 }
 
-/// The largest timestamp in a segment (-1 if there is none), and the last offset of the first batch that has this
-/// timestamp.
+/// The largest timestamp in a segment (-1 if there is none), and the last offset of the first batch that has
+/// this timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Largest {
     pub(crate) timestamp: i64,
@@ -97,8 +98,8 @@ pub(crate) struct Largest {
 }
 
 impl Segment {
-    /// Creates an empty segment, overwriting any files with the same names. On error, the files that were already
-    /// created are removed, because the next startup would mistake them for a segment of the log.
+    /// Creates an empty segment, overwriting any files with the same names. On error, the files that were
+    /// already created are removed, because the next startup would mistake them for a segment of the log.
     pub(crate) fn create(
         dir: &Arc<Path>,
         base_offset: i64,
@@ -193,8 +194,8 @@ impl Segment {
     }
 
     fn file_in(&self, lazy: &mut Lazy) -> Result<Arc<SegmentFile>, StorageError> {
-        // Reuse the existing handle if it still works. The open file cache may have closed the file and be unable to
-        // reopen it. In that case, open the file by name below, which reports the actual IO error.
+        // Reuse the existing handle if it still works. The open file cache may have closed the file and be
+        // unable to reopen it. In that case, open the file by name below, which reports the actual IO error.
         if let Some(file) = lazy.file.as_ref().filter(|file| file.can_be_opened()) {
             return Ok(file.clone());
         }
@@ -212,8 +213,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Frees the indexes and the other lookup caches, but keeps the `.log` file open. An unsynced file should stay
-    /// open, or a write error could go unnoticed.
+    /// Frees the indexes and the other lookup caches, but keeps the `.log` file open. An unsynced file should
+    /// stay open, or a write error could go unnoticed.
     pub(crate) fn release_indexes(&mut self) -> Result<(), StorageError> {
         self.write_indexes()?;
         let lazy = self.lazy.get_mut();
@@ -229,7 +230,8 @@ impl Segment {
         lazy.file.is_some() || lazy.indexes.is_some()
     }
 
-    /// Whether a new segment must be rolled before an append with this size, last offset and maximum timestamp.
+    /// Whether a new segment must be rolled before an append with this size, last offset and maximum
+    /// timestamp.
     pub(crate) fn should_roll(
         &mut self,
         config: &LogConfig,
@@ -292,8 +294,8 @@ impl Segment {
 
     /// Appends complete batches with increasing offsets, and indexes them.
     ///
-    /// On error, the segment is unchanged. Any partly written bytes are truncated immediately, or before the next
-    /// append.
+    /// On error, the segment is unchanged. Any partly written bytes are truncated immediately, or before the
+    /// next append.
     pub(crate) fn append(
         &mut self,
         config: &LogConfig,
@@ -325,8 +327,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Adds the batch at `position` to the indexes and to the cache of recent batches (`tail`), and updates the largest
-    /// timestamp.
+    /// Adds the batch at `position` to the indexes and to the cache of recent batches (`tail`), and updates
+    /// the largest timestamp.
     fn index_batch(&mut self, header: &BatchHeader, position: u64) {
         let Segment { base_offset, interval, .. } = *self;
         let lazy = self.lazy.get_mut();
@@ -377,11 +379,11 @@ impl Segment {
         self.complete_indexes()
     }
 
-    /// Adds a last time index entry with the segment's largest timestamp, and writes all pending entries of both
-    /// indexes.
+    /// Adds a last time index entry with the segment's largest timestamp, and writes all pending entries of
+    /// both indexes.
     pub(crate) fn complete_indexes(&mut self) -> Result<(), StorageError> {
-        // After a truncation, load the indexes so that they can be completed below. In all other cases, indexes that
-        // are not in memory are already complete on disk.
+        // After a truncation, load the indexes so that they can be completed below. In all other cases,
+        // indexes that are not in memory are already complete on disk.
         if std::mem::take(&mut self.lazy.get_mut().is_cut) {
             self.load_for_append()?;
         }
@@ -394,8 +396,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes the batch that contains `offset`, and all later ones. Returns the new log end offset, which is below
-    /// `offset` if that was in the middle of a batch.
+    /// Removes the batch that contains `offset`, and all later ones. Returns the new log end offset, which is
+    /// below `offset` if that was in the middle of a batch.
     pub(crate) fn truncate_to(&mut self, offset: i64) -> Result<i64, StorageError> {
         if let Err(ReadError::Corrupt { .. }) = self.find(offset, i64::MAX) {
             return self.truncate_before_damage(offset);
@@ -409,8 +411,8 @@ impl Segment {
         Ok(cut)
     }
 
-    /// Truncates the segment after the last valid batch below `offset`, and returns the new end offset. Used if the
-    /// batch that contains `offset` is corrupt.
+    /// Truncates the segment after the last valid batch below `offset`, and returns the new end offset. Used
+    /// if the batch that contains `offset` is corrupt.
     fn truncate_before_damage(&mut self, offset: i64) -> Result<i64, StorageError> {
         let file = self.file()?;
         let mut walk = self.walk(&file, 0, Some(self.base_offset), i64::MAX);
@@ -427,8 +429,8 @@ impl Segment {
         Ok(end_offset)
     }
 
-    /// Truncates the `.log` file at `position`, and removes the index entries from there on. `offset` is the first
-    /// offset that is removed.
+    /// Truncates the `.log` file at `position`, and removes the index entries from there on. `offset` is the
+    /// first offset that is removed.
     pub(crate) fn cut(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
         let path = self.path(FileKind::Log);
         let file = self.file_in_mut()?;

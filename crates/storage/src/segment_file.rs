@@ -14,8 +14,8 @@ use crate::platform;
 
 /// The `.log` file of a segment. The log shares it with responses that are still being sent.
 ///
-/// The file stays readable after the segment is renamed or deleted, unless the open file cache has closed it in the
-/// meantime. After a truncation, a read may return fewer bytes.
+/// The file stays readable after the segment is renamed or deleted, unless the open file cache has closed it
+/// in the meantime. After a truncation, a read may return fewer bytes.
 #[derive(Debug)]
 pub struct SegmentFile {
     base_offset: i64,
@@ -78,8 +78,8 @@ impl SegmentFile {
         self.with_file(|file| file.set_len(len))
     }
 
-    /// Reserves `bytes` of disk space for the file. The size of the file does not change. Does nothing if the file
-    /// system does not support it.
+    /// Reserves `bytes` of disk space for the file. The size of the file does not change. Does nothing if the
+    /// file system does not support it.
     pub(crate) fn reserve(&self, bytes: u64) -> io::Result<()> {
         self.with_file(|file| platform::reserve(file, bytes))
     }

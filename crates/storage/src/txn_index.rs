@@ -1,10 +1,10 @@
 //! `.txnindex`: the aborted transactions whose markers are in a segment, in the order of the markers.
 //!
-//! An entry has 34 bytes, big-endian: version (i16, 0), producer id, first offset, offset of the marker, last stable
-//! offset after the end of the transaction (i64 each). The file is created with the first entry.
+//! An entry has 34 bytes, big-endian: version (i16, 0), producer id, first offset, offset of the marker, last
+//! stable offset after the end of the transaction (i64 each). The file is created with the first entry.
 //!
-//! Invariants: marker offsets increase. Bytes after the last complete entry come from an interrupted write. They are
-//! ignored, and the next entry overwrites them.
+//! Invariants: marker offsets increase. Bytes after the last complete entry come from an interrupted write.
+//! They are ignored, and the next entry overwrites them.
 //!
 //! Source: Kafka's `TransactionIndex`, `AbortedTxn`; KIP-98.
 
@@ -31,7 +31,8 @@ pub struct AbortedTxn {
     pub first_offset: i64,
     /// Offset of its marker.
     pub last_offset: i64,
-    /// The last stable offset right after the abort. No transaction that ends later has records below this offset.
+    /// The last stable offset right after the abort. No transaction that ends later has records below this
+    /// offset.
     pub last_stable_offset: i64,
 }
 
@@ -117,8 +118,8 @@ impl TransactionIndex {
         self.file.is_some()
     }
 
-    /// Appends an entry. Does nothing if the transaction's marker offset is not above that of the last entry, because
-    /// the index then already contains the transaction.
+    /// Appends an entry. Does nothing if the transaction's marker offset is not above that of the last entry,
+    /// because the index then already contains the transaction.
     pub fn append(&mut self, txn: &AbortedTxn) -> Result<(), StorageError> {
         if self.last_offset.is_some_and(|last| last >= txn.last_offset) {
             return Ok(());
@@ -165,11 +166,12 @@ impl TransactionIndex {
             .collect()
     }
 
-    /// Adds the aborted transactions that overlap the offsets `from..to` to `found`. These have their marker at or
-    /// above `from`, and their first offset below `to`. Returns true if the search is complete, so that later segments
-    /// need not be searched.
+    /// Adds the aborted transactions that overlap the offsets `from..to` to `found`. These have their marker
+    /// at or above `from`, and their first offset below `to`. Returns true if the search is complete, so that
+    /// later segments need not be searched.
     ///
-    /// Every read_committed fetch calls this while holding the log's lock, so only the entries near `from` are read.
+    /// Every read_committed fetch calls this while holding the log's lock, so only the entries near `from`
+    /// are read.
     pub fn collect_aborted(
         &self,
         from: i64,
@@ -183,8 +185,8 @@ impl TransactionIndex {
                     found.push(txn);
                 }
 
-                // Stop once the last stable offset has reached `to`. All transactions that started below `to` had ended
-                // by then, so no later entry can match.
+                // Stop once the last stable offset has reached `to`. All transactions that started below `to`
+                // had ended by then, so no later entry can match.
                 if txn.last_stable_offset >= to {
                     return Ok(true);
                 }
@@ -193,8 +195,9 @@ impl TransactionIndex {
         Ok(false)
     }
 
-    /// Returns the index of the entry at which to start scanning for the first marker at or above `offset`. The binary
-    /// search stops early, so the result may be up to [`ENTRIES_PER_READ`] entries before that marker.
+    /// Returns the index of the entry at which to start scanning for the first marker at or above `offset`.
+    /// The binary search stops early, so the result may be up to [`ENTRIES_PER_READ`] entries before that
+    /// marker.
     fn near(&self, offset: i64) -> Result<u64, TxnIndexError> {
         let mut low = 0;
         let mut high = self.count();
@@ -226,8 +229,9 @@ impl TransactionIndex {
         self.cut(0)
     }
 
-    /// Checks that the marker offset of each entry is at or above `base_offset`, the base offset of the segment. A
-    /// marker can never have offset 0, so a zero-filled entry is rejected even in the first segment.
+    /// Checks that the marker offset of each entry is at or above `base_offset`, the base offset of the
+    /// segment. A marker can never have offset 0, so a zero-filled entry is rejected even in the first
+    /// segment.
     pub fn sanity_check(&self, base_offset: i64) -> Result<(), TxnIndexError> {
         match self.entries()?.iter().find(|txn| txn.last_offset < base_offset.max(1)) {
             None => Ok(()),

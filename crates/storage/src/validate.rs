@@ -8,11 +8,11 @@
 //!                   otherwise                    checked and rewritten while streaming
 //! ```
 //!
-//! Offsets and the leader epoch are assigned later by the append, so all of this runs without the log's lock. A batch
-//! that is not rewritten changes only in its attributes, max timestamp and CRC.
+//! Offsets and the leader epoch are assigned later by the append, so all of this runs without the log's lock.
+//! A batch that is not rewritten changes only in its attributes, max timestamp and CRC.
 //!
-//! Invariants: the checks have the same order and error codes as in Kafka. Unchanged records are not copied, and nothing
-//! is allocated for them. The caller limits the size of decompressed data.
+//! Invariants: the checks have the same order and error codes as in Kafka. Unchanged records are not copied,
+//! and nothing is allocated for them. The caller limits the size of decompressed data.
 //!
 //! Source: Kafka's `ProduceRequest.validateRecords`, `UnifiedLog.analyzeAndValidateRecords`, `LogValidator`.
 
@@ -91,16 +91,18 @@ pub struct ValidateArgs<'a> {
 /// The result of a validation: what is to be appended.
 #[derive(Debug)]
 pub struct Validated {
-    /// Total size of the complete batches. Any bytes after them are a partial batch, which must not be appended.
+    /// Total size of the complete batches. Any bytes after them are a partial batch, which must not be
+    /// appended.
     pub len: usize,
-    /// The rewritten batches, if any batch had to be rewritten. The caller then appends these instead of the original
-    /// bytes.
+    /// The rewritten batches, if any batch had to be rewritten. The caller then appends these instead of the
+    /// original bytes.
     pub rewritten: Option<BytesMut>,
     /// The header of the first batch as the client sent it.
     pub first: BatchHeader,
     /// Number of records.
     pub records: i64,
-    /// The largest timestamp of the records (ms), or -1 if they have none. With LogAppendTime, the time of the append.
+    /// The largest timestamp of the records (ms), or -1 if they have none. With LogAppendTime, the time of
+    /// the append.
     pub max_timestamp: i64,
     /// For the response: the current time if the topic has LogAppendTime, else -1.
     pub log_append_time: i64,
@@ -108,8 +110,8 @@ pub struct Validated {
     pub opened_bytes: usize,
 }
 
-/// Checks the rules that a Produce request of this `version` imposes on its batches. The caller runs this before
-/// [`validate()`]. Versions below 3 have no such rules.
+/// Checks the rules that a Produce request of this `version` imposes on its batches. The caller runs this
+/// before [`validate()`]. Versions below 3 have no such rules.
 pub fn check_request(version: i16, records: &[u8]) -> Result<(), ValidateError> {
     if version < 3 {
         return Ok(());
@@ -158,7 +160,8 @@ pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated
         done.max_timestamp = done.max_timestamp.max(outcome.max_timestamp);
         done.opened_bytes += outcome.opened_bytes;
 
-        // Nothing is copied until a batch has to be rewritten. From then on, all batches go into the new buffer.
+        // Nothing is copied until a batch has to be rewritten. From then on, all batches go into the new
+        // buffer.
         match (&mut done.rewritten, outcome.rewritten) {
             (None, None) => {}
             (Some(out), None) => out.extend_from_slice(batch),
@@ -171,8 +174,8 @@ pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated
     Ok(done)
 }
 
-/// Checks everything except the records: size, magic, CRC, and the rules for the origin. Returns the total size of the
-/// complete batches, and the first header. A partial batch at the end is ignored.
+/// Checks everything except the records: size, magic, CRC, and the rules for the origin. Returns the total
+/// size of the complete batches, and the first header. A partial batch at the end is ignored.
 fn check_batches(records: &[u8], args: &ValidateArgs<'_>) -> Result<(usize, BatchHeader), ValidateError> {
     let tp = args.topic_partition;
     let mut first = None;
@@ -231,8 +234,8 @@ fn validate_batch(
     let (target, level) = args.compression.target(source);
     check_header(header, args)?;
 
-    // Avoid a rewrite if the codec stays the same. An uncompressed control batch stays uncompressed, whatever the
-    // topic's codec.
+    // Avoid a rewrite if the codec stays the same. An uncompressed control batch stays uncompressed, whatever
+    // the topic's codec.
     let keeps_codec = source == target || (source == Codec::None && header.is_control());
     if keeps_codec && source == Codec::None {
         return validate_uncompressed(batch, header, args);
@@ -286,8 +289,8 @@ fn check_header(header: &BatchHeader, args: &ValidateArgs<'_>) -> Result<(), Val
     Ok(())
 }
 
-/// Validates the records of an uncompressed batch in place. Allocates nothing unless a record is rejected. As in Kafka,
-/// offset deltas are not checked.
+/// Validates the records of an uncompressed batch in place. Allocates nothing unless a record is rejected. As
+/// in Kafka, offset deltas are not checked.
 fn validate_uncompressed(
     batch: &mut [u8],
     header: &BatchHeader,
@@ -299,8 +302,8 @@ fn validate_uncompressed(
     check.finish().map(|max_timestamp| stamp(batch, header, max_timestamp, args))
 }
 
-/// Validates the records of a compressed batch while streaming through the decompressor. Returns `None` if the batch
-/// must be rewritten because its offset deltas do not count up from 0, as with some old clients.
+/// Validates the records of a compressed batch while streaming through the decompressor. Returns `None` if
+/// the batch must be rewritten because its offset deltas do not count up from 0, as with some old clients.
 fn validate_compressed(
     batch: &mut [u8],
     header: &BatchHeader,
@@ -322,7 +325,8 @@ fn validate_compressed(
     Ok(in_order.then(|| ValidatedBatch { opened_bytes, ..stamp(batch, header, max_timestamp, args) }))
 }
 
-/// Decompresses a batch piece by piece, and calls `read` with the index of each record, which `read` must consume.
+/// Decompresses a batch piece by piece, and calls `read` with the index of each record, which `read` must
+/// consume.
 fn stream(
     batch: &[u8],
     header: &BatchHeader,
@@ -380,8 +384,8 @@ struct RecordCheck<'a> {
     args: &'a ValidateArgs<'a>,
     index: i32,
     max_timestamp: i64,
-    /// The timestamp delta of the last valid record, and whether that record had a key. The checks depend only on these
-    /// two values, so a later record with the same values can skip them.
+    /// The timestamp delta of the last valid record, and whether that record had a key. The checks depend
+    /// only on these two values, so a later record with the same values can skip them.
     accepted: Option<(i64, bool)>,
     problems: Problems,
 }

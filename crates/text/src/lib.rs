@@ -6,7 +6,8 @@
 //!   anything else                                                       ─▶  ISO 8859-1, as Java reads properties
 //! ```
 //!
-//! Invariants: a byte-order mark is never part of a text. No error and no warning quotes a value, which may be a secret.
+//! Invariants: a byte-order mark is never part of a text. No error and no warning quotes a value, which may
+//! be a secret.
 
 pub mod properties;
 
@@ -17,7 +18,8 @@ use std::io::{self, Read};
 const MAX_FILE_BYTES: u64 = 256 << 20;
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The quotes that word processors and web pages put in the place of `"` and `'`. The last four are those of Windows-1252.
+/// The quotes that word processors and web pages put in the place of `"` and `'`. The last four are those of
+/// Windows-1252.
 pub const CURLY_QUOTES: [char; 12] =
     ['“', '”', '„', '‘', '’', '‚', '«', '»', '\u{91}', '\u{92}', '\u{93}', '\u{94}'];
 

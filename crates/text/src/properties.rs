@@ -1,7 +1,8 @@
-//! Reads and writes the files of `java.util.Properties`: the configuration of nodes and clients, `zoo.cfg`, `meta.properties`.
+//! Reads and writes the files of `java.util.Properties`: the configuration of nodes and clients, `zoo.cfg`,
+//! `meta.properties`.
 //!
-//! Invariant: a text has the keys and values that Java finds in the same characters. What is probably a mistake keeps that
-//! meaning, and gets a warning.
+//! Invariant: a text has the keys and values that Java finds in the same characters. What is probably a
+//! mistake keeps that meaning, and gets a warning.
 
 mod mistakes;
 
@@ -42,7 +43,8 @@ pub fn parse(text: &Text) -> Result<(Pairs, Vec<Warning>), TextError> {
     let mut lines =
         lines(&text.content).map(|(number, line)| (number, line.trim_start_matches(SPACES))).peekable();
     while let Some((line, first)) = lines.next() {
-        // After a backslash alone, Java is still at the start of an entry. At the end of the text, that is an empty key.
+        // After a backslash alone, Java is still at the start of an entry. At the end of the text, that is an
+        // empty key.
         let is_before_entry = first == "\\" && (lines.peek().is_some() || text.content.ends_with("\r\n"));
         if first.is_empty() || first.starts_with(['#', '!']) || is_before_entry {
             continue;
@@ -76,7 +78,8 @@ fn is_continued(text: &str) -> bool {
     (text.len() - text.trim_end_matches('\\').len()) % 2 == 1
 }
 
-/// A key ends at the first `=`, `:` or space that is not escaped. Spaces and one such sign stand before the value.
+/// A key ends at the first `=`, `:` or space that is not escaped. Spaces and one such sign stand before the
+/// value.
 fn split(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.find(|c| {
@@ -110,7 +113,8 @@ fn unescaped(written: &str) -> Option<String> {
     Some(String::from_utf16_lossy(&units))
 }
 
-/// Writes the keys and their values, so that [`read`] and Java return the same. All characters of the text are ASCII.
+/// Writes the keys and their values, so that [`read`] and Java return the same. All characters of the text
+/// are ASCII.
 pub fn write(pairs: &Pairs) -> String {
     let mut text = String::new();
     for (key, value) in pairs {

@@ -1,7 +1,8 @@
-//! Reads the command line of a tool, with the rules and messages of the libraries that Apache Kafka's tools use.
+//! Reads the command line of a tool, with the rules and messages of the libraries that Apache Kafka's tools
+//! use.
 //!
-//! Each tool declares its options in one table of [`Opt`]s. The parsers ([`jopt`] and [`argparse`]), `--help` and shell
-//! completion all read that table, so they cannot disagree.
+//! Each tool declares its options in one table of [`Opt`]s. The parsers ([`jopt`] and [`argparse`]), `--help`
+//! and shell completion all read that table, so they cannot disagree.
 
 pub(crate) mod argparse;
 mod help;

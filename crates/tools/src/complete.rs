@@ -1,7 +1,7 @@
 //! Shell completion for the tools.
 //!
-//! Options and their fixed values come from the tools' option tables. Topic and group names come from the cluster, if it
-//! responds quickly.
+//! Options and their fixed values come from the tools' option tables. Topic and group names come from the
+//! cluster, if it responds quickly.
 
 use std::time::Duration;
 

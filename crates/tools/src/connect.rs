@@ -26,8 +26,8 @@ pub(crate) fn properties(path: Option<&str>) -> Thrown<Properties> {
     Ok(path.map(crate::files::properties).transpose()?.unwrap_or_default())
 }
 
-/// Makes a client from properties with the names of Kafka. Like Apache Kafka's clients, it leaves out keys that it does
-/// not know, because a file can serve several programs. It warns of them.
+/// Makes a client from properties with the names of Kafka. Like Apache Kafka's clients, it leaves out keys
+/// that it does not know, because a file can serve several programs. It warns of them.
 pub(crate) fn connect(properties: &Properties) -> Thrown<Client> {
     connect_telling(properties, warnings::print)
 }
@@ -106,8 +106,8 @@ pub(crate) fn connect_telling(properties: &Properties, on_ignored: fn(&ConfigErr
     Ok(Client::new(config)?)
 }
 
-/// The login module for a client that needs one, and has none in its properties. Like Apache Kafka's tools, it looks at the block
-/// `KafkaClient` in the JAAS file that the options for a JVM name.
+/// The login module for a client that needs one, and has none in its properties. Like Apache Kafka's tools,
+/// it looks at the block `KafkaClient` in the JAAS file that the options for a JVM name.
 fn login_in_file(properties: &Properties, java_options: &str) -> Result<Option<String>, String> {
     let get = |key: &str| properties.get(key).map_or("", |value| value.trim());
     if !get("security.protocol").to_uppercase().starts_with("SASL_") || properties.contains_key(LOGIN) {
@@ -145,8 +145,8 @@ pub(crate) fn to_either(options: &Options) -> Thrown<Admin> {
     with_addresses(command_config(options)?, servers, controllers)
 }
 
-/// Makes the client of an administrator from properties, and from the addresses of brokers or controllers. These replace
-/// all addresses in the properties.
+/// Makes the client of an administrator from properties, and from the addresses of brokers or controllers.
+/// These replace all addresses in the properties.
 pub(crate) fn with_addresses(
     mut properties: Properties,
     servers: Option<&str>,

@@ -31,7 +31,8 @@ pub(crate) fn properties(path: &str) -> Thrown<Pairs> {
     Ok(properties_in_both_encodings(path)?.0)
 }
 
-/// Reads a properties file. If it is UTF-8, the second map has what Java finds in it, by decoding it as ISO 8859-1.
+/// Reads a properties file. If it is UTF-8, the second map has what Java finds in it, by decoding it as ISO
+/// 8859-1.
 pub(crate) fn properties_in_both_encodings(path: &str) -> Thrown<(Pairs, Pairs)> {
     let text = read(path).map_err(|error| Exception::file(path, &error))?;
     let (pairs, warnings) = text::properties::parse(&text)

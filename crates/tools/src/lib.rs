@@ -1,8 +1,9 @@
-//! Kafka's command-line tools, without a JVM: the same names, options, output and exit codes as those of Apache Kafka 4.1.
-//! They also take the options of Apache Kafka 4.2 to 4.4, and those of 2 and 3 (`args::older_options`, `znodes`).
+//! Kafka's command-line tools, without a JVM: the same names, options, output and exit codes as those of
+//! Apache Kafka 4.1. They also take the options of Apache Kafka 4.2 to 4.4, and those of 2 and 3
+//! (`args::older_options`, `znodes`).
 //!
-//! Each tool has a module. It declares its options in a table (`USAGE` or `COMMANDS`), queries the cluster through the
-//! `client` library, and renders the response with pure functions.
+//! Each tool has a module. It declares its options in a table (`USAGE` or `COMMANDS`), queries the cluster
+//! through the `client` library, and renders the response with pure functions.
 //!
 //! | modules | purpose |
 //! |---|---|
@@ -46,7 +47,8 @@ pub use self::signals::is_signal_ignored;
 pub use self::znodes::{brokers_in_zookeeper, security as zookeeper_security};
 pub use self::zookeeper_shell::run as zookeeper_shell;
 
-/// The newest release of Apache Kafka whose options the tools have (`--version`). Scripts choose their options by it.
+/// The newest release of Apache Kafka whose options the tools have (`--version`). Scripts choose their
+/// options by it.
 const KAFKA_VERSION: &str = "4.4.0";
 
 macro_rules! tools {
@@ -59,7 +61,8 @@ macro_rules! tools {
             run_tool(name, arguments.into_iter().collect())
         }
 
-        /// The body of [`run`]. It is not generic, so that the tools are compiled in this crate instead of the caller's.
+        /// The body of [`run`]. It is not generic, so that the tools are compiled in this crate instead of
+        /// the caller's.
         fn run_tool(name: &str, arguments: Vec<String>) -> Option<ExitCode> {
             let syntax = syntax(name)?;
             let arguments = args::older_options::rewrite(syntax, &arguments);
@@ -125,8 +128,8 @@ tools! {
     "kafka-verifiable-producer" => clients::verifiable_producer::run, Commands(clients::verifiable_producer::COMMANDS);
 }
 
-/// Finds the words that can stand at the end of a command line. It begins with the name of the tool, and its last word is
-/// not complete. Nothing fits where the name of a file is expected.
+/// Finds the words that can stand at the end of a command line. It begins with the name of the tool, and its
+/// last word is not complete. Nothing fits where the name of a file is expected.
 pub fn complete(args: &[String]) -> Vec<Candidate> {
     let syntax = args.first().and_then(|name| syntax(name));
     syntax.map_or_else(Vec::new, |syntax| complete::complete(syntax, &args[1..]))

@@ -1,7 +1,8 @@
 //! The signals that end a tool which would run for ever.
 //!
-//! The first signal lets the tool finish its work. That can wait for a broker that is down, or for a reader of the output. So a
-//! thread of its own listens, and ends the process at a further signal or after [`SHUTDOWN_TIMEOUT`].
+//! The first signal lets the tool finish its work. That can wait for a broker that is down, or for a reader
+//! of the output. So a thread of its own listens, and ends the process at a further signal or after
+//! [`SHUTDOWN_TIMEOUT`].
 
 use std::io::{IsTerminal, stderr};
 use std::sync::OnceLock;
@@ -17,7 +18,8 @@ use crate::output::screen;
 
 /// How long a tool may take to finish. Java's consumer has the same time to close.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
-/// Signals within this time count as one: `timeout` and other wrappers send theirs to the process and to its group.
+/// Signals within this time count as one: `timeout` and other wrappers send theirs to the process and to its
+/// group.
 const SAME_SIGNAL: Duration = Duration::from_secs(1);
 /// How long the last message may wait for standard error.
 const LAST_MESSAGE: Duration = Duration::from_millis(200);
@@ -25,7 +27,8 @@ const LAST_MESSAGE: Duration = Duration::from_millis(200);
 /// Whether the tool has work to finish after a signal.
 static FINISHES: AtomicBool = AtomicBool::new(false);
 
-/// Waits for Ctrl-C, SIGTERM or the end of the terminal. Returns the exit code of a program that such a signal ends.
+/// Waits for Ctrl-C, SIGTERM or the end of the terminal. Returns the exit code of a program that such a
+/// signal ends.
 pub(crate) async fn end() -> u8 {
     FINISHES.store(true, Ordering::Relaxed);
     let code = first_signal().clone().wait_for(Option::is_some).await.ok().and_then(|code| *code);
@@ -96,7 +99,8 @@ async fn next() -> u8 {
 /// Whether the process ignores a signal. Before it has set a handler, that is the choice of its parent.
 #[expect(unsafe_code, reason = "neither the standard library nor rustix has this call")]
 pub fn is_signal_ignored(signal: SignalKind) -> bool {
-    // SAFETY: zeros are a valid `sigaction`. Without a new action, the call only writes the present one there.
+    // SAFETY: zeros are a valid `sigaction`. Without a new action, the call only writes the present one
+    // there.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         libc::sigaction(signal.as_raw_value(), std::ptr::null(), &raw mut action) == 0

@@ -1,7 +1,7 @@
 //! The metadata in ZooKeeper, for the options of Apache Kafka 2 and 3 that go there instead of to a broker.
 //!
-//! Scripts use them before any broker runs, and where the brokers would ask for a login. So the tools read and write the znodes
-//! themselves, as Apache Kafka's did. A change and its notification are one transaction.
+//! Scripts use them before any broker runs, and where the brokers would ask for a login. So the tools read
+//! and write the znodes themselves, as Apache Kafka's did. A change and its notification are one transaction.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -36,7 +36,8 @@ fn failed(path: &str, error: impl Display) -> Exception {
     Exception::new("org.apache.zookeeper.KeeperException", format!("{path}: {error}"))
 }
 
-/// Reads how a command protects its connection to ZooKeeper, from `zookeeper.*` properties and the options for a JVM.
+/// Reads how a command protects its connection to ZooKeeper, from `zookeeper.*` properties and the options
+/// for a JVM.
 ///
 /// # Errors
 ///
@@ -71,7 +72,8 @@ pub(crate) fn check_topic_config(keys: &Properties) -> Thrown<()> {
     alter::validate_topic(keys, &Layers::of(&any_broker()?)).map_err(invalid_config)
 }
 
-/// Checks new keys of one broker or of all. With a key that cannot change at run time, a broker would refuse every later change.
+/// Checks new keys of one broker or of all. With a key that cannot change at run time, a broker would refuse
+/// every later change.
 pub(crate) fn check_broker_config(keys: &Properties, per_broker: bool) -> Thrown<()> {
     alter::check_dynamic(keys, per_broker, &any_broker()?).map_err(invalid_config)
 }
@@ -81,7 +83,8 @@ pub(crate) fn invalid_config(why: impl Display) -> Exception {
     Exception::new("org.apache.kafka.common.errors.InvalidConfigurationException", why.to_string())
 }
 
-/// The addresses of the brokers' listeners with a security protocol, separated by commas. The default is PLAINTEXT.
+/// The addresses of the brokers' listeners with a security protocol, separated by commas. The default is
+/// PLAINTEXT.
 ///
 /// # Errors
 ///
@@ -160,7 +163,8 @@ impl Znodes {
         self.client.create_all(parent).await.map_err(|error| failed(parent, error))
     }
 
-    /// Creates the first znode, and writes the others with it. Returns false, and writes nothing, if the first one exists.
+    /// Creates the first znode, and writes the others with it. Returns false, and writes nothing, if the
+    /// first one exists.
     pub(crate) async fn create(&self, first: (&str, &[u8]), others: &[(&str, &[u8])]) -> Thrown<bool> {
         for (path, _) in others.iter().chain([&first]) {
             self.create_parent(path).await?;
@@ -181,8 +185,9 @@ impl Znodes {
         }
     }
 
-    /// Replaces what a znode holds, without losing a change that somebody makes meanwhile. For `change`, `None` is a missing
-    /// znode. `notification` is the beginning of a path that the brokers watch, and its data.
+    /// Replaces what a znode holds, without losing a change that somebody makes meanwhile. For `change`,
+    /// `None` is a missing znode. `notification` is the beginning of a path that the brokers watch, and its
+    /// data.
     pub(crate) async fn change<T>(
         &self,
         path: &str,
@@ -258,7 +263,8 @@ impl Znodes {
         Ok(brokers)
     }
 
-    /// The addresses at which the brokers ask for neither TLS nor a login, for a tool that does its work through them.
+    /// The addresses at which the brokers ask for neither TLS nor a login, for a tool that does its work
+    /// through them.
     pub(crate) async fn plain_addresses(&self) -> Thrown<String> {
         self.addresses(SecurityProtocol::Plaintext).await
     }

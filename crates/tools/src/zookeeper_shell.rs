@@ -1,7 +1,8 @@
-//! `zookeeper-shell HOST:PORT [COMMAND]`: reads and writes znodes. Without a command, each line of the input is one.
+//! `zookeeper-shell HOST:PORT [COMMAND]`: reads and writes znodes. Without a command, each line of the input
+//! is one.
 //!
-//! Scripts read the last line of the output and the exit code. Both are those of ZooKeeper's own shell. All commands share one
-//! session, so ephemeral znodes and watches last until the shell exits.
+//! Scripts read the last line of the output and the exit code. Both are those of ZooKeeper's own shell. All
+//! commands share one session, so ephemeral znodes and watches last until the shell exits.
 
 mod command;
 mod session;
@@ -68,7 +69,8 @@ pub fn run(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// The command, or else the lines of the input. Another thread waits for them, so that the session stays alive.
+/// The command, or else the lines of the input. Another thread waits for them, so that the session stays
+/// alive.
 fn lines(command: String) -> mpsc::Receiver<String> {
     let (sender, lines) = mpsc::channel(1);
     std::thread::spawn(move || match command.is_empty() {

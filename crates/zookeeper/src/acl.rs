@@ -50,7 +50,8 @@ impl Id {
         }
     }
 
-    /// Whether the client has proved this identity with a password. The ACL scheme `auth` stands for such identities.
+    /// Whether the client has proved this identity with a password. The ACL scheme `auth` stands for such
+    /// identities.
     fn is_authenticated(&self) -> bool {
         self.scheme == "digest"
     }
@@ -158,8 +159,8 @@ pub(crate) fn is_allowed(acl: &[Acl], required: i32, client: &[Id]) -> bool {
     is_super || acl.iter().any(|entry| entry.permissions & required != 0 && is_for(entry))
 }
 
-/// Checks the ACL of a request. The result is the ACL that the node gets: an entry of the scheme `auth` becomes one
-/// entry for each proved identity of the client.
+/// Checks the ACL of a request. The result is the ACL that the node gets: an entry of the scheme `auth`
+/// becomes one entry for each proved identity of the client.
 pub(crate) fn resolve(requested: Option<Vec<Acl>>, client: &[Id]) -> Result<Arc<[Acl]>, Code> {
     let mut resolved: Vec<Acl> = Vec::new();
     let mut add = |entry: Acl| {

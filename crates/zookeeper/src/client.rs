@@ -1,9 +1,11 @@
 //! A ZooKeeper client, for brokers in ZooKeeper mode and for the command-line tools.
 //!
-//! A session and its watches survive lost connections. Requests that are in flight then fail with [`Error::ConnectionLoss`],
-//! and later ones wait for the next connection. Requests are sent in the order in which their futures are first polled.
+//! A session and its watches survive lost connections. Requests that are in flight then fail with
+//! [`Error::ConnectionLoss`], and later ones wait for the next connection. Requests are sent in the order in
+//! which their futures are first polled.
 //!
-//! The `zookeeper-client` crate is no substitute: its reconnect backoff has no limit, so it can sleep until the session expires.
+//! The `zookeeper-client` crate is no substitute: its reconnect backoff has no limit, so it can sleep until
+//! the session expires.
 
 mod error;
 mod handshake;
@@ -43,7 +45,8 @@ pub use crate::tree::{EventKind, Stat};
 const TOOL_SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a tool looks for a server.
 const TOOL_CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
-/// How long it waits for each one. Two silent servers leave time for a third within a health check's usual 5 s.
+/// How long it waits for each one. Two silent servers leave time for a third within a health check's usual 5
+/// s.
 const TOOL_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2_400);
 /// As an expected version, this matches every version.
 const ANY_VERSION: i32 = -1;
@@ -127,14 +130,15 @@ impl Client {
         Self { calls, state, servers, session, shares_zxids }
     }
 
-    /// Makes all clients of the same [`Servers`] reject a server that is behind what this one saw before it was disconnected.
-    /// Call it once the ensemble is known to be the right one, because the zxids of any other are meaningless.
+    /// Makes all clients of the same [`Servers`] reject a server that is behind what this one saw before it
+    /// was disconnected. Call it once the ensemble is known to be the right one, because the zxids of any
+    /// other are meaningless.
     pub fn share_zxids(&self) {
         self.shares_zxids.store(true, Ordering::Relaxed);
     }
 
-    /// Makes all clients of the same [`Servers`] reject an ensemble that lacks any change so far to the children of this znode,
-    /// such as the creation of `child`. Only one parent is tracked.
+    /// Makes all clients of the same [`Servers`] reject an ensemble that lacks any change so far to the
+    /// children of this znode, such as the creation of `child`. Only one parent is tracked.
     pub async fn require_children(&self, path: &str, child: Option<&str>) -> Result<(), Error> {
         let Some(stat) = self.exists(path).await? else { return Ok(()) };
 
@@ -200,7 +204,8 @@ impl Client {
         names_and_stat(self.read(request::GET_CHILDREN_2, path, None).await?)
     }
 
-    /// Like [`Client::get_children`], with a watch that fires when the znode gains or loses a child, or is deleted.
+    /// Like [`Client::get_children`], with a watch that fires when the znode gains or loses a child, or is
+    /// deleted.
     pub async fn watch_children(&self, path: &str) -> Result<(Vec<String>, Stat, Watcher), Error> {
         let (sender, watcher) = Watcher::new();
         let response = self.read(request::GET_CHILDREN_2, path, Some(Watch::Children(sender))).await?;
@@ -208,7 +213,8 @@ impl Client {
         Ok((names, stat, watcher))
     }
 
-    /// Sets a persistent watch. ZooKeeper does not report the changes that happen while the client is disconnected.
+    /// Sets a persistent watch. ZooKeeper does not report the changes that happen while the client is
+    /// disconnected.
     pub async fn add_watch(
         &self,
         path: &str,
@@ -243,11 +249,12 @@ impl Client {
         Ok(path::without_chroot(&created.unwrap_or_default(), self.servers.chroot()).to_owned())
     }
 
-    /// Creates a persistent znode and its ancestors, including the chroot, unless they exist. Their data is null, which
-    /// Apache Kafka does not treat like empty data.
+    /// Creates a persistent znode and its ancestors, including the chroot, unless they exist. Their data is
+    /// null, which Apache Kafka does not treat like empty data.
     pub async fn create_all(&self, path: &str) -> Result<(), Error> {
         let path = self.server_path(path)?;
-        // ZooKeeper checks the permission to create a znode first, so creating one that exists could fail with `NoAuth`.
+        // ZooKeeper checks the permission to create a znode first, so creating one that exists could fail
+        // with `NoAuth`.
         let mut missing = Vec::new();
         for ancestor in path::upwards(&path) {
             match self.call(request::EXISTS, read_record(ancestor, false), None).await {
@@ -286,7 +293,8 @@ impl Client {
         let mut multi = Writer::new();
         for operation in operations {
             let (opcode, record) = self.encode(*operation)?;
-            // Each header has the opcode, whether it marks the end, and an error code that requests do not use.
+            // Each header has the opcode, whether it marks the end, and an error code that requests do not
+            // use.
             multi.int(opcode).boolean(false).int(-1).raw(record.bytes());
         }
         multi.int(-1).boolean(true).int(-1);

@@ -51,8 +51,8 @@ const IGNORED: &[&str] = &[
     "syncLimit",
 ];
 
-/// Keys with which Apache ZooKeeper lets only some clients in. This server cannot do that. A key ends with a dot if a number
-/// follows.
+/// Keys with which Apache ZooKeeper lets only some clients in. This server cannot do that. A key ends with a
+/// dot if a number follows.
 const AUTHENTICATION: &[&str] =
     &["authProvider.", "enforce.auth.enabled", "requireClientAuthScheme", "sessionRequireClientSASLAuth"];
 
@@ -139,8 +139,8 @@ impl Config {
         Ok(Self { host, port, data, max_frame, settings, unused: keys.0.into_keys().collect() })
     }
 
-    /// Ends the sessions in the data at the start, with their ephemeral znodes. This is for a server whose clients
-    /// cannot live longer than itself.
+    /// Ends the sessions in the data at the start, with their ephemeral znodes. This is for a server whose
+    /// clients cannot live longer than itself.
     #[must_use]
     pub fn without_stored_sessions(mut self) -> Self {
         self.settings.keeps_stored_sessions = false;
@@ -158,7 +158,8 @@ impl Config {
     }
 }
 
-/// Reads the line of the only server, `server.1=host:2888:3888;address:port`. The part for clients may be missing.
+/// Reads the line of the only server, `server.1=host:2888:3888;address:port`. The part for clients may be
+/// missing.
 fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
     let servers: Vec<String> = keys.0.keys().filter(|key| key.starts_with("server.")).cloned().collect();
     if let [_, second, ..] = servers.as_slice() {
@@ -257,7 +258,8 @@ mod tests {
         Config::new(properties.collect()).map_err(|e| e.to_string())
     }
 
-    /// Also checks that unknown properties are reported, and that the session timeout limits follow `tickTime`.
+    /// Also checks that unknown properties are reported, and that the session timeout limits follow
+    /// `tickTime`.
     #[test]
     fn documented_defaults_match_the_actual_defaults() {
         let defaults: Vec<(&str, &str)> = KEYS.iter().map(|(key, default, _)| (*key, *default)).collect();

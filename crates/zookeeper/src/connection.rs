@@ -1,4 +1,5 @@
-//! One connection: splits the bytes of a client into frames, and writes the responses and events of the server.
+//! One connection: splits the bytes of a client into frames, and writes the responses and events of the
+//! server.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,14 +17,15 @@ use crate::jute::take_frame;
 use crate::server::{Delivery, Input, is_command};
 use crate::watches::ConnectionId;
 
-/// The most requests of a connection without a response. The connection reads no more until the client has taken some
-/// answers.
+/// The most requests of a connection without a response. The connection reads no more until the client has
+/// taken some answers.
 const IN_FLIGHT_MAX: usize = 64;
 /// The longest time for one write to the socket.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The room for the next bytes of a client.
 const READ_SIZE: usize = 8 << 10;
-/// The most memory of the events that wait for a client. One transaction can fire all its watches, however fast it reads.
+/// The most memory of the events that wait for a client. One transaction can fire all its watches, however
+/// fast it reads.
 const EVENT_BYTES: usize = 64 << 20;
 /// The memory of an event beside its frame.
 const EVENT_OVERHEAD: usize = 96;
@@ -43,12 +45,14 @@ pub(crate) enum Message {
 pub(crate) struct Channels {
     /// To the server.
     pub(crate) inbox: mpsc::Sender<Message>,
-    /// From the server. The connection ends when it has delivered everything and the server has dropped its end.
+    /// From the server. The connection ends when it has delivered everything and the server has dropped its
+    /// end.
     deliveries: mpsc::UnboundedReceiver<Delivery>,
     event_bytes: Arc<AtomicUsize>,
 }
 
-/// The server's end of what waits for a client. [`IN_FLIGHT_MAX`] bounds the responses in it, and [`EVENT_BYTES`] the events.
+/// The server's end of what waits for a client. [`IN_FLIGHT_MAX`] bounds the responses in it, and
+/// [`EVENT_BYTES`] the events.
 #[derive(Debug)]
 pub(crate) struct Queue {
     deliveries: mpsc::UnboundedSender<Delivery>,

@@ -1,11 +1,11 @@
-//! The server's data directories. Snapshots and the transaction log have ZooKeeper's formats, so a directory can move to
-//! Apache ZooKeeper and back.
+//! The server's data directories. Snapshots and the transaction log have ZooKeeper's formats, so a directory
+//! can move to Apache ZooKeeper and back.
 //!
-//! The log is synced before any client sees its transactions. A torn write at its end was therefore never acknowledged, and
-//! is truncated at the next startup. Corruption anywhere else fails the startup.
+//! The log is synced before any client sees its transactions. A torn write at its end was therefore never
+//! acknowledged, and is truncated at the next startup. Corruption anywhere else fails the startup.
 //!
-//! The folders, each new log and each snapshot are synced with their directories. A start that replays transactions writes a
-//! snapshot first, because a killed server may have left them unsynced.
+//! The folders, each new log and each snapshot are synced with their directories. A start that replays
+//! transactions writes a snapshot first, because a killed server may have left them unsynced.
 
 #[cfg(test)]
 mod tests;
@@ -117,7 +117,8 @@ impl DataDir {
         Ok(())
     }
 
-    /// Goes on with another database. Its zxid is greater than all in the log, so the next start replays none of them.
+    /// Goes on with another database. Its zxid is greater than all in the log, so the next start replays none
+    /// of them.
     ///
     /// # Errors
     ///
@@ -139,8 +140,8 @@ impl DataDir {
         Ok((path, log))
     }
 
-    /// Whether it is time for a snapshot. If so, the log goes on in a new file, and the caller writes the snapshot of
-    /// the present database with [`write_snapshot`].
+    /// Whether it is time for a snapshot. If so, the log goes on in a new file, and the caller writes the
+    /// snapshot of the present database with [`write_snapshot`].
     pub(crate) fn begin_snapshot(&mut self) -> Option<DataSettings> {
         if self.since_snapshot < self.settings.snap_count {
             return None;
@@ -195,7 +196,8 @@ fn first_needed(logs: &[(i64, PathBuf)], zxid: i64) -> usize {
     logs.partition_point(|(first, _)| *first <= zxid + 1).saturating_sub(1)
 }
 
-/// Reads the newest whole snapshot and the log after it. Also returns the number of transactions from the log.
+/// Reads the newest whole snapshot and the log after it. Also returns the number of transactions from the
+/// log.
 fn read(settings: &DataSettings) -> Result<(Database, usize), DataError> {
     let mut database = None;
     for (zxid, path) in files(&settings.data_dir, "snapshot")?.into_iter().rev() {

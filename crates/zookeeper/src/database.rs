@@ -1,5 +1,5 @@
-//! The server's durable state: the tree, the sessions with their timeouts, and the last zxid. It is the result of applying
-//! all transactions.
+//! The server's durable state: the tree, the sessions with their timeouts, and the last zxid. It is the
+//! result of applying all transactions.
 
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,5 @@
-//! Jute, the encoding of ZooKeeper's requests, responses and files: big-endian numbers, and a length before strings,
-//! buffers and lists. The length -1 stands for null, which is not the same as empty.
+//! Jute, the encoding of ZooKeeper's requests, responses and files: big-endian numbers, and a length before
+//! strings, buffers and lists. The length -1 stands for null, which is not the same as empty.
 
 use bytes::{Buf, Bytes, BytesMut};
 

@@ -1,8 +1,8 @@
-//! A standalone ZooKeeper server for clusters that have no ensemble, and a [`client`]. To Apache Kafka 3.9, its tools, kazoo,
-//! Curator and go-zookeeper, the server looks like ZooKeeper 3.9.
+//! A standalone ZooKeeper server for clusters that have no ensemble, and a [`client`]. To Apache Kafka 3.9,
+//! its tools, kazoo, Curator and go-zookeeper, the server looks like ZooKeeper 3.9.
 //!
-//! `server::Server` is the server without sockets, files and clocks, and [`Service`] runs it. It uses ZooKeeper's file
-//! formats, so a data directory can move to Apache ZooKeeper and back.
+//! `server::Server` is the server without sockets, files and clocks, and [`Service`] runs it. It uses
+//! ZooKeeper's file formats, so a data directory can move to Apache ZooKeeper and back.
 
 mod acl;
 pub mod client;

@@ -1,5 +1,6 @@
-//! The entries of a log file: `ZKLG`, version 2, database 0; then each transaction with its Adler-32 before it and the
-//! byte `B` after it. Zeros mean the end, because a real server makes its files longer than needed.
+//! The entries of a log file: `ZKLG`, version 2, database 0; then each transaction with its Adler-32 before
+//! it and the byte `B` after it. Zeros mean the end, because a real server makes its files longer than
+//! needed.
 
 use bytes::Bytes;
 
@@ -25,7 +26,8 @@ pub(crate) struct Entries {
     pub(crate) entries: Vec<(Header, Transaction)>,
     /// Where the last whole entry ends.
     pub(crate) end: usize,
-    /// Whether something follows that is neither an entry nor zeros: the rest of an interrupted write, or damage.
+    /// Whether something follows that is neither an entry nor zeros: the rest of an interrupted write, or
+    /// damage.
     pub(crate) is_torn: bool,
 }
 

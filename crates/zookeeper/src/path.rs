@@ -29,8 +29,8 @@ pub fn is_valid(path: &str) -> bool {
     path == ROOT || path.strip_prefix('/').is_some_and(|names| names.split('/').all(is_valid_name))
 }
 
-/// Control characters, and characters that some systems cannot show. Java has two characters from the forbidden range
-/// for each character above U+FFFF.
+/// Control characters, and characters that some systems cannot show. Java has two characters from the
+/// forbidden range for each character above U+FFFF.
 fn is_forbidden(c: char) -> bool {
     matches!(u32::from(c), 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..)
 }

@@ -52,7 +52,8 @@ pub(crate) enum CreateResponse {
     PathAndStat,
 }
 
-/// A request that changes a node, or a check inside of a multi. A path can be null, which is an error with a zxid.
+/// A request that changes a node, or a check inside of a multi. A path can be null, which is an error with a
+/// zxid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Write {
     /// Create a node.

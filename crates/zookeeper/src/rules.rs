@@ -41,8 +41,8 @@ impl Caller<'_> {
     }
 }
 
-/// The transaction for a request. The checks are in ZooKeeper's order, because the order decides which error a client
-/// sees.
+/// The transaction for a request. The checks are in ZooKeeper's order, because the order decides which error
+/// a client sees.
 ///
 /// # Errors
 ///

@@ -1,8 +1,8 @@
-//! The server without sockets, files and clocks. Its input is what clients send. Its output is what clients get, and
-//! the transactions that must be on the disk before that.
+//! The server without sockets, files and clocks. Its input is what clients send. Its output is what clients
+//! get, and the transactions that must be on the disk before that.
 //!
-//! Writes are totally ordered. A client receives the watch event for a change before any response that shows the change,
-//! and receives responses in the order of its requests.
+//! Writes are totally ordered. A client receives the watch event for a change before any response that shows
+//! the change, and receives responses in the order of its requests.
 
 mod commands;
 mod reads;
@@ -154,7 +154,8 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// A server with this database. Each stored session gets its full time-out again, or ends with the first tick.
+    /// A server with this database. Each stored session gets its full time-out again, or ends with the first
+    /// tick.
     pub(crate) fn new(settings: Settings, database: Database, now: Now) -> Self {
         let mut deadlines = Deadlines::default();
         for (session, timeout) in &database.sessions {
@@ -180,7 +181,8 @@ impl Server {
         &self.database
     }
 
-    /// Handles the input of a connection. If the server has closed the connection already, it ignores the input.
+    /// Handles the input of a connection. If the server has closed the connection already, it ignores the
+    /// input.
     pub(crate) fn handle(&mut self, id: ConnectionId, input: Input, now: Now, out: &mut Output) {
         match input {
             Input::Closed => self.forget(id),

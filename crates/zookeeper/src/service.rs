@@ -1,5 +1,5 @@
-//! Runs a server with its port, clock and directories. One task owns the [`Server`]. In each round it handles all waiting
-//! requests, syncs the log once for all of them, and then sends the responses.
+//! Runs a server with its port, clock and directories. One task owns the [`Server`]. In each round it handles
+//! all waiting requests, syncs the log once for all of them, and then sends the responses.
 
 mod control;
 #[cfg(test)]
@@ -130,8 +130,9 @@ impl Service {
     }
 }
 
-/// An empty database for a server without a folder. Its first zxid comes from the clock, so it is greater than all
-/// zxids of an earlier server on this port. Clients that have seen a greater zxid could never connect.
+/// An empty database for a server without a folder. Its first zxid comes from the clock, so it is greater
+/// than all zxids of an earlier server on this port. Clients that have seen a greater zxid could never
+/// connect.
 fn in_memory(wall_ms: i64) -> Database {
     let time = (wall_ms - FIRST_ZXID).clamp(0, i64::MAX >> COUNTER_BITS);
     Database { last_zxid: time << COUNTER_BITS, ..Database::default() }

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-/// If the server looks at its sessions later than planned by this many milliseconds, the machine or its disk stood
-/// still. Then the silence of the clients proves nothing.
+/// If the server looks at its sessions later than planned by this many milliseconds, the machine or its disk
+/// stood still. Then the silence of the clients proves nothing.
 const PROCESS_PAUSE_MIN_MS: i64 = 500;
 
 /// The deadline of each session. Times are in milliseconds of a clock that never jumps.
@@ -65,14 +65,14 @@ impl Deadlines {
     }
 }
 
-/// The first session id of a server that starts now. It has the number of the server, 40 bits of the time, and 16 bits
-/// for a counter.
+/// The first session id of a server that starts now. It has the number of the server, 40 bits of the time,
+/// and 16 bits for a counter.
 pub(crate) fn first_id(wall_ms: i64) -> i64 {
     1 << 56 | (wall_ms & 0xff_ffff_ffff) << 16
 }
 
-/// The password of a session: 16 bytes of `java.util.Random`, whose seed comes from the session id. A real server
-/// calculates the same password, so clients keep their sessions when the data moves to a real server.
+/// The password of a session: 16 bytes of `java.util.Random`, whose seed comes from the session id. A real
+/// server calculates the same password, so clients keep their sessions when the data moves to a real server.
 pub(crate) fn password(session: i64) -> [u8; 16] {
     const MULTIPLIER: u64 = 0x5_DEEC_E66D;
     const MASK: u64 = (1 << 48) - 1;

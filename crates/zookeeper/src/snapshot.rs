@@ -1,7 +1,7 @@
 //! The snapshot file: the whole database in ZooKeeper's format.
 //!
-//! `ZKSN`, version 2, database -1; the sessions with their timeouts; the ACLs, each with a number; the nodes, parents
-//! first, up to the path `/`; the Adler-32 of all that, and `/` again. The root has an empty path.
+//! `ZKSN`, version 2, database -1; the sessions with their timeouts; the ACLs, each with a number; the nodes,
+//! parents first, up to the path `/`; the Adler-32 of all that, and `/` again. The root has an empty path.
 
 use std::collections::HashMap;
 use std::sync::Arc;

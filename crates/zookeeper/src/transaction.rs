@@ -1,5 +1,5 @@
-//! Transactions: what was decided about a request, in the form that ZooKeeper's log has. The state of the server is
-//! the sum of its transactions.
+//! Transactions: what was decided about a request, in the form that ZooKeeper's log has. The state of the
+//! server is the sum of its transactions.
 
 use std::sync::Arc;
 

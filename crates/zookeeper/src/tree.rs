@@ -1,7 +1,7 @@
 //! The tree of znodes. It applies transactions and returns their events. It knows nothing of requests.
 //!
-//! A copy of a tree costs nothing, because copies share their nodes. So a multi works on a copy, and a snapshot is
-//! written from one.
+//! A copy of a tree costs nothing, because copies share their nodes. So a multi works on a copy, and a
+//! snapshot is written from one.
 
 mod quota;
 
@@ -162,7 +162,8 @@ impl Node {
             ctime: self.ctime,
             mtime: self.mtime,
             version: self.version,
-            // Each creation and each deletion counts. The deletions are the children that are no longer there.
+            // Each creation and each deletion counts. The deletions are the children that are no longer
+            // there.
             cversion: self.creates.wrapping_mul(2).wrapping_sub(num_children),
             aversion: self.aversion,
             ephemeral_owner: match self.lifetime {
@@ -247,8 +248,8 @@ impl Tree {
         self.ephemerals.iter().map(|(session, paths)| (*session, paths.len()))
     }
 
-    /// The nodes that the server must delete: containers that had children and have none now, and nodes without
-    /// children whose time to live is over.
+    /// The nodes that the server must delete: containers that had children and have none now, and nodes
+    /// without children whose time to live is over.
     pub(crate) fn outlived(&self, time: i64) -> Vec<String> {
         let is_outlived = |path: &Arc<str>| {
             self.get(path).is_some_and(|node| match node.lifetime {
@@ -284,8 +285,8 @@ impl Tree {
         self.nodes.get_mut(path).map(Arc::make_mut)
     }
 
-    /// Creates a node. After a start, the log can contain creations that the snapshot of a real server has already.
-    /// Then the node stays as it is.
+    /// Creates a node. After a start, the log can contain creations that the snapshot of a real server has
+    /// already. Then the node stays as it is.
     pub(crate) fn create(&mut self, create: &Create, at: Moment) -> Vec<Event> {
         let above = path::parent(&create.path).unwrap_or(path::ROOT);
         let Some(parent) = self.get_mut(above) else { return Vec::new() };
@@ -303,8 +304,9 @@ impl Tree {
         ]
     }
 
-    /// Deletes a node and its descendants. A request cannot delete a node with children. But the snapshot of a real
-    /// server can have newer nodes than its name says, and the log then deletes a node that has children.
+    /// Deletes a node and its descendants. A request cannot delete a node with children. But the snapshot of
+    /// a real server can have newer nodes than its name says, and the log then deletes a node that has
+    /// children.
     pub(crate) fn delete(&mut self, path: &str, at: Moment) -> Vec<Event> {
         let below: Vec<String> = self.descendants(path).map(|(path, _)| path.to_owned()).collect();
         for path in below {

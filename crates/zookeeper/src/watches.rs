@@ -1,5 +1,5 @@
-//! Watches: which client wants to hear of which nodes. They belong to a connection. A client that connects again sets
-//! its watches again.
+//! Watches: which client wants to hear of which nodes. They belong to a connection. A client that connects
+//! again sets its watches again.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -32,7 +32,8 @@ type Kinds = u8;
 pub(crate) struct Watches {
     paths: HashMap<String, BTreeMap<ConnectionId, Kinds>>,
     connections: HashMap<ConnectionId, BTreeSet<String>>,
-    /// The number of recursive watches. If there is none, an event does not look at the ancestors of its node.
+    /// The number of recursive watches. If there is none, an event does not look at the ancestors of its
+    /// node.
     recursive: usize,
 }
 
@@ -87,7 +88,8 @@ impl Watches {
         }
     }
 
-    /// The connections that must hear of an event. Each is in the list once. This removes their one-shot watches.
+    /// The connections that must hear of an event. Each is in the list once. This removes their one-shot
+    /// watches.
     pub(crate) fn fire(&mut self, event: &Event) -> Vec<ConnectionId> {
         let (data, children) = (WatchKind::Data as Kinds, WatchKind::Children as Kinds);
         let once = match event.kind {

@@ -25,7 +25,8 @@ impl Znodes {
         self.0.tree.nodes().map(|(path, node)| (path, node.data.clone().unwrap_or_default()))
     }
 
-    /// Gives a znode other data, at version 0. Its last change counts as later than all transactions, until the next one.
+    /// Gives a znode other data, at version 0. Its last change counts as later than all transactions, until
+    /// the next one.
     pub fn renew(&mut self, path: &str, data: Bytes) {
         if let Some(mut node) = self.0.tree.get(path).cloned() {
             (node.data, node.version, node.mzxid) = (Some(data), 0, i64::MAX);
@@ -33,7 +34,8 @@ impl Znodes {
         }
     }
 
-    /// Takes the znode at `path` and all below it from `other`, as far as they exist there. Its parent must exist here.
+    /// Takes the znode at `path` and all below it from `other`, as far as they exist there. Its parent must
+    /// exist here.
     pub fn take_from(&mut self, other: &Self, path: &str) {
         let own = other.0.tree.get(path).map(|node| (path, node));
         for (path, node) in own.into_iter().chain(other.0.tree.descendants(path)) {

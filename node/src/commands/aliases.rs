@@ -97,7 +97,8 @@ pub(crate) fn resolve(mut args: Vec<OsString>) -> Invocation {
         }
     }
 
-    // Drop `minikafka` from `minikafka NAME ...`, so that the target sees the same arguments as through a symlink.
+    // Drop `minikafka` from `minikafka NAME ...`, so that the target sees the same arguments as through a
+    // symlink.
     let target_at = |at: usize| args.get(at).and_then(|arg| target_of(&name_of(arg)));
     let (link, command) = (target_at(0), target_at(1));
     if link.is_none() && command.is_some() {

@@ -1,7 +1,8 @@
 //! Shell completion.
 //!
-//! `minikafka completions bash` prints a script for the shell. The script calls `minikafka complete` to get the
-//! candidates, so it can complete all options of `minikafka` and Kafka's tools, and the cluster's topics and groups.
+//! `minikafka completions bash` prints a script for the shell. The script calls `minikafka complete` to get
+//! the candidates, so it can complete all options of `minikafka` and Kafka's tools, and the cluster's topics
+//! and groups.
 
 use std::process::ExitCode;
 

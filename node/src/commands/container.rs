@@ -1,4 +1,5 @@
-//! `minikafka container`: formats and starts a node with the configuration that the `container` crate derives from the environment.
+//! `minikafka container`: formats and starts a node with the configuration that the `container` crate derives
+//! from the environment.
 
 pub(crate) mod packaged;
 #[cfg(test)]

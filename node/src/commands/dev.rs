@@ -5,8 +5,8 @@
 //! free ports on the loopback interface. After a shutdown signal, the exit code is 0.
 //!
 //! The process runs one node for each broker. Each node has its own runtimes, directory and ports, and the
-//! nodes communicate over the network. The Nth node stores its data in `DIR/N`, regardless of its id. Only the
-//! first node, or the first three, are controllers, so the number of brokers can change between runs.
+//! nodes communicate over the network. The Nth node stores its data in `DIR/N`, regardless of its id. Only
+//! the first node, or the first three, are controllers, so the number of brokers can change between runs.
 //!
 //! This module builds each node's configuration. The `steering` crate owns the nodes' ports and threads.
 
@@ -172,7 +172,8 @@ impl DevCluster {
         };
         let (setup, config) = setup(&plan, &data_dir, &first, access)?;
 
-        // These runtimes belong to no node, so the control API stays reachable while a node is frozen or down.
+        // These runtimes belong to no node, so the control API stays reachable while a node is frozen or
+        // down.
         let thread = |name: &str| {
             Builder::new_multi_thread()
                 .worker_threads(1)
@@ -294,7 +295,8 @@ fn metadata_of(
 ) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
     match plan.zookeeper.as_deref() {
         None => {
-            // The directory may be from a cluster with three voters, whose first node can lack committed records.
+            // The directory may be from a cluster with three voters, whose first node can lack committed
+            // records.
             if plan.controllers == 1 && !data_dir.is_temporary && !data_dir.is_single_node_dir() {
                 old_quorum::migrate(&data_dir.data, &data_dir.nodes(), first_id)
                     .map_err(|error| StartError::Unsupported(error.to_string()))?;
@@ -382,7 +384,8 @@ fn setup(
 fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
     let Some(requested) = &plan.host else { return Ok(String::new()) };
     let host = match listeners {
-        // `listeners` would override `--host`, so the node could listen on an interface that the user excluded.
+        // `listeners` would override `--host`, so the node could listen on an interface that the user
+        // excluded.
         Some(listeners) => Err(format!("listeners is also set, to {listeners}. Remove one of them")),
         None => host::checked(requested),
     };
@@ -428,8 +431,8 @@ impl DataDir {
         MetaProperties::parse(&std::fs::read(self.of_node(number).join("meta.properties")).ok()?).ok()
     }
 
-    /// Returns the first node's id in earlier runs. If that node's directory was deleted, the id is derived from
-    /// another node's id.
+    /// Returns the first node's id in earlier runs. If that node's directory was deleted, the id is derived
+    /// from another node's id.
     fn first_id(&self) -> Option<i32> {
         let implied_by = |index: u32| self.meta_properties(index + 1)?.node_id?.checked_sub_unsigned(index);
         if self.is_temporary { None } else { (0..BROKERS_MAX).find_map(implied_by) }
@@ -486,7 +489,8 @@ impl DataDir {
         Err(StartError::Unsupported(format!("--controllers {}: {why}", plan.controllers)))
     }
 
-    /// Whether the data directory is itself the log directory of one node, as used by `start` or Apache Kafka.
+    /// Whether the data directory is itself the log directory of one node, as used by `start` or Apache
+    /// Kafka.
     fn is_single_node_dir(&self) -> bool {
         self.data.join("meta.properties").exists()
     }
@@ -576,7 +580,8 @@ fn run_node(
 ) -> Result<(), StartError> {
     let data = data_dir.of_node(member.number).display().to_string();
     let mut properties = properties_of(member, &data, plan.properties.clone());
-    // Only one node can bind the address of `--metrics`, so the others keep their default. `off` applies to all.
+    // Only one node can bind the address of `--metrics`, so the others keep their default. `off` applies to
+    // all.
     let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");
     let own = start::prepare(&mut properties, metrics)?;
     let mut config = configure(properties)?;
@@ -595,7 +600,8 @@ fn run_node(
     Ok(())
 }
 
-/// Returns the reason why several brokers cannot start from this first port and share these properties, if any.
+/// Returns the reason why several brokers cannot start from this first port and share these properties, if
+/// any.
 fn conflict(brokers: u32, port: u16, user_properties: &BTreeMap<String, String>) -> Option<String> {
     if port != 0 && u32::from(port) + brokers - 1 > u32::from(u16::MAX) {
         return Some(format!("each broker needs a port, and there are not enough after --port {port}"));
@@ -618,7 +624,8 @@ fn conflict(brokers: u32, port: u16, user_properties: &BTreeMap<String, String>)
     })
 }
 
-/// Undoes the splitting of `log.dirs` at commas: the data directory is a single one, even if its name has a comma.
+/// Undoes the splitting of `log.dirs` at commas: the data directory is a single one, even if its name has a
+/// comma.
 fn keep_data_dir_unsplit(config: &mut NodeConfig, data: &str) {
     if config.properties.original("log.dirs") == Some(data) {
         config.log_dirs = vec![data.to_owned()];
@@ -680,8 +687,8 @@ fn defaults(
         ("offsets.topic.replication.factor", replicas.clone()),
         ("transaction.state.log.replication.factor", replicas.clone()),
         ("share.coordinator.state.topic.replication.factor", replicas),
-        // All nodes share one process, so requiring a second replica adds no safety. Also, the next run may have
-        // fewer brokers.
+        // All nodes share one process, so requiring a second replica adds no safety. Also, the next run may
+        // have fewer brokers.
         ("transaction.state.log.min.isr", owned("1")),
         ("share.coordinator.state.topic.min.isr", owned("1")),
         ("group.initial.rebalance.delay.ms", owned("0")),
@@ -689,8 +696,8 @@ fn defaults(
         ("metrics.listener", owned("http://127.0.0.1:0")),
     ];
 
-    // Set the node's id, and how it finds the cluster. The user can set the id only for a single node, because
-    // `conflict` rejects these properties otherwise.
+    // Set the node's id, and how it finds the cluster. The user can set the id only for a single node,
+    // because `conflict` rejects these properties otherwise.
     let configured_id = user_properties.get("node.id").or_else(|| user_properties.get("broker.id"));
     let id_of =
         |number| configured_id.map_or_else(|| member.id_of(number).to_string(), |id| owned(id.trim()));
@@ -821,7 +828,8 @@ mod tests {
         assert_eq!(listeners("listeners", own), own);
     }
 
-    /// The id can conflict with the existing data or with the `broker.id` property, or it can be out of range.
+    /// The id can conflict with the existing data or with the `broker.id` property, or it can be out of
+    /// range.
     #[test]
     fn conflicting_first_broker_id_is_rejected() {
         let plan = |first_broker_id| Plan { first_broker_id, ..Plan::default() };

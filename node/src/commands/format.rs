@@ -90,7 +90,8 @@ pub(crate) fn by_options(
         print_line(&format!("Formatting {kind} directory {directory} with metadata.version {release}."));
     }
 
-    // Voters are identified by node id and directory id, so the metadata directory gets the id in the voter set.
+    // Voters are identified by node id and directory id, so the metadata directory gets the id in the voter
+    // set.
     let metadata_id = own_voter.and_then(|voter| voter.key.directory_id);
     let bootstrap = bootstrap_records(version, &levels, credentials);
     let (cluster_id, voters) = (&*options.cluster_id, voters.as_ref());
@@ -141,7 +142,8 @@ pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Resul
     let all = directories(config);
     let count = |file: &str| all.iter().filter(|directory| Path::new(directory).join(file).exists()).count();
     let formatted = count("meta.properties");
-    // Formatting writes the bootstrap file into all directories first. Without a metadata log, the node has never run.
+    // Formatting writes the bootstrap file into all directories first. Without a metadata log, the node has
+    // never run.
     let was_interrupted = formatted < all.len()
         && count(controller::kraft::format::BOOTSTRAP_FILE) == all.len()
         && count(storage::dirs::CLUSTER_METADATA_DIR) == 0;
@@ -157,8 +159,8 @@ pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Resul
     write(config, &all.into_iter().collect::<Vec<_>>(), &plan)
 }
 
-/// The feature levels that are enabled beyond the metadata version's defaults, unless the user names a release.
-/// Clients expect share groups since Apache Kafka 4.2, and 4.1 brokers can serve them.
+/// The feature levels that are enabled beyond the metadata version's defaults, unless the user names a
+/// release. Clients expect share groups since Apache Kafka 4.2, and 4.1 brokers can serve them.
 fn newest_levels() -> BTreeMap<String, i16> {
     BTreeMap::from([(SHARE_VERSION.to_owned(), 1)])
 }
@@ -248,7 +250,8 @@ pub(crate) fn initial_voters(
         return Ok(Some(VoterSet::new([voter(config.node_id, host, endpoint.port, random_id(), name)])));
     }
 
-    // A controller without any voters cannot form a quorum, so the user must confirm that it joins an existing one.
+    // A controller without any voters cannot form a quorum, so the user must confirm that it joins an
+    // existing one.
     if config.is_controller && config.voters.is_empty() && !options.no_initial_controllers {
         return reject(
             "Because controller.quorum.voters is not set on this controller, you must specify one of the following: \
@@ -412,7 +415,8 @@ fn check_directories<'a>(
             Err(e) => return reject(format!("{}: {e}", file.display())),
         };
 
-        // Check the ids even with `ignore`, so that one node's directories never belong to different clusters.
+        // Check the ids even with `ignore`, so that one node's directories never belong to different
+        // clusters.
         let properties = MetaProperties::parse(&text)
             .map_err(|reason| FormatError::Rejected(format!("{}: {reason}", file.display())))?;
         if let Some(read) = properties.cluster_id.filter(|read| read != cluster_id) {

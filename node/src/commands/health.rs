@@ -42,8 +42,8 @@ pub(crate) fn run(address: Option<&str>) -> ExitCode {
         }
         Ok(response) => report_response(&response, is_of_image),
         Err(error) => {
-            // The container may be healthy without a health socket, for example if it runs ZooKeeper. A socket that
-            // exists but refuses connections belongs to a node that has died.
+            // The container may be healthy without a health socket, for example if it runs ZooKeeper. A
+            // socket that exists but refuses connections belongs to a node that has died.
             let has_no_node = is_of_image && error.kind() == io::ErrorKind::NotFound;
             let healthy_reason = has_no_node.then(|| health::Container::this().without_node()).flatten();
             match healthy_reason {

@@ -1,5 +1,5 @@
-//! `minikafka layout`: creates the `bin/` and `config/` directories of Apache Kafka's download, which tutorials and
-//! existing scripts expect. The archive and the container images are made with this command.
+//! `minikafka layout`: creates the `bin/` and `config/` directories of Apache Kafka's download, which
+//! tutorials and existing scripts expect. The archive and the container images are made with this command.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -24,8 +24,8 @@ const CONTROLLER: &str = node_file!("layout/controller.properties", "layout/shar
 const ZOOKEEPER_BROKER: &str = node_file!("layout/zookeeper-broker.properties");
 const LOG4J: &str = "# This file has no effect. MINIKAFKA_LOG sets the log levels.\n";
 
-/// The files in `config/`, except for `server.properties`. Kafka 3 keeps the KRaft files in `config/kraft/` and
-/// Kafka 4 in `config/`, so both sets are created.
+/// The files in `config/`, except for `server.properties`. Kafka 3 keeps the KRaft files in `config/kraft/`
+/// and Kafka 4 in `config/`, so both sets are created.
 const CONFIG: [(&str, &str); 11] = [
     ("broker.properties", BROKER),
     ("consumer.properties", "bootstrap.servers=localhost:9092\ngroup.id=test-consumer-group\n"),
@@ -112,8 +112,8 @@ fn entries(program: &str, uses_zookeeper: bool) -> Vec<Entry> {
     scripts.chain(config).collect()
 }
 
-/// Returns the text of a script in `bin/`. A symlink would not do, because users run these scripts with `sh` and
-/// edit them. Such edits often use `base_dir`.
+/// Returns the text of a script in `bin/`. A symlink would not do, because users run these scripts with `sh`
+/// and edit them. Such edits often use `base_dir`.
 fn script(program: &str, name: &str, is_server: bool) -> String {
     let is_relative = Path::new(program).is_relative();
     let mut text = String::from("#!/bin/sh\n");

@@ -1,17 +1,17 @@
-//! `minikafka migrate`: converts a node from ZooKeeper mode to KRaft mode. The conversion can be undone until the
-//! node first starts in KRaft mode.
+//! `minikafka migrate`: converts a node from ZooKeeper mode to KRaft mode. The conversion can be undone until
+//! the node first starts in KRaft mode.
 //!
 //! ```text
 //!   ZooKeeper ──metadata──▶ snapshot that the metadata log begins with     (controllers only)
 //!   meta.properties 0 ────▶ meta.properties 1                              (last)
 //! ```
-//! Partition logs do not change, including those with committed offsets. Only a missing `partition.metadata` file
-//! is added.
+//! Partition logs do not change, including those with committed offsets. Only a missing `partition.metadata`
+//! file is added.
 //!
-//! Nodes are converted one at a time, and every controller gets an identical snapshot. A controller without the
-//! snapshot has a shorter log, so it cannot win an election against the others. Topics created before Kafka 2.8 have no
-//! id, so every node derives the same id from the topic's name. If a conversion is interrupted, the node starts in
-//! neither mode until the command completes or reverts it.
+//! Nodes are converted one at a time, and every controller gets an identical snapshot. A controller without
+//! the snapshot has a shorter log, so it cannot win an election against the others. Topics created before
+//! Kafka 2.8 have no id, so every node derives the same id from the topic's name. If a conversion is
+//! interrupted, the node starts in neither mode until the command completes or reverts it.
 
 mod controllers;
 mod dirs;
@@ -256,7 +256,8 @@ fn warn_about_timestamps(config: &NodeConfig, image: &MetadataImage) {
     }
 }
 
-/// Returns an error message that explains how to adapt a `server.properties` from ZooKeeper mode to KRaft mode.
+/// Returns an error message that explains how to adapt a `server.properties` from ZooKeeper mode to KRaft
+/// mode.
 fn needs_kraft(config: &NodeConfig) -> String {
     let id =
         if config.node_id < 0 { "(broker.id of this broker)".to_owned() } else { config.node_id.to_string() };
@@ -276,7 +277,8 @@ fn undo(options: &MigrateOptions) -> Result<(), MigrateError> {
         return Err(MigrateError::Rejected(why.to_owned()));
     }
 
-    // Before changing anything, check that this is the right cluster and that it has not started in KRaft mode.
+    // Before changing anything, check that this is the right cluster and that it has not started in KRaft
+    // mode.
     let dirs = Dirs::open(&config)?;
     let (ensemble, runtime) = ensemble(options, &config)?;
     dirs.verify(&runtime.block_on(migration::cluster_id(&ensemble))?, None)?;
@@ -288,7 +290,8 @@ fn undo(options: &MigrateOptions) -> Result<(), MigrateError> {
         )));
     }
 
-    // Convert the directories first, so that ZooKeeper is not unfrozen while this node is still in KRaft mode.
+    // Convert the directories first, so that ZooKeeper is not unfrozen while this node is still in KRaft
+    // mode.
     replicas::remove_derived_ids(dirs.logs(&config)).map_err(MigrateError::WriteBack)?;
     for path in dirs.convert_back().map_err(MigrateError::WriteBack)? {
         println!("{path} is in ZooKeeper mode again.");

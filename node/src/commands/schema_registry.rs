@@ -44,7 +44,8 @@ pub(crate) fn run(options: &SchemaRegistryOptions) -> ExitCode {
 fn read(options: &SchemaRegistryOptions) -> Outcome<Properties> {
     let file = options.file.clone().or_else(container::mounted_registry_file);
 
-    // Replace the prefix with `KAFKA_`, so that the variables map to properties by the same rules as a broker's.
+    // Replace the prefix with `KAFKA_`, so that the variables map to properties by the same rules as a
+    // broker's.
     let variables = properties::process_environment()
         .filter_map(|(name, value)| Some((format!("KAFKA_{}", name.strip_prefix(VARIABLE_PREFIX)?), value)));
     let mut properties = properties::load(file.as_deref(), variables, &options.overrides)?;
@@ -93,8 +94,8 @@ async fn serve(mut properties: Properties) -> Outcome<()> {
     Ok(())
 }
 
-/// Looks up the brokers in ZooKeeper if only `kafkastore.connection.url` is set, as Confluent's server did before
-/// version 7.
+/// Looks up the brokers in ZooKeeper if only `kafkastore.connection.url` is set, as Confluent's server did
+/// before version 7.
 async fn find_brokers(properties: &mut Properties) -> Outcome<()> {
     let key = "kafkastore.bootstrap.servers";
     if let Some(zookeeper) =
@@ -111,8 +112,8 @@ async fn find_brokers(properties: &mut Properties) -> Outcome<()> {
     Ok(())
 }
 
-/// Retries `attempt` until Kafka is available, since a Compose file starts both at the same time. The flag in an
-/// error is true if the error is retriable.
+/// Retries `attempt` until Kafka is available, since a Compose file starts both at the same time. The flag in
+/// an error is true if the error is retriable.
 async fn wait_for_kafka<T>(attempt: impl AsyncFn() -> Result<T, (String, bool)>) -> Outcome<T> {
     let mut next_warning = Instant::now();
     loop {

@@ -1,7 +1,7 @@
 //! `minikafka start`: runs one node with its properties.
 //!
-//! The exit codes are those of Apache Kafka: 1 if the node fails or does not start. After a clean shutdown, the
-//! code is 143 for SIGTERM, 130 for SIGINT and 129 for SIGHUP.
+//! The exit codes are those of Apache Kafka: 1 if the node fails or does not start. After a clean shutdown,
+//! the code is 143 for SIGTERM, 130 for SIGINT and 129 for SIGHUP.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -119,7 +119,8 @@ pub(crate) fn join(config: &mut NodeConfig) -> Result<(OpenDirs, Cluster), Start
     }
 }
 
-/// Resolves the config provider placeholders, and extracts minikafka's own properties so that only Kafka's remain.
+/// Resolves the config provider placeholders, and extracts minikafka's own properties so that only Kafka's
+/// remain.
 ///
 /// # Errors
 ///
@@ -172,7 +173,8 @@ pub(crate) fn configure(properties: BTreeMap<String, String>) -> Result<NodeConf
 /// The address properties that Kafka 3.0 removed.
 const OLD_ADDRESSES: [&str; 4] = ["advertised.host.name", "advertised.port", "host.name", "port"];
 
-/// Returns a warning that lists the properties without effect: first those that Kafka knows, then unknown ones.
+/// Returns a warning that lists the properties without effect: first those that Kafka knows, then unknown
+/// ones.
 fn without_effect(properties: &StaticConfig) -> Option<String> {
     let unused: Vec<&str> = properties.unused().collect();
 

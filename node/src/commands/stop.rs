@@ -1,4 +1,5 @@
-//! `kafka-server-stop` and `zookeeper-server-stop`: signal the servers of this machine or container, and return at once.
+//! `kafka-server-stop` and `zookeeper-server-stop`: signal the servers of this machine or container, and
+//! return at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -109,7 +110,8 @@ pub(crate) fn kafka(command_line: Vec<OsString>) -> ExitCode {
             return Ok(ExitCode::FAILURE);
         }
 
-        // If a node's properties cannot be read, leave it running, because it may not be one of the selected nodes.
+        // If a node's properties cannot be read, leave it running, because it may not be one of the selected
+        // nodes.
         let mut has_unknown = false;
         nodes.retain(|(process, command_line)| {
             let unknown = |why: &String| {

@@ -58,7 +58,8 @@ fn info(config: &NodeConfig) -> ExitCode {
     let mut found: Vec<&str> = Vec::new();
     let mut first: Option<MetaProperties> = None;
 
-    // Collect all problems instead of stopping at the first. Ids are compared with the first formatted directory.
+    // Collect all problems instead of stopping at the first. Ids are compared with the first formatted
+    // directory.
     for directory in directories(config) {
         let path = Path::new(directory);
         if !path.is_dir() {
@@ -85,7 +86,8 @@ fn info(config: &NodeConfig) -> ExitCode {
         }
     }
 
-    // `meta.properties` has version 0 in ZooKeeper mode only, so this detects directories from the other mode.
+    // `meta.properties` has version 0 in ZooKeeper mode only, so this detects directories from the other
+    // mode.
     let is_kraft = config.mode == Mode::KRaft;
     if first.as_ref().is_some_and(|first| (first.version == 0) == is_kraft) {
         let (file, dirs) = if is_kraft {

@@ -1,8 +1,8 @@
 //! `certificate.reload.interval.ms`: reloads the keystores and truststores when their files change.
 //!
-//! The watcher compares file contents instead of modification times, because Kubernetes updates a mounted Secret by
-//! switching a symlink. If new files are unusable, for example because only the key has been written so far, the next
-//! check tries again.
+//! The watcher compares file contents instead of modification times, because Kubernetes updates a mounted
+//! Secret by switching a symlink. If new files are unusable, for example because only the key has been
+//! written so far, the next check tries again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ pub(crate) struct CertificateWatcher {
 
 struct Listener {
     stores: ListenerStores,
-    /// Whether nodes could connect to each other on this listener at startup. If so, new certificates must allow that too.
+    /// Whether nodes could connect to each other on this listener at startup. If so, new certificates must
+    /// allow that too.
     joins_nodes: bool,
 }
 
@@ -46,7 +47,8 @@ impl Contents {
 }
 
 impl CertificateWatcher {
-    /// Removes [`KEY`] from properties whose placeholders are not resolved yet. Returns `None` if the watcher is disabled.
+    /// Removes [`KEY`] from properties whose placeholders are not resolved yet. Returns `None` if the watcher
+    /// is disabled.
     pub(crate) fn take(properties: &mut BTreeMap<String, String>) -> Result<Option<Self>, String> {
         let Some(value) = properties.remove(KEY) else { return Ok(None) };
         let invalid = |_| format!("Invalid value {value} for configuration {KEY}: expected milliseconds");
@@ -92,8 +94,8 @@ impl CertificateWatcher {
         }
         let fixed = Arc::new(StaticConfig::new(contents.properties.clone()).map_err(|e| e.to_string())?);
 
-        // Check all listeners before renewing any, because only the listeners between nodes can detect an expired or
-        // untrusted certificate.
+        // Check all listeners before renewing any, because only the listeners between nodes can detect an
+        // expired or untrusted certificate.
         for Listener { stores, joins_nodes } in listeners {
             stores
                 .check_renewal(&fixed, *joins_nodes)

@@ -31,8 +31,8 @@ pub(crate) struct OwnProperties {
 }
 
 impl OwnProperties {
-    /// Extracts the own properties that are not passed as arguments. `metrics` is the value of `--metrics`, which
-    /// overrides [`METRICS_LISTENER`].
+    /// Extracts the own properties that are not passed as arguments. `metrics` is the value of `--metrics`,
+    /// which overrides [`METRICS_LISTENER`].
     ///
     /// # Errors
     ///

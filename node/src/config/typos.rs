@@ -4,7 +4,8 @@ use metadata::config::describe::may_be_shown;
 use metadata::config::{StaticConfig, broker_keys, zookeeper_keys};
 use settings::own_keys;
 
-/// The maximum edit distance of a suggestion. More distant names usually belong to plugins or other Kafka versions.
+/// The maximum edit distance of a suggestion. More distant names usually belong to plugins or other Kafka
+/// versions.
 const MAX_EDITS: usize = 2;
 
 /// A warning for each unknown property that resembles a known one.
@@ -19,7 +20,8 @@ pub(crate) fn warnings(properties: &StaticConfig) -> Vec<String> {
 fn nearest(name: &str) -> Option<&'static str> {
     let normalized = name.to_lowercase().replace(['_', '-'], ".");
     let normalized = normalized.strip_prefix("kafka.").unwrap_or(&normalized);
-    // Treat a missing `log.` prefix as one edit, because it usually turns a topic property into the broker's default.
+    // Treat a missing `log.` prefix as one edit, because it usually turns a topic property into the broker's
+    // default.
     let edits = |known: &str| match known.strip_prefix("log.") == Some(normalized) {
         true => 1,
         false => strsim::osa_distance(normalized, known),

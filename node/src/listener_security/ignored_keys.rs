@@ -1,8 +1,9 @@
 //! Finds security settings that this node would not enforce.
 //!
-//! A missing protection is easy to overlook, because everything works. If Apache Kafka would enforce the setting, startup fails.
-//! If Apache Kafka ignores it too, the node starts with a prominent warning. Properties for the listeners of other nodes cause
-//! neither, because many clusters share one file among all nodes.
+//! A missing protection is easy to overlook, because everything works. If Apache Kafka would enforce the
+//! setting, startup fails. If Apache Kafka ignores it too, the node starts with a prominent warning.
+//! Properties for the listeners of other nodes cause neither, because many clusters share one file among all
+//! nodes.
 
 use metadata::config::Layers;
 use metadata::config::listener_keys::ListenerKeys;
@@ -51,8 +52,8 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
             return Err(format!("{name} is a security setting that this node would not enforce: {reason}"));
         }
 
-        // Skip the spelling check for a name that is correct for any listener. Otherwise, a property of the listener
-        // `SASL_PLAIN` would look like a misspelled property of the listener `SASL`.
+        // Skip the spelling check for a name that is correct for any listener. Otherwise, a property of the
+        // listener `SASL_PLAIN` would look like a misspelled property of the listener `SASL`.
         let is_correct = correct_names.iter().any(|correct| correct == name);
         let reason =
             listeners.iter().filter(|_| !is_correct).find_map(|listener| misspelt(listener, name, value));
@@ -69,8 +70,8 @@ fn normalized(name: &str) -> String {
     name.chars().filter(char::is_ascii_alphanumeric).map(|character| character.to_ascii_lowercase()).collect()
 }
 
-/// Returns an explanation if `name` is a misspelling of one of this listener's security properties. Returns `None`
-/// if the listener has the intended value anyway.
+/// Returns an explanation if `name` is a misspelling of one of this listener's security properties. Returns
+/// `None` if the listener has the intended value anyway.
 fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<String> {
     if !listener.has_tls() && !listener.has_sasl() {
         return None;
@@ -85,7 +86,8 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
         return None;
     }
 
-    // Look for a correct name that differs only in case and separators. SASL properties may have a mechanism prefix.
+    // Look for a correct name that differs only in case and separators. SASL properties may have a mechanism
+    // prefix.
     let of_mechanisms = MECHANISMS.iter().filter(|_| !is_of_tls).map(|part| format!("{part}{key}"));
     let own =
         of_mechanisms.chain([key.to_owned()]).filter(|own| listener.own(own).map(str::trim) != Some(value));

@@ -1,7 +1,7 @@
 //! Loads the JWKS that verifies OAUTHBEARER tokens, from a file or a server.
 //!
-//! Invariants: authentication never waits for the server, and uses the latest key set, even if that is empty. Old keys stay
-//! in use only while the server returns no valid set.
+//! Invariants: authentication never waits for the server, and uses the latest key set, even if that is empty.
+//! Old keys stay in use only while the server returns no valid set.
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +16,8 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The minimum interval between refreshes caused by an unknown key id, which unauthenticated clients can send.
+/// The minimum interval between refreshes caused by an unknown key id, which unauthenticated clients can
+/// send.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The error for an empty key set. It fails the startup, because no client could authenticate.
@@ -56,8 +57,8 @@ impl LoadedKeys {
             return false;
         }
         let bytes = read_small_file(path).map_err(|error| error.to_string());
-        // After a read error, retry even if the file does not change, because errors such as too many open files are
-        // transient.
+        // After a read error, retry even if the file does not change, because errors such as too many open
+        // files are transient.
         self.stamp = stamp.filter(|_| bytes.is_ok());
         let (keys, problem) =
             match bytes.and_then(|bytes| KeySet::parse(&bytes).map_err(|error| error.to_string())) {
@@ -112,7 +113,8 @@ struct JwksFetcher {
 }
 
 impl KeyServer {
-    /// Fetches the keys, and starts refreshing them at the interval `refresh`. Blocks until the first fetch has finished.
+    /// Fetches the keys, and starts refreshing them at the interval `refresh`. Blocks until the first fetch
+    /// has finished.
     pub(super) fn open(endpoint: Endpoint, refresh: Duration, backoff: Backoff) -> Result<Self, String> {
         let shared = Arc::new(Shared { known: Mutex::default(), missing: Notify::new() });
         let running = CancellationToken::new();
@@ -147,7 +149,8 @@ fn runtime() -> io::Result<tokio::runtime::Runtime> {
 }
 
 impl JwksFetcher {
-    /// Fetches and stores the keys, retrying until `timeout`. Only the first fetch has a timeout. A refresh retries forever.
+    /// Fetches and stores the keys, retrying until `timeout`. Only the first fetch has a timeout. A refresh
+    /// retries forever.
     async fn get(&self, shared: &Shared, timeout: Option<Duration>) -> Result<(), String> {
         let begun = Instant::now();
         let mut backoff = self.backoff.clone();
@@ -157,7 +160,8 @@ impl JwksFetcher {
             let error = match response
                 .and_then(|response| KeySet::parse(&response).map_err(|error| error.to_string()))
             {
-                // An empty set is an error at startup. On a refresh it is accepted, so that revoked keys stop working.
+                // An empty set is an error at startup. On a refresh it is accepted, so that revoked keys stop
+                // working.
                 Ok(keys) if keys.is_empty() && timeout.is_some() => NO_KEY.to_owned(),
                 Ok(keys) => {
                     let mut known = shared.known.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,8 +1,8 @@
 //! The log directories of a broker in ZooKeeper mode. They need no formatting, because the broker writes
 //! `meta.properties` (version 0) at startup.
 //!
-//! The broker gets the cluster id from ZooKeeper, and locks and reads the directories. If it has no broker id yet,
-//! it generates one in ZooKeeper. Only then does it claim the directories by writing both ids to them.
+//! The broker gets the cluster id from ZooKeeper, and locks and reads the directories. If it has no broker id
+//! yet, it generates one in ZooKeeper. Only then does it claim the directories by writing both ids to them.
 
 use std::path::{Path, PathBuf};
 

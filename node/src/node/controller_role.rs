@@ -1,4 +1,5 @@
-//! The controller inside a node: the service for its listeners, and the broker's channel to the active controller.
+//! The controller inside a node: the service for its listeners, and the broker's channel to the active
+//! controller.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,8 +80,8 @@ impl Service for ControllerService {
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
-        // Translate a request in an old API version, and later its response. If the request is malformed, it is
-        // left unchanged, and the handler rejects it.
+        // Translate a request in an old API version, and later its response. If the request is malformed, it
+        // is left unchanged, and the handler rejects it.
         let id_of = |name: &str| self.handle.image().topics.by_name(name).map(|topic| topic.id);
         let is_old = |header: HeaderView| is_old(Listener::Controller, header.api_key, header.api_version);
         let translated =
@@ -91,7 +92,8 @@ impl Service for ControllerService {
             return RequestOutcome::Close("undecodable request header".to_owned());
         };
 
-        // Respond to an unsupported ApiVersions version instead of closing, so that the client can retry with an older one.
+        // Respond to an unsupported ApiVersions version instead of closing, so that the client can retry with
+        // an older one.
         let is_supported = versions::is_taken(Listener::Controller, header.api_key, header.api_version);
         if header.api_key == ApiKey::API_VERSIONS && !is_supported {
             let mut response = bytes::BytesMut::new();
@@ -104,12 +106,14 @@ impl Service for ControllerService {
             return RequestOutcome::Responded;
         }
 
-        // Authentication, if the listener requires any, has already completed, so a SASL request is an error here.
+        // Authentication, if the listener requires any, has already completed, so a SASL request is an error
+        // here.
         if [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE].contains(&header.api_key) {
             return reject_sasl_request(frame, out);
         }
 
-        // Charge the request's memory to the connection. A malformed body adds no decoded bytes, and the handler rejects it.
+        // Charge the request's memory to the connection. A malformed body adds no decoded bytes, and the
+        // handler rejects it.
         let body = &frame[header.body_start..];
         let decoded = guard::check(header.api_key, header.api_version, body).map_or(0, |c| c.decoded_bytes);
         state.retained_bytes = frame.len() + decoded;
@@ -180,8 +184,8 @@ impl ControllerChannel for ControllerLink {
     fn call(&self, origin: Origin, request: Bytes) -> ControllerCall {
         let active = self.active.clone();
         let forward_timeout = self.forward_timeout;
-        // While `dev` waits for slow nodes, use the forwarding timeout for all requests. Timing out and retrying would
-        // only add to a slow controller's load.
+        // While `dev` waits for slow nodes, use the forwarding timeout for all requests. Timing out and
+        // retrying would only add to a slow controller's load.
         let own_timeout =
             if self.leniency.waits_for_slow_nodes() { forward_timeout } else { self.own_timeout };
         Box::pin(async move {
@@ -201,7 +205,8 @@ impl ControllerChannel for ControllerLink {
     }
 }
 
-/// Applies dynamic certificate changes to a controller listener, and to this node's connections to that listener.
+/// Applies dynamic certificate changes to a controller listener, and to this node's connections to that
+/// listener.
 pub(crate) async fn renew_certificates(
     stores: ListenerStores,
     node_id: i32,

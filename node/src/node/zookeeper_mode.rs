@@ -97,8 +97,8 @@ pub(crate) fn join(
     config.set_broker_id(id);
     let dirs = dirs.claim(&cluster_id, id, random_id)?;
 
-    // Check for another live broker with this id now. The check probes the registered addresses, so it must run
-    // before this node starts listening.
+    // Check for another live broker with this id now. The check probes the registered addresses, so it must
+    // run before this node starts listening.
     joining.check_broker_id(id)?;
 
     // Read the dynamic properties early, because the listeners may need the keystores that they name.
@@ -114,7 +114,8 @@ pub(crate) struct Joined {
     pub(crate) zk_metadata: ZkMetadata,
 }
 
-/// Starts the controller as an election candidate, and starts following the dynamic configuration in ZooKeeper.
+/// Starts the controller as an election candidate, and starts following the dynamic configuration in
+/// ZooKeeper.
 pub(crate) async fn start(
     Session { joining, zookeeper, .. }: Session,
     config: &NodeConfig,
@@ -135,8 +136,8 @@ pub(crate) async fn start(
     let znodes = Arc::new(Znodes { member: member.clone(), control: control.clone() });
     let zk_metadata = ZkMetadata::new(config.node_id, &config.inter_broker_listener_name, znodes);
 
-    // Pass znode changes to the broker. `ZkMetadata` owns `ZkBroker`, which owns the observer, so the observer needs
-    // a weak reference. A cycle would keep both, and the runtime, alive after the node stops.
+    // Pass znode changes to the broker. `ZkMetadata` owns `ZkBroker`, which owns the observer, so the
+    // observer needs a weak reference. A cycle would keep both, and the runtime, alive after the node stops.
     let known = Arc::new(zk_metadata.clone());
     let (follower, weak_metadata, update_lock) =
         (member.clone(), Arc::downgrade(&known), zk_metadata.read_lock());
@@ -155,7 +156,8 @@ pub(crate) async fn start(
     });
     following.await.map_err(std::io::Error::other)?.map_err(std::io::Error::other)?;
 
-    // The broker learns of the active controller from UpdateMetadata, and passes that on to the local controller.
+    // The broker learns of the active controller from UpdateMetadata, and passes that on to the local
+    // controller.
     control.spawn(follow_controller(zk_metadata.controller(), leader_sender));
 
     // Create the channel for the broker's requests to the active controller.

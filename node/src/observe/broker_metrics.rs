@@ -1,8 +1,8 @@
 //! The metric families of the broker. Their names follow the usual rules of the Prometheus JMX
 //! exporter for Kafka's MBeans.
 //!
-//! The number of samples is bounded. Only the first [`TOPICS_MAX`] topics and [`PARTITIONS_MAX`] partitions by name
-//! have their own samples. The others are included only in the totals.
+//! The number of samples is bounded. Only the first [`TOPICS_MAX`] topics and [`PARTITIONS_MAX`] partitions
+//! by name have their own samples. The others are included only in the totals.
 
 use broker::{BUCKETS_MS, CleaningCounts, Flow, FlowCounts, PartitionSnapshot, Probe, Snapshot};
 use protocol::{ErrorCode, versions};
@@ -273,7 +273,8 @@ fn write_partitions(text: &mut Text, partitions: &[PartitionSnapshot]) {
         }),
     ];
 
-    // The format requires a family's samples to be contiguous, so iterate over the partitions once per family.
+    // The format requires a family's samples to be contiguous, so iterate over the partitions once per
+    // family.
     for (name, help, value) in families {
         let mut family = text.family(name, Kind::Gauge, help);
         for partition in partitions.iter().take(PARTITIONS_MAX) {

@@ -1,4 +1,5 @@
-//! The metric families of the controller: `kafka.controller`, `kafka.server:type=raft-metrics` and the session with ZooKeeper.
+//! The metric families of the controller: `kafka.controller`, `kafka.server:type=raft-metrics` and the
+//! session with ZooKeeper.
 
 use controller::{ControllerSnapshot, TimesSnapshot};
 use metadata::MetadataImage;

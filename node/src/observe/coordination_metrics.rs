@@ -1,4 +1,5 @@
-//! The metric families about transactions, share groups and the states of groups, with the names of Kafka's MBeans.
+//! The metric families about transactions, share groups and the states of groups, with the names of Kafka's
+//! MBeans.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ pub(super) fn write(text: &mut Text, probe: &Probe, snapshot: &Snapshot) {
     write_shares(text, &snapshot.shares);
 }
 
-/// Writes the committed offsets. It cannot write the lag, because only a partition's replicas know its high watermark.
+/// Writes the committed offsets. It cannot write the lag, because only a partition's replicas know its high
+/// watermark.
 fn write_offsets(text: &mut Text, probe: &Probe) {
     let selected = probe.committed_offsets(OFFSETS_MAX);
 

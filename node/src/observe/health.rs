@@ -1,10 +1,10 @@
 //! Whether the process is live, and whether it is ready for clients.
 //!
 //! - Live: the data runtime, the control runtime and the controller's event loop all respond to a probe.
-//! - Ready: the broker has been unfenced since startup, and has applied all metadata that this node knows to be
-//!   committed. All its replicas are open, and all its log directories work. A controller-only node is ready while
-//!   the quorum has a leader. In ZooKeeper mode, the broker must also be registered in ZooKeeper. After losing its
-//!   connection, it is considered registered until its session would time out.
+//! - Ready: the broker has been unfenced since startup, and has applied all metadata that this node knows to
+//!   be committed. All its replicas are open, and all its log directories work. A controller-only node is
+//!   ready while the quorum has a leader. In ZooKeeper mode, the broker must also be registered in ZooKeeper.
+//!   After losing its connection, it is considered registered until its session would time out.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ use super::Observed;
 const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the broker may take to apply the metadata that is committed now.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
-/// The time for the host names of containers that start together to become resolvable. After it, a controller without
-/// a leader reports the voters that it is waiting for.
+/// The time for the host names of containers that start together to become resolvable. After it, a controller
+/// without a leader reports the voters that it is waiting for.
 const START_GRACE_PERIOD: Duration = Duration::from_secs(4);
 
 /// The result of a health check.
@@ -107,8 +107,8 @@ pub(super) async fn ready(observed: &Observed) -> HealthResult {
                 }
             }
 
-            // Wait briefly for the broker to apply the committed metadata. ZooKeeper mode has no metadata log, so the
-            // controller has no offset to wait for.
+            // Wait briefly for the broker to apply the committed metadata. ZooKeeper mode has no metadata
+            // log, so the controller has no offset to wait for.
             let has_offsets = controller.metrics().raft.is_some();
             let committed = if has_offsets { controller.image().provenance.last_offset } else { -1 };
             let caught_up = observed.probe.wait_for_metadata(committed);
@@ -140,10 +140,11 @@ pub(super) async fn ready(observed: &Observed) -> HealthResult {
     }
 }
 
-/// Like [`ready`], but also requires that the replicas have rejoined their ISRs since startup. A rolling restart can
-/// then move on to the next node.
+/// Like [`ready`], but also requires that the replicas have rejoined their ISRs since startup. A rolling
+/// restart can then move on to the next node.
 ///
-/// The first success is final. Otherwise, falling behind under load could take all brokers out of service at once.
+/// The first success is final. Otherwise, falling behind under load could take all brokers out of service at
+/// once.
 pub(super) async fn caught_up(observed: &Observed) -> HealthResult {
     let mut result = ready(observed).await;
     if result.reasons.is_empty() && !observed.has_caught_up.load(Ordering::Relaxed) {
@@ -155,8 +156,8 @@ pub(super) async fn caught_up(observed: &Observed) -> HealthResult {
     result
 }
 
-/// The reasons why a node that is otherwise ready cannot take over from its peers yet. As with [`caught_up`], the first
-/// success is final.
+/// The reasons why a node that is otherwise ready cannot take over from its peers yet. As with [`caught_up`],
+/// the first success is final.
 pub(super) async fn peer_problems(observed: &Observed) -> Vec<String> {
     let parts = observed.controller.get().zip(observed.peer_access.get());
     let Some((controller, access)) = parts.filter(|_| !observed.is_accepted.load(Ordering::Relaxed)) else {
@@ -196,7 +197,8 @@ mod tests {
             let _ = held.recv();
         });
         held_now.recv().unwrap();
-        // Only the stuck runtime is named. The test waits for the real time limit, because another thread is involved.
+        // Only the stuck runtime is named. The test waits for the real time limit, because another thread is
+        // involved.
         let result = live(&observed).await;
         assert_eq!(result.reasons, ["the clients' runtime has not responded for 5 s"]);
         assert!(result.to_json().contains("\"status\":\"not live\""));

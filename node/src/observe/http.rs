@@ -1,8 +1,8 @@
 //! The HTTP server for metrics and health checks. ZooKeeper's AdminServer uses it with its own handler.
 //!
 //! A connection carries one request and lives for at most [`CONNECTION_TIMEOUT`]. Beyond [`CONNECTIONS_MAX`]
-//! connections, new ones are closed at once. The HTTP library responds with 400 to malformed requests and 431 to
-//! headers that are too long.
+//! connections, new ones are closed at once. The HTTP library responds with 400 to malformed requests and 431
+//! to headers that are too long.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -116,8 +116,8 @@ async fn respond(request: Request<Incoming>, observed: Arc<Observed>) -> Respons
     match request.uri().path() {
         "/metrics" => response(StatusCode::OK, TEXT, observed.metrics()),
         "/health/live" => health_response(&health::live(&observed).await),
-        // The stricter checks are query parameters instead of paths, so that the same probe also works with older
-        // releases, which ignore the query.
+        // The stricter checks are query parameters instead of paths, so that the same probe also works with
+        // older releases, which ignore the query.
         "/health/ready" => {
             let mut ready = match has_parameter(&request, "caught-up") {
                 true => health::caught_up(&observed).await,

@@ -1,8 +1,9 @@
 //! Checks that this node and the other nodes accept each other, for `/health/ready?peers`.
 //!
-//! A node that has just restarted leads nothing, so it only opens connections. It can look healthy although it would reject
-//! every peer, and a rolling upgrade would then go on until the cluster is down. The nodes of a cluster usually share their
-//! credentials, so the node tests its own listeners by connecting to them as a peer would.
+//! A node that has just restarted leads nothing, so it only opens connections. It can look healthy although
+//! it would reject every peer, and a rolling upgrade would then go on until the cluster is down. The nodes of
+//! a cluster usually share their credentials, so the node tests its own listeners by connecting to them as a
+//! peer would.
 //!
 //! Only a definite rejection counts. Otherwise nodes that start together could wait for each other.
 
@@ -76,8 +77,8 @@ impl PeerAccess {
         // The controllers of a new cluster may not have registered yet.
         let has_peers = has_other_brokers || cluster.controllers.keys().chain(&leader).any(is_other);
 
-        // Check this node's own listeners and the other unfenced brokers concurrently. The results are kept apart,
-        // because a rejection by another broker may be that broker's fault.
+        // Check this node's own listeners and the other unfenced brokers concurrently. The results are kept
+        // apart, because a rejection by another broker may be that broker's fault.
         let (mut own, mut others) = (JoinSet::new(), JoinSet::new());
         if let Some(address) = self.own_controller.clone().filter(|_| has_peers) {
             let name = "its own controller listener".to_owned();
@@ -110,7 +111,8 @@ impl PeerAccess {
     }
 }
 
-/// Collects the rejections. If any other broker accepts this node, rejections by the rest are ignored as their own fault.
+/// Collects the rejections. If any other broker accepts this node, rejections by the rest are ignored as
+/// their own fault.
 fn reasons(own: Vec<Outcome>, mut others: Vec<Outcome>) -> Vec<String> {
     if others.contains(&Outcome::Accepted) {
         others.clear();

@@ -1,7 +1,7 @@
 //! Writes the text format of Prometheus, version 0.0.4.
 //!
-//! Invariants: the samples of a family follow its HELP and TYPE lines without a gap. Every sample is unique, if the
-//! caller never repeats the labels within a family.
+//! Invariants: the samples of a family follow its HELP and TYPE lines without a gap. Every sample is unique,
+//! if the caller never repeats the labels within a family.
 
 use std::fmt::{Display, Write};
 
@@ -80,7 +80,8 @@ impl Family<'_> {
         self.suffixed("_count", labels, count);
     }
 
-    /// Adds a histogram. `counts` are per bucket, not cumulative. It has one more entry than `bounds`, for `+Inf`.
+    /// Adds a histogram. `counts` are per bucket, not cumulative. It has one more entry than `bounds`, for
+    /// `+Inf`.
     pub(super) fn histogram(&mut self, labels: &[Label<'_>], bounds: &[f64], counts: &[u64], sum: f64) {
         let mut cumulated = 0;
         let ends = bounds.iter().map(|bound| bound.to_string()).chain(["+Inf".to_owned()]);

@@ -1,8 +1,10 @@
-//! Makes a server's heap shrink again when its load drops. A program that embeds a cluster keeps its own allocator settings.
+//! Makes a server's heap shrink again when its load drops. A program that embeds a cluster keeps its own
+//! allocator settings.
 //!
-//! By default, glibc spreads the threads over eight arenas per host processor. Each arena retains its peak size,
-//! because a trim releases the free memory at the top of only the first arena. minikafka therefore uses a single arena.
-//! Threads rarely wait for its lock, because small allocations come from per-thread caches, and request buffers are reused.
+//! By default, glibc spreads the threads over eight arenas per host processor. Each arena retains its peak
+//! size, because a trim releases the free memory at the top of only the first arena. minikafka therefore uses
+//! a single arena. Threads rarely wait for its lock, because small allocations come from per-thread caches,
+//! and request buffers are reused.
 
 use std::sync::Once;
 use std::thread;
@@ -14,10 +16,12 @@ use crate::process::platform::{trim_heap, tune_heap};
 
 /// The minimum interval between two trims, which return free memory to the system.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
-/// The interval is at least this multiple of the last trim's CPU time, which limits the cost with a large heap.
+/// The interval is at least this multiple of the last trim's CPU time, which limits the cost with a large
+/// heap.
 const INTERVAL_PER_COST: u32 = 200;
 
-/// Configures the allocator, and starts the thread that returns free memory. Call it before other threads start.
+/// Configures the allocator, and starts the thread that returns free memory. Call it before other threads
+/// start.
 pub(crate) fn manage() {
     // One command can run another, as the image's entry point runs `start`.
     static ONCE: Once = Once::new();

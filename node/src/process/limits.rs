@@ -10,7 +10,8 @@ use crate::process::platform::{memory_limit, raise_open_files};
 
 /// The minimum memory that a node assumes, even if the system does not report its memory.
 pub(crate) const MIN_MEMORY_BYTES: usize = 32 << 20;
-/// Connections may use six eighths of the file descriptors, and segments one eighth. The rest is for everything else.
+/// Connections may use six eighths of the file descriptors, and segments one eighth. The rest is for
+/// everything else.
 const EIGHTHS_FOR_CONNECTIONS: usize = 6;
 
 /// The memory of this process. `configured` is the value of `memory.limit.bytes`.
@@ -19,8 +20,8 @@ pub(crate) fn memory(configured: Option<usize>) -> ProcessMemory {
     ProcessMemory::new(configured.unwrap_or_else(detected))
 }
 
-/// Raises the open file limit as far as the system allows, like a JVM. Sets the share for log segments, and returns the
-/// broker's limits.
+/// Raises the open file limit as far as the system allows, like a JVM. Sets the share for log segments, and
+/// returns the broker's limits.
 pub(crate) fn capacity(configured_memory: Option<usize>) -> Capacity {
     let eighth = raise_open_files().and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX) / 8;
     storage::limit_open_files(eighth);
@@ -34,9 +35,9 @@ pub(crate) fn capacity(configured_memory: Option<usize>) -> Capacity {
     }
 }
 
-/// Returns the limits for one of the `brokers` of `dev`. The brokers share one pool of file descriptors, which leaves an
-/// eighth of the process's limit for the control API and its ports. Memory is divided instead of pooled, because a frozen
-/// broker would never release its part of a pool.
+/// Returns the limits for one of the `brokers` of `dev`. The brokers share one pool of file descriptors,
+/// which leaves an eighth of the process's limit for the control API and its ports. Memory is divided instead
+/// of pooled, because a frozen broker would never release its part of a pool.
 pub(crate) fn shared_capacity(configured_memory: Option<usize>, brokers: usize) -> Capacity {
     let Capacity { memory_bytes, process_memory, files, .. } = capacity(configured_memory);
     Capacity {
@@ -47,8 +48,8 @@ pub(crate) fn shared_capacity(configured_memory: Option<usize>, brokers: usize) 
     }
 }
 
-/// Returns the canonical path of this executable. macOS reports the path that it was started by, which may be relative
-/// or a symlink.
+/// Returns the canonical path of this executable. macOS reports the path that it was started by, which may be
+/// relative or a symlink.
 pub(crate) fn program() -> io::Result<PathBuf> {
     std::env::current_exe()?.canonicalize()
 }

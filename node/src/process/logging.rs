@@ -1,11 +1,12 @@
-//! Writes the log to standard output, with times in UTC. A line has Kafka's format,
-//! `[2026-01-01 00:00:00,000] INFO message (target)`, or it is a JSON object with `timestamp`, `level`, `target`,
+//! Writes the log to standard output, with times in UTC. A line has Kafka's format, `[2026-01-01
+//! 00:00:00,000] INFO message (target)`, or it is a JSON object with `timestamp`, `level`, `target`,
 //! `message` and the fields of the event.
 //!
-//! Each event is exactly one line. Clients control some of the text, such as names, and must not be able to forge lines.
+//! Each event is exactly one line. Clients control some of the text, such as names, and must not be able to
+//! forge lines.
 //!
-//! The lines that other programs wait for are logged at INFO. A disabled event costs only a check of one cached byte,
-//! which is recomputed when the levels change.
+//! The lines that other programs wait for are logged at INFO. A disabled event costs only a check of one
+//! cached byte, which is recomputed when the levels change.
 
 mod levels;
 mod old_targets;
@@ -160,7 +161,8 @@ where
         write!(out, " {} ", event.metadata().level())?;
         ctx.format_fields(Writer::new(&mut OneLine(&mut out)), event)?;
 
-        // Put the node id after the message, because scripts match the level followed by the start of the message.
+        // Put the node id after the message, because scripts match the level followed by the start of the
+        // message.
         if let Some(node) = current_node_id() {
             write!(out, " [node {node}]")?;
         }
@@ -188,8 +190,8 @@ impl<W: fmt::Write> fmt::Write for OneLine<'_, W> {
 /// Writes a time since 1970 as `[year-month-day hour:minute:second,millisecond]`.
 fn write_time(out: &mut impl fmt::Write, seconds: u64, millis: u32) -> fmt::Result {
     let (day, second) = (seconds / 86_400, seconds % 86_400);
-    // Converts days to a date, with eras of 400 years that begin on 1 March (Howard Hinnant, "chrono-compatible
-    // low-level date algorithms").
+    // Converts days to a date, with eras of 400 years that begin on 1 March (Howard Hinnant,
+    // "chrono-compatible low-level date algorithms").
     let shifted = day + 719_468;
     let (era, of_era) = (shifted / 146_097, shifted % 146_097);
     let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;

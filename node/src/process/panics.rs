@@ -1,8 +1,8 @@
 //! Makes a panic end the process.
 //!
-//! A node depends on many tasks and threads. If one of them died, the node would still look alive and be elected
-//! leader, but would not serve its partitions. The process therefore exits, so that its supervisor can restart it.
-//! The only exception is a task that serves a single connection ([`net::tasks::contained`]).
+//! A node depends on many tasks and threads. If one of them died, the node would still look alive and be
+//! elected leader, but would not serve its partitions. The process therefore exits, so that its supervisor
+//! can restart it. The only exception is a task that serves a single connection ([`net::tasks::contained`]).
 
 use std::panic;
 

@@ -1,7 +1,7 @@
 //! Operating system specifics: this process's resource limits and usage.
 //!
-//! Both backends have the same items. The `portable` feature selects the portable backend on Linux, so that it can be tested
-//! there.
+//! Both backends have the same items. The `portable` feature selects the portable backend on Linux, so that
+//! it can be tested there.
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;

@@ -8,7 +8,7 @@
 //! - A change to a broker's configuration must be valid for this broker. A request for another broker's id
 //!   is rejected.
 //! - A new keystore must work with its listener. This module opens no files, so it leaves that check to the
-//!   caller ([`Verdict::CheckKeystores`]).
+//!   caller ([`Validation::CheckKeystores`]).
 //! - Rejected resources are not forwarded. The response merges their errors with the controller's results.
 
 use std::collections::{BTreeMap, HashMap};
@@ -25,15 +25,18 @@ use protocol::{ErrorCode, acl};
 pub(crate) enum Validation {
     /// Forward the resource to the controller.
     Forward,
-    /// Forward the resource if the listeners can use the keystores and truststores that these properties specify.
+    /// Forward the resource if the listeners can use the keystores and truststores that these properties
+    /// specify.
     CheckKeystores(BTreeMap<String, String>),
-    /// This broker has already applied the change. Logger levels are not persisted, so they need no controller.
+    /// This broker has already applied the change. Logger levels are not persisted, so they need no
+    /// controller.
     Done,
     /// The resource is rejected with this error code and message.
     Rejected(i16, String),
 }
 
-/// One entry per resource, in request order: this broker's error code and message, or `None` if the resource is forwarded.
+/// One entry per resource, in request order: this broker's error code and message, or `None` if the resource
+/// is forwarded.
 pub(crate) type Screened = Vec<Option<(i16, String)>>;
 
 /// The context in which this broker validates a request.
@@ -124,7 +127,8 @@ fn screen(
     resources.iter().for_each(|resource| *counts.entry(resource).or_insert(0) += 1);
 
     let screen_one = |i: usize| {
-        // Authorize first, so that an unauthorized client learns nothing about this node from validation errors.
+        // Authorize first, so that an unauthorized client learns nothing about this node from validation
+        // errors.
         let (kind, name) = resources[i];
         if matches!(ResourceType::from_code(kind), Some(ResourceType::Broker | ResourceType::BrokerLogger))
             && let Some(error) = access.config_error(acl::Operation::AlterConfigs, kind, name)
@@ -144,7 +148,8 @@ fn screen(
         .collect()
 }
 
-/// Validates one resource. For a broker resource, `new_properties` computes its new dynamic properties from the current ones.
+/// Validates one resource. For a broker resource, `new_properties` computes its new dynamic properties from
+/// the current ones.
 fn check_resource(
     image: &MetadataImage,
     ValidationContext { node_id, fixed, .. }: ValidationContext<'_>,
@@ -156,7 +161,8 @@ fn check_resource(
             Ok(Validation::Forward)
         }
         Some(ResourceType::Broker) => {
-            // Validate the new properties together with the cluster-wide defaults and the static configuration.
+            // Validate the new properties together with the cluster-wide defaults and the static
+            // configuration.
             let resources = &image.configs.resources;
             let broker = resources.get(&ConfigResource::broker(node_id));
             let cluster = resources.get(&ConfigResource::cluster_default());
@@ -165,7 +171,8 @@ fn check_resource(
             let new_properties = new_properties(&current)?;
             alter::broker_change(node_id, name, &new_properties, &layers)?;
 
-            // An empty name means the cluster-wide defaults. Keystores cannot be set there, so no files need checking.
+            // An empty name means the cluster-wide defaults. Keystores cannot be set there, so no files need
+            // checking.
             Ok(if name.is_empty() { Validation::Forward } else { Validation::CheckKeystores(new_properties) })
         }
         Some(ResourceType::BrokerLogger) | None => {

@@ -85,8 +85,8 @@ fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
 
-    // The data is copied in the background. Only creating the copy can fail here, so an error counts against the
-    // destination directory.
+    // The data is copied in the background. Only creating the copy can fail here, so an error counts against
+    // the destination directory.
     match replicas.begin_move(&hosted, dir_index) {
         Ok(()) => Ok(()),
         Err(error) => {

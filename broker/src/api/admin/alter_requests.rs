@@ -1,7 +1,7 @@
 //! Sends AlterConfigs and IncrementalAlterConfigs to the controller.
 //!
-//! The broker first validates the changes as far as it can ([`crate::api::admin::alter_configs`]), and forwards
-//! those that pass. The response has every resource of the request, in the same order.
+//! The broker first validates the changes as far as it can ([`crate::api::admin::alter_configs`]), and
+//! forwards those that pass. The response has every resource of the request, in the same order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +49,8 @@ impl ConfigChanges {
         }
     }
 
-    /// Completes the validation by checking the listeners of each resource that needs it, which may open keystores.
+    /// Completes the validation by checking the listeners of each resource that needs it, which may open
+    /// keystores.
     async fn finish_screening(&self, verdicts: Vec<Validation>) -> Screened {
         let mut screened = Vec::with_capacity(verdicts.len());
         for verdict in verdicts {
@@ -66,8 +67,8 @@ impl ConfigChanges {
         screened
     }
 
-    /// Checks that no other broker advertises this broker's new addresses, and that the listeners can use the new
-    /// keystores and truststores.
+    /// Checks that no other broker advertises this broker's new addresses, and that the listeners can use the
+    /// new keystores and truststores.
     async fn check_listeners(&self, changed: BTreeMap<String, String>) -> Result<(), String> {
         let (image, node_id, fixed) =
             (self.metadata.image(), self.settings.node_id, &self.settings.properties);
@@ -89,14 +90,16 @@ impl ConfigChanges {
         if let Some(addresses) = advertised::changed(before, node_id, &self.settings.properties, &values) {
             let known =
                 self.metadata.wait_until(|image| advertised::are_registered(image, node_id, &addresses));
-            // A timeout is not an error: the change is stored, and takes effect once a controller is available.
+            // A timeout is not an error: the change is stored, and takes effect once a controller is
+            // available.
             let _ = tokio::time::timeout(Duration::from_secs(10), known).await;
         }
     }
 }
 
-/// Waits briefly until the metadata has this broker's cordoned directories. The controller only learns of them
-/// from the next heartbeat, and could otherwise ignore the cordon for a topic that the client creates right away.
+/// Waits briefly until the metadata has this broker's cordoned directories. The controller only learns of
+/// them from the next heartbeat, and could otherwise ignore the cordon for a topic that the client creates
+/// right away.
 async fn wait_for_cordon(node_id: i32, metadata: &MetadataCache, replicas: &ReplicaManager) {
     let known = metadata.wait_until(|image| {
         let broker = image.cluster.broker(node_id);
@@ -107,7 +110,8 @@ async fn wait_for_cordon(node_id: i32, metadata: &MetadataCache, replicas: &Repl
     let _ = tokio::time::timeout(Duration::from_secs(2), known).await;
 }
 
-/// Defines the handler of one of the two APIs, which differ only in their types and their validation function.
+/// Defines the handler of one of the two APIs, which differ only in their types and their validation
+/// function.
 macro_rules! alter {
     ($(#[$doc:meta])* $name:ident, $screen:ident, $request:ty, $response:ty, $result:ty) => {
         $(#[$doc])*
@@ -119,7 +123,8 @@ macro_rules! alter {
             let verdicts = $screen(&before, broker, &request);
             let screened = parts.finish_screening(verdicts).await;
 
-            // Forward only the resources that have no result yet. Keep all names, to restore the order afterwards.
+            // Forward only the resources that have no result yet. Keep all names, to restore the order
+            // afterwards.
             let ConfigChanges { controller, metadata, replicas, .. } = &parts;
             let names = request.resources.iter().map(|r| (r.resource_type, r.resource_name.to_string()));
             let names: Vec<(i8, String)> = names.collect();
@@ -133,7 +138,8 @@ macro_rules! alter {
             if !forwarded.resources.is_empty() {
                 match send(&**controller, origin, client.version, &client.client_id, &forwarded).await {
                     Ok((response, committed_offset)) => {
-                        // Wait until the change is visible, so that the client can rely on it after the response.
+                        // Wait until the change is visible, so that the client can rely on it after the
+                        // response.
                         metadata.wait_for(committed_offset).await;
                         wait_for_cordon(node_id, metadata, replicas).await;
                         parts.wait_for_addresses(&before).await;

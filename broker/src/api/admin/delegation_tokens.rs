@@ -1,7 +1,8 @@
-//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41), KIP-48.
+//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to
+//! 41), KIP-48.
 //!
-//! The controller creates, renews and expires tokens. Before forwarding such a request, the broker checks how the
-//! client authenticated, because an Apache Kafka controller does not check that.
+//! The controller creates, renews and expires tokens. Before forwarding such a request, the broker checks how
+//! the client authenticated, because an Apache Kafka controller does not check that.
 
 use std::sync::Arc;
 

@@ -27,7 +27,8 @@ enum Deletion {
     Done(Result<i64, ErrorCode>),
 }
 
-/// Deletes records. Responds when every live replica has the new log start offset, or when the request times out.
+/// Deletes records. Responds when every live replica has the new log start offset, or when the request times
+/// out.
 pub(crate) async fn handle(
     replicas: Arc<ReplicaManager>,
     metadata: Arc<MetadataCache>,
@@ -47,7 +48,8 @@ pub(crate) async fn handle(
         }
     }
 
-    // Persist the new offsets before responding. Doing so for all partitions at once takes one write per directory.
+    // Persist the new offsets before responding. Doing so for all partitions at once takes one write per
+    // directory.
     let log_dir = |deletion: &Deletion| match deletion {
         Deletion::Begun(partition, _) => Some(partition.log_dir()),
         Deletion::Done(_) => None,
@@ -56,12 +58,14 @@ pub(crate) async fn handle(
     let unpersisted_dirs = run_blocking(|| replicas.persist_log_starts(&log_dirs));
     for deletion in &mut deletions {
         if log_dir(deletion).is_some_and(|at| unpersisted_dirs.contains(&at)) {
-            // The offset is not on disk, so a crash could bring the records back. This error makes the client retry.
+            // The offset is not on disk, so a crash could bring the records back. This error makes the client
+            // retry.
             *deletion = Deletion::Done(Err(ErrorCode::KAFKA_STORAGE_ERROR));
         }
     }
 
-    // A follower may become the leader, so the deletion is complete only when the followers have applied it too.
+    // A follower may become the leader, so the deletion is complete only when the followers have applied it
+    // too.
     wait_for_replicas(&metadata, &mut deletions, deadline).await;
 
     // `deletions` is in request order. A deletion that is still waiting has timed out, but is not undone.
@@ -92,7 +96,8 @@ pub(crate) async fn handle(
 
 /// Waits until no deletion is in the state `Begun`, or until the deadline.
 async fn wait_for_replicas(cache: &MetadataCache, deletions: &mut [Deletion], deadline: Instant) {
-    // Register before the first check, so that no follower's progress is missed between the check and the wait.
+    // Register before the first check, so that no follower's progress is missed between the check and the
+    // wait.
     let wait = Wait::for_log_starts();
     let mut metadata = cache.changed();
     let begun = deletions.iter().filter_map(|deletion| match deletion {

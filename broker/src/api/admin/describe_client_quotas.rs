@@ -62,7 +62,8 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<String, Match>, (Erro
             return Err((ErrorCode::UNSUPPORTED_VERSION, format!("Unsupported entity type {kind}")));
         }
 
-        // The match types are 0 (an exact name), 1 (the default entity) and 2 (any name). Only type 0 takes a name.
+        // The match types are 0 (an exact name), 1 (the default entity) and 2 (any name). Only type 0 takes a
+        // name.
         let name_match = match (component.match_type, &component._match) {
             (0, Some(name)) => Match::Exact(Some(name.to_string())),
             (0, None) => {

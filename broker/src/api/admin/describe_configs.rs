@@ -1,7 +1,7 @@
 //! DescribeConfigs: the configurations of topics and brokers, with the origin of each value.
 //!
-//! In ZooKeeper mode, this broker may not have been notified of the latest change yet, so it first rereads the
-//! requested configurations.
+//! In ZooKeeper mode, this broker may not have been notified of the latest change yet, so it first rereads
+//! the requested configurations.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! DescribeLogDirs (key 35), versions 1-5: v3 top-level error, v4 volume sizes (KIP-827). `minikafka cluster` also
-//! requests [optional fields](protocol::diagnosis) that are specific to minikafka.
+//! DescribeLogDirs (key 35), versions 1-5: v3 top-level error, v4 volume sizes (KIP-827). `minikafka cluster`
+//! also requests [optional fields](protocol::diagnosis) that are specific to minikafka.
 
 mod diagnosis;
 
@@ -64,8 +64,8 @@ async fn describe_all(
         blocking(move || replicas.open_unopened(|| true)).await;
     }
 
-    // Read each partition's directory only once, so that a partition that is being moved has exactly one current
-    // directory in the response.
+    // Read each partition's directory only once, so that a partition that is being moved has exactly one
+    // current directory in the response.
     let partitions: Vec<_> = replicas.all().into_iter().map(|p| (p.log_dir(), p)).collect();
     let (moves, unclaimed) = (replicas.moves(), replicas.unclaimed());
 
@@ -83,7 +83,8 @@ async fn describe_all(
                 unclaimed.iter().filter(|log| log.log_dir == dir_index && is_requested(&log.name));
             let described = describe(dir, here, incoming, unclaimed, version);
 
-            // The disk may have stalled after the wait above. In that case retry, until it is considered hung.
+            // The disk may have stalled after the wait above. In that case retry, until it is considered
+            // hung.
             if described.is_some()
                 || dir.is_offline()
                 || replicas.stall_detector().stalled_for(dir_index) >= HUNG_AFTER

@@ -1,4 +1,5 @@
-//! DescribeTopicPartitions (key 75), version 0 (KIP-966): topic metadata in pages, with eligible leader replicas.
+//! DescribeTopicPartitions (key 75), version 0 (KIP-966): topic metadata in pages, with eligible leader
+//! replicas.
 
 use metadata::authorizer::{Access, Resource, split_off};
 use metadata::image::{MetadataImage, TopicImage};
@@ -35,14 +36,16 @@ pub(crate) fn handle(
     names.sort();
     names.dedup();
 
-    // Remove the topics that the client may not describe. A denial is logged normally only if the client named the topic.
+    // Remove the topics that the client may not describe. A denial is logged normally only if the client
+    // named the topic.
     let is_all = request.topics.is_empty();
     let forbidden = split_off(&mut names, |name| match is_all {
         true => access.may_also(Operation::Describe, Resource::topic(name)),
         false => access.may(Operation::Describe, Resource::topic(name)),
     });
 
-    // Fill the page, starting at the cursor. It holds at least one partition, so that the client always makes progress.
+    // Fill the page, starting at the cursor. It holds at least one partition, so that the client always makes
+    // progress.
     let (from_topic, from_partition) = match &request.cursor {
         Some(cursor) => (Some(cursor.topic_name.0.clone()), cursor.partition_index.max(0)),
         None => (None, 0),
@@ -79,7 +82,8 @@ pub(crate) fn handle(
         }
     }
 
-    // Report unauthorized topics only if the client named them. Otherwise the errors would reveal their names.
+    // Report unauthorized topics only if the client named them. Otherwise the errors would reveal their
+    // names.
     if !is_all {
         response.topics.extend(forbidden.into_iter().map(|name| {
             DescribeTopicPartitionsResponseTopic::default()
@@ -123,8 +127,8 @@ fn missing(access: &Access, name: StrBytes) -> DescribeTopicPartitionsResponseTo
         .with_name(Some(TopicName(name)))
 }
 
-/// Describes a topic's partitions, starting at `first`, and subtracts their number from `left`. If the page fills
-/// up, also returns the first partition that did not fit.
+/// Describes a topic's partitions, starting at `first`, and subtracts their number from `left`. If the page
+/// fills up, also returns the first partition that did not fit.
 fn describe(
     image: &MetadataImage,
     topic: &TopicImage,

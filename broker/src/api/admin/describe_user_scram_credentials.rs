@@ -1,7 +1,7 @@
 //! DescribeUserScramCredentials (key 50), version 0 (KIP-554).
 //!
-//! The response has each user's mechanisms and iteration counts, but nothing that is derived from the password.
-//! A null or empty list of users means all users.
+//! The response has each user's mechanisms and iteration counts, but nothing that is derived from the
+//! password. A null or empty list of users means all users.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
 //! ListConfigResources (key 74), versions 0-1: v0 lists only
 //! client-metrics subscriptions (KIP-714), v1 every type (KIP-1142).
 //!
-//! Groups and subscriptions are listed only if they have dynamic properties. A null or empty list of types means all types.
+//! Groups and subscriptions are listed only if they have dynamic properties. A null or empty list of types
+//! means all types.
 
 use std::sync::Arc;
 

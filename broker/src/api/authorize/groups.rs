@@ -95,7 +95,8 @@ pub(crate) fn describe_groups(
     let denied = split_off(&mut request.groups, |id| access.may(Operation::Describe, Resource::group(id)));
     let access = access.clone();
     Checked::partly(move |response: &mut DescribeGroupsResponse| {
-        // If the client requested the authorized operations, the handler reported all of them. Apply the ACLs.
+        // If the client requested the authorized operations, the handler reported all of them. Apply the
+        // ACLs.
         for group in response.groups.iter_mut().filter(|group| group.authorized_operations != i32::MIN) {
             group.authorized_operations = access.operations(Resource::group(&group.group_id));
         }
@@ -120,8 +121,8 @@ pub(crate) fn list_groups(
     })
 }
 
-/// Checks whether a client may be a member of a group that reads these topics. It needs Read on the group, and Describe
-/// on every topic. If any of these permissions is missing, the whole request fails.
+/// Checks whether a client may be a member of a group that reads these topics. It needs Read on the group,
+/// and Describe on every topic. If any of these permissions is missing, the whole request fails.
 pub(super) fn may_join<'a>(
     access: &Access,
     group_id: &str,
@@ -149,8 +150,9 @@ pub(crate) fn consumer_group_heartbeat(
     }
 }
 
-/// Defines the authorization function of an API that describes consumer, share or streams groups. `$topics` lists the
-/// topics that a group uses, and `$hidden` is the error message if the client may not describe one of them.
+/// Defines the authorization function of an API that describes consumer, share or streams groups. `$topics`
+/// lists the topics that a group uses, and `$hidden` is the error message if the client may not describe one
+/// of them.
 macro_rules! described_groups {
     ($(#[$doc:meta])* $name:ident($request:ty) -> $response:ty, $described:ty,
         |$group:ident| $topics:expr, $hidden:literal;) => {
@@ -164,7 +166,8 @@ macro_rules! described_groups {
             let access = access.clone();
             Checked::partly(move |response: &mut $response| {
                 for $group in &mut response.groups {
-                    // The description would reveal the name of an unauthorized topic, so replace it with an error.
+                    // The description would reveal the name of an unauthorized topic, so replace it with an
+                    // error.
                     let is_hidden =
                         $topics.any(|name| !access.may(Operation::Describe, Resource::topic(name)));
                     if is_hidden {
@@ -174,7 +177,8 @@ macro_rules! described_groups {
                         ($group.error_code, $group.error_message) = (TOPIC, Some($hidden.to_owned().into()));
                     }
 
-                    // If the client requested the authorized operations, the handler reported all of them. Apply the ACLs.
+                    // If the client requested the authorized operations, the handler reported all of them.
+                    // Apply the ACLs.
                     if $group.authorized_operations != i32::MIN {
                         $group.authorized_operations = access.operations(Resource::group(&$group.group_id));
                     }

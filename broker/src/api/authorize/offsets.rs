@@ -1,5 +1,6 @@
-//! Authorization of OffsetFetch, which requires Describe on each group and on each topic. A group's error goes in each
-//! partition in version 1, at the top level in versions 2 to 7, and in the group's entry from version 8.
+//! Authorization of OffsetFetch, which requires Describe on each group and on each topic. A group's error
+//! goes in each partition in version 1, at the top level in versions 2 to 7, and in the group's entry from
+//! version 8.
 
 use metadata::authorizer::{Access, Checked, Resource, split_off};
 use protocol::StrBytes;
@@ -9,7 +10,8 @@ use protocol::messages::*;
 use super::{GROUP, TOPIC};
 use crate::api::fill::fill;
 
-/// Adds denied topics, with an error instead of offsets, to a response or (from version 8) to one of its groups.
+/// Adds denied topics, with an error instead of offsets, to a response or (from version 8) to one of its
+/// groups.
 macro_rules! add_denied {
     ($to:ident, $code:ident, $topics:expr) => {{
         fill!($to, $code, topics[t in $topics] {
@@ -21,7 +23,8 @@ macro_rules! add_denied {
     }};
 }
 
-/// Authorizes an OffsetFetch. A request for all of a group's topics gets only those that the client may describe.
+/// Authorizes an OffsetFetch. A request for all of a group's topics gets only those that the client may
+/// describe.
 pub(crate) fn offset_fetch(
     access: &Access,
     version: i16,
@@ -55,7 +58,8 @@ fn of_one_group(
         return Checked::Rejected(denied);
     }
 
-    // A null list means all topics. Drop unauthorized ones silently, because an error would reveal their names.
+    // A null list means all topics. Drop unauthorized ones silently, because an error would reveal their
+    // names.
     let Some(topics) = topics else {
         let access = access.clone();
         return Checked::partly(move |response: &mut OffsetFetchResponse| {
@@ -85,7 +89,8 @@ fn of_groups(access: &Access, request: &mut OffsetFetchRequest) -> Checked<Offse
         })
         .collect();
 
-    // The response has the groups in request order. Unauthorized topics get an error only if the client named them.
+    // The response has the groups in request order. Unauthorized topics get an error only if the client named
+    // them.
     let access = access.clone();
     Checked::partly(move |response: &mut OffsetFetchResponse| {
         for (group, hidden) in response.groups.iter_mut().zip(hidden) {

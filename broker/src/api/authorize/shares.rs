@@ -55,8 +55,8 @@ pub(crate) fn describe_share_group_offsets(
 
     let access = access.clone();
     Checked::partly(move |response: &mut DescribeShareGroupOffsetsResponse| {
-        // Match groups by position, because the request may name a group twice. Unauthorized topics get an error
-        // only if the client named them.
+        // Match groups by position, because the request may name a group twice. Unauthorized topics get an
+        // error only if the client named them.
         for (group, hidden) in response.groups.iter_mut().zip(hidden) {
             group
                 .topics
@@ -115,8 +115,8 @@ pub(crate) fn delete_share_group_offsets(
     })
 }
 
-/// Defines authorization functions for the requests that brokers send to the share coordinator. A denial is reported
-/// in each partition.
+/// Defines authorization functions for the requests that brokers send to the share coordinator. A denial is
+/// reported in each partition.
 macro_rules! share_states {
     ($($name:ident($request:ty) -> $response:ty;)+) => {$(
         /// Requires ClusterAction on the cluster.

@@ -1,4 +1,5 @@
-//! Authorization of requests about streams groups. The handler of StreamsGroupHeartbeat authorizes the creation of the internal topics.
+//! Authorization of requests about streams groups. The handler of StreamsGroupHeartbeat authorizes the
+//! creation of the internal topics.
 
 use metadata::authorizer::{Access, Checked, Resource};
 use protocol::acl::Operation;
@@ -15,7 +16,8 @@ use super::groups::{described_groups, may_join};
 use super::{GROUP, TOPIC};
 use crate::api::fill::fill;
 
-/// Requires Read on the group, and Describe on every topic of the topology. If any permission is missing, the whole request fails.
+/// Requires Read on the group, and Describe on every topic of the topology. If any permission is missing, the
+/// whole request fails.
 pub(crate) fn streams_group_heartbeat(
     access: &Access,
     _version: i16,

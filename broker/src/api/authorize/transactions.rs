@@ -15,7 +15,8 @@ one_permission! {
         Write, |request| Resource::transactional_id(&request.transactional_id), TRANSACTIONAL_ID;
 }
 
-/// Requires Write on the transactional id. An idempotent producer needs IdempotentWrite on the cluster, or Write on any topic.
+/// Requires Write on the transactional id. An idempotent producer needs IdempotentWrite on the cluster, or
+/// Write on any topic.
 pub(crate) fn init_producer_id(
     access: &Access,
     _version: i16,
@@ -48,8 +49,8 @@ pub(crate) fn add_offsets_to_txn(
     Checked::Allowed
 }
 
-/// Brokers (version 4 and later) need ClusterAction. Producers need Write on the transactional id and on every topic,
-/// and may never add an internal topic.
+/// Brokers (version 4 and later) need ClusterAction. Producers need Write on the transactional id and on
+/// every topic, and may never add an internal topic.
 pub(crate) fn add_partitions_to_txn(
     access: &Access,
     version: i16,
@@ -75,7 +76,8 @@ pub(crate) fn add_partitions_to_txn(
     });
     let codes: Vec<i16> = codes.collect();
 
-    // Partitions are added atomically, so one denial fails the request. Authorized topics get OPERATION_NOT_ATTEMPTED.
+    // Partitions are added atomically, so one denial fails the request. Authorized topics get
+    // OPERATION_NOT_ATTEMPTED.
     whole(is_writer && codes.iter().all(|code| *code == 0), || {
         let mut response = AddPartitionsToTxnResponse::default();
         let codes = codes
@@ -95,7 +97,8 @@ pub(crate) fn txn_offset_commit(
     _version: i16,
     request: &mut TxnOffsetCommitRequest,
 ) -> Checked<TxnOffsetCommitResponse> {
-    // The response has no top-level error code, so every denied partition reports the first missing permission.
+    // The response has no top-level error code, so every denied partition reports the first missing
+    // permission.
     let is_writer = access.may(Operation::Write, Resource::transactional_id(&request.transactional_id));
     let is_member = is_writer && access.may(Operation::Read, Resource::group(&request.group_id));
     let code = match (is_writer, is_member) {
@@ -162,8 +165,8 @@ pub(crate) fn list_transactions(
     _version: i16,
     request: &mut ListTransactionsRequest,
 ) -> Checked<ListTransactionsResponse> {
-    // Compiling and matching a pattern is expensive, so skip that for a client that may not describe any id. Each of
-    // these operations implies Describe.
+    // Compiling and matching a pattern is expensive, so skip that for a client that may not describe any id.
+    // Each of these operations implies Describe.
     const WITH_DESCRIBE: [Operation; 5] =
         [Operation::Describe, Operation::Read, Operation::Write, Operation::Delete, Operation::Alter];
     let has_pattern = request.transactional_id_pattern.as_ref().is_some_and(|pattern| !pattern.is_empty());

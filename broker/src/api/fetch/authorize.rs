@@ -1,4 +1,5 @@
-//! Authorizes the partitions of a fetch. A consumer needs Read on each topic, and a follower needs ClusterAction.
+//! Authorizes the partitions of a fetch. A consumer needs Read on each topic, and a follower needs
+//! ClusterAction.
 //!
 //! Invariant: a partition is added to a fetch session only after it has been authorized.
 

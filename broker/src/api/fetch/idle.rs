@@ -1,5 +1,5 @@
-//! Decides which partitions of a fetch session are idle. A partition is idle if the client already has all its
-//! records and knows its current offsets.
+//! Decides which partitions of a fetch session are idle. A partition is idle if the client already has all
+//! its records and knows its current offsets.
 //!
 //! Requests skip an idle partition until the client lists it in a request, or until the partition notifies
 //! the session of a change. All partitions are read again if the ACLs change, or if the session is used by a

@@ -18,8 +18,8 @@ use crate::wire::PartitionKey;
 
 /// The limits of a whole request.
 pub(crate) struct Limits {
-    /// The maximum total size of the records in the response. The first batch of the first non-empty partition may
-    /// exceed it.
+    /// The maximum total size of the records in the response. The first batch of the first non-empty
+    /// partition may exceed it.
     pub(crate) max_bytes: usize,
     /// The offset up to which this reader may read.
     pub(crate) bound: ReadBound,
@@ -27,7 +27,8 @@ pub(crate) struct Limits {
     pub(crate) version: i16,
     /// The follower that sent the request. `None` for a consumer.
     pub(crate) follower: Option<FollowerId>,
-    /// The consumer's rack, for choosing a nearby replica. Set only if this broker has a replica selector (KIP-392).
+    /// The consumer's rack, for choosing a nearby replica. Set only if this broker has a replica selector
+    /// (KIP-392).
     pub(crate) rack: Option<StrBytes>,
     /// False if a follower waits only for the high watermark.
     pub(crate) wants_records: bool,
@@ -69,7 +70,8 @@ pub(crate) struct ReadResult {
     ///   offset.
     /// - The reader is a follower that waits only for the high watermark, which has reached its fetch offset.
     pub(crate) behind: bool,
-    /// Whether the partition's log directory is stalled. If so, the other fields say nothing about the partition.
+    /// Whether the partition's log directory is stalled. If so, the other fields say nothing about the
+    /// partition.
     pub(crate) is_stalled: bool,
     /// Data that is not in the page cache and must be loaded before the read, with its log directory.
     pub(crate) cold: Option<(usize, ColdPart)>,
@@ -287,8 +289,9 @@ fn read_one(
     result.preferred = preferred(ctx, &state, request, limits);
     match result.preferred {
         None => result.diverging = state.diverging(&reader)?,
-        // The consumer is being redirected to a follower. Complete the followers' fetches, so that they learn the
-        // current high watermark. Otherwise the consumer could mistake a stale one for the end of the log.
+        // The consumer is being redirected to a follower. Complete the followers' fetches, so that they learn
+        // the current high watermark. Otherwise the consumer could mistake a stale one for the end of the
+        // log.
         Some(_) if options.pass == ReadPass::First => partition.waiters.end_follower_fetches(),
         Some(_) => {}
     }
@@ -314,7 +317,8 @@ fn read_one(
         }
     };
 
-    // A follower's fetch can advance the high watermark, so record it before reading the offsets for the response.
+    // A follower's fetch can advance the high watermark, so record it before reading the offsets for the
+    // response.
     if let Some(follower) = limits.follower.filter(|_| options.pass == ReadPass::First) {
         record_follower_fetch(ctx, partition, &mut state, request, follower)?;
     }
@@ -325,7 +329,8 @@ fn read_one(
         return Ok(result);
     };
 
-    // If this replica is a follower, the consumer may be waiting for records that are here but not yet committed.
+    // If this replica is a follower, the consumer may be waiting for records that are here but not yet
+    // committed.
     if slice.len == 0 && limits.follower.is_none() {
         ctx.awaited_commits.record_consumer(partition, &state);
     }
@@ -337,8 +342,8 @@ fn read_one(
         result.aborted = Some(aborted.map_err(|e| ctx.replicas.read_failed(partition, &e))?);
     }
 
-    // Withhold the records from a follower in two cases. A throttled follower outside the ISR gets none while the
-    // throttle rate is exceeded. A follower that is low on disk space gets only transaction markers.
+    // Withhold the records from a follower in two cases. A throttled follower outside the ISR gets none while
+    // the throttle rate is exceeded. A follower that is low on disk space gets only transaction markers.
     if let Some(follower) = limits.follower {
         result.is_throttled =
             state.settings.leader_throttled.has(partition.name.partition, ctx.config.node_id);

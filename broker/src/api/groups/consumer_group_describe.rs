@@ -25,7 +25,8 @@ pub(crate) fn handle(
         |id| broker.groups.describe_consumer(id),
     );
 
-    // Each group has its own error code. Authorization later narrows `operations` to those that the ACLs allow.
+    // Each group has its own error code. Authorization later narrows `operations` to those that the ACLs
+    // allow.
     let described = described.map(|(group_id, described)| {
         let mut described = match described {
             Ok(group) => group.with_authorized_operations(operations),

@@ -1,16 +1,16 @@
-//! ConsumerGroupHeartbeat (key 68), versions 0-1 (KIP-848): v1 regex subscriptions (RE2), and member ids that the
-//! clients generate (KIP-1082).
+//! ConsumerGroupHeartbeat (key 68), versions 0-1 (KIP-848): v1 regex subscriptions (RE2), and member ids that
+//! the clients generate (KIP-1082).
 //!
-//! One request does what JoinGroup, SyncGroup, Heartbeat and LeaveGroup do in the classic protocol. A field that is
-//! null has not changed since the last request.
+//! One request does what JoinGroup, SyncGroup, Heartbeat and LeaveGroup do in the classic protocol. A field
+//! that is null has not changed since the last request.
 //!
-//! This handler validates the request and passes it to the group's shard. Most heartbeats change nothing and only
-//! extend the session. For the others, the state machine returns records, the shard writes them as one batch and
-//! applies them, and the response is sent once they are committed. A member learns of a new assignment in its next
-//! heartbeat.
+//! This handler validates the request and passes it to the group's shard. Most heartbeats change nothing and
+//! only extend the session. For the others, the state machine returns records, the shard writes them as one
+//! batch and applies them, and the response is sent once they are committed. A member learns of a new
+//! assignment in its next heartbeat.
 //!
-//! Subscriptions by regular expression are resolved on another thread. They are resolved again after a topic is
-//! created, at most once every 10 s.
+//! Subscriptions by regular expression are resolved on another thread. They are resolved again after a topic
+//! is created, at most once every 10 s.
 
 use coordinator::ResponseFuture;
 use coordinator::group::{Assignor, Rejected, wire_text};
@@ -51,8 +51,8 @@ pub(crate) fn handle(
     }
 
     let reply = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
-    // A static member that leaves temporarily stays in the group. Forget its connection, so that an advance of
-    // the `dev` clock does not treat the member as connected.
+    // A static member that leaves temporarily stays in the group. Forget its connection, so that an advance
+    // of the `dev` clock does not treat the member as connected.
     if request.member_epoch == STATIC_LEAVE_EPOCH {
         broker.groups.record_connection(&request.group_id, &request.member_id, None);
     }

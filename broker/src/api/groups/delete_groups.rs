@@ -1,5 +1,5 @@
-//! DeleteGroups (key 42), versions 0-3. The error message that v3 adds is for errors from a Java plug-in, so it is always
-//! null here.
+//! DeleteGroups (key 42), versions 0-3. The error message that v3 adds is for errors from a Java plug-in, so
+//! it is always null here.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use protocol::ErrorCode;
 use protocol::messages::delete_groups_response::DeletableGroupResult;
 use protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
 
-/// Deletes empty groups and their offsets. `forget` deletes a share group's state from the share coordinators.
+/// Deletes empty groups and their offsets. `forget` deletes a share group's state from the share
+/// coordinators.
 pub(crate) fn handle<F: Future<Output = Result<(), ErrorCode>> + Send>(
     groups: Arc<GroupCoordinator>,
     mut request: DeleteGroupsRequest,
@@ -19,7 +20,8 @@ pub(crate) fn handle<F: Future<Output = Result<(), ErrorCode>> + Send>(
     let mut seen = HashSet::new();
     request.groups_names.retain(|group| seen.insert(group.clone()));
 
-    // Start the deletions before waiting for any, so that they run concurrently. Share groups are deleted below.
+    // Start the deletions before waiting for any, so that they run concurrently. Share groups are deleted
+    // below.
     let begun = request.groups_names.into_iter().map(|group_id| {
         let deleted = (!groups.is_share_group(&group_id)).then(|| groups.delete_group(&group_id));
         (group_id, deleted)
@@ -31,7 +33,8 @@ pub(crate) fn handle<F: Future<Output = Result<(), ErrorCode>> + Send>(
         for (group_id, deleted) in begun {
             let deleted = match deleted {
                 Some(deleted) => deleted.await,
-                // Delete a share group's state first, because only the group records which partitions have state.
+                // Delete a share group's state first, because only the group records which partitions have
+                // state.
                 None => match forget(group_id.clone()).await {
                     Ok(()) => groups.delete_group(&group_id).await,
                     failed => failed,

@@ -16,7 +16,8 @@ pub(crate) const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 <<
 /// A group's description, or an error code with an optional message.
 pub(crate) type Described<G> = Result<G, (ErrorCode, Option<String>)>;
 
-/// Describes each group in a request for consumer, share or streams groups. `is_enabled` is true if that group protocol is enabled.
+/// Describes each group in a request for consumer, share or streams groups. `is_enabled` is true if that
+/// group protocol is enabled.
 pub(crate) fn describe_each<Id: Hash + Eq + Clone, G>(
     ids: Vec<Id>,
     is_enabled: bool,

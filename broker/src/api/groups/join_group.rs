@@ -68,8 +68,8 @@ pub(crate) fn handle(
         .map(move |reply| response(version, reply))
 }
 
-/// Returns the protocols that the member offers. If a name occurs twice, the first entry is used. The metadata is
-/// copied, so that the group does not keep the request's buffer alive.
+/// Returns the protocols that the member offers. If a name occurs twice, the first entry is used. The
+/// metadata is copied, so that the group does not keep the request's buffer alive.
 fn protocols(request: &JoinGroupRequest) -> Vec<Protocol> {
     let mut seen = HashSet::new();
     let first = request.protocols.iter().filter(|protocol| seen.insert(protocol.name.as_str()));

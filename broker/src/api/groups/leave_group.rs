@@ -31,7 +31,8 @@ pub(crate) fn handle(
         members.collect()
     };
 
-    // Remove the members. Before version 3, the response has only a top-level error code, which is the member's result.
+    // Remove the members. Before version 3, the response has only a top-level error code, which is the
+    // member's result.
     let reason = request.members.iter().find_map(|member| member.reason.as_deref());
     ResponseFuture::ready(match groups.leave(&request.group_id, leaving, reason) {
         Err(error) => failed(error),

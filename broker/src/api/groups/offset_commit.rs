@@ -1,8 +1,8 @@
 //! OffsetCommit (key 8), versions 2-10.
 //!
-//! One write commits the offsets of all partitions that exist and whose metadata is short enough. v2-4 retention
-//! time, v6 leader epoch (KIP-320), v7 static members (KIP-345), v9 GROUP_ID_NOT_FOUND and member epochs (KIP-848),
-//! v10 topic ids.
+//! One write commits the offsets of all partitions that exist and whose metadata is short enough. v2-4
+//! retention time, v6 leader epoch (KIP-320), v7 static members (KIP-345), v9 GROUP_ID_NOT_FOUND and member
+//! epochs (KIP-848), v10 topic ids.
 
 use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, CommitRequest, GroupCoordinator, PartitionCommit};
@@ -18,7 +18,8 @@ pub(crate) fn handle(
     _client: ClientContext<'_>,
     request: OffsetCommitRequest,
 ) -> ResponseFuture<OffsetCommitResponse> {
-    // Validate each partition separately, so that an invalid one does not prevent the others from being committed.
+    // Validate each partition separately, so that an invalid one does not prevent the others from being
+    // committed.
     let mut offsets = Vec::new();
     let mut codes = Vec::new();
     let mut any_exists = false;
@@ -45,8 +46,8 @@ pub(crate) fn handle(
         return ResponseFuture::ready(response(&request, codes));
     }
 
-    // Older clients do not expect GROUP_ID_NOT_FOUND, and ILLEGAL_GENERATION makes them rejoin. A retention time of
-    // -1 means the broker's default.
+    // Older clients do not expect GROUP_ID_NOT_FOUND, and ILLEGAL_GENERATION makes them rejoin. A retention
+    // time of -1 means the broker's default.
     let commit = CommitRequest {
         member_id: &request.member_id,
         instance_id: request.group_instance_id.as_ref().map(|id| id.as_str()),

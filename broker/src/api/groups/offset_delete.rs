@@ -32,7 +32,8 @@ pub(crate) fn handle(
         }
     }
 
-    // The coordinator returns one code per existing partition. Interleave those with the errors for the others.
+    // The coordinator returns one code per existing partition. Interleave those with the errors for the
+    // others.
     let deleted = groups.delete_offsets(&request.group_id, &known);
     deleted.map(move |deleted| match deleted {
         Err(error) => OffsetDeleteResponse::default().with_error_code(error.code()),
@@ -47,7 +48,8 @@ pub(crate) fn handle(
     })
 }
 
-/// Builds the response from `codes`, which has one code per partition in request order. Topics without partitions are omitted.
+/// Builds the response from `codes`, which has one code per partition in request order. Topics without
+/// partitions are omitted.
 fn response(
     request: &OffsetDeleteRequest,
     mut codes: impl Iterator<Item = ErrorCode>,

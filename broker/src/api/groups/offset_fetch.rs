@@ -39,7 +39,8 @@ pub(crate) fn handle(
     })
 }
 
-/// Returns all error codes in a response: the top-level code (before version 8) or one per group, and one per partition.
+/// Returns all error codes in a response: the top-level code (before version 8) or one per group, and one per
+/// partition.
 pub(crate) fn error_codes(response: &OffsetFetchResponse) -> impl Iterator<Item = i16> {
     let old =
         response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
@@ -67,7 +68,8 @@ fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> Respons
                 topics.iter().map(|topic| (topic.name.as_str(), topic.partition_indexes.as_slice())).collect()
             });
 
-            // A member that identifies itself must have a valid epoch. Admin clients send no member id, and skip this check.
+            // A member that identifies itself must have a valid epoch. Admin clients send no member id, and
+            // skip this check.
             if let Some(member_id) = &group.member_id
                 && let Err(error) = groups.check_fetch(&group.group_id, member_id, group.member_epoch)
             {

@@ -1,5 +1,5 @@
-//! StreamsGroupDescribe (key 89), versions 0-1 (KIP-1071). v1 adds the assignor's name and the topology description.
-//! This broker never stores such a description.
+//! StreamsGroupDescribe (key 89), versions 0-1 (KIP-1071). v1 adds the assignor's name and the topology
+//! description. This broker never stores such a description.
 
 use metadata::config::alter::STREAMS_ASSIGNOR;
 use protocol::messages::streams_group_describe_v1::{
@@ -21,7 +21,8 @@ pub(crate) fn handle(broker: &Context, request: StreamsGroupDescribeRequest) -> 
         |id| broker.groups.describe_streams(id),
     );
 
-    // Each group has its own error code. Authorization later narrows `operations` to those that the ACLs allow.
+    // Each group has its own error code. Authorization later narrows `operations` to those that the ACLs
+    // allow.
     let described = described.map(|(group_id, described)| match described {
         Ok(group) => DescribedGroup {
             group_id,

@@ -1,12 +1,15 @@
-//! StreamsGroupHeartbeat (key 88), versions 0-1 (KIP-1071): a member of a streams group joins, stays or leaves.
+//! StreamsGroupHeartbeat (key 88), versions 0-1 (KIP-1071): a member of a streams group joins, stays or
+//! leaves.
 //!
-//! If the application's internal topics are missing, the broker creates them before the group processes the heartbeat.
-//! This usually takes a few milliseconds. With Apache Kafka, the member only gets its tasks with a later heartbeat.
+//! If the application's internal topics are missing, the broker creates them before the group processes the
+//! heartbeat. This usually takes a few milliseconds. With Apache Kafka, the member only gets its tasks with a
+//! later heartbeat.
 //!
 //! If a topic cannot be created, the status in the response says why, and the next heartbeat tries again.
 //!
-//! A member sends its topology in its first heartbeat. Its topics are created only if the client is authorized to
-//! create them. If a member reports tasks that differ from its assignment, the response repeats the assignment.
+//! A member sends its topology in its first heartbeat. Its topics are created only if the client is
+//! authorized to create them. If a member reports tasks that differ from its assignment, the response repeats
+//! the assignment.
 
 use std::future::Future;
 use std::time::Duration;
@@ -33,14 +36,15 @@ use crate::cluster::auto_topics::is_valid_name;
 use crate::context::Context;
 use crate::metadata_cache::is_internal;
 
-/// The maximum time that a response waits for new topics. The wait is also limited to a quarter of the heartbeat interval.
+/// The maximum time that a response waits for new topics. The wait is also limited to a quarter of the
+/// heartbeat interval.
 const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The status codes for missing internal topics and for missing client tags.
 const MISSING_INTERNAL_TOPICS: i8 = 3;
 const MISSING_CLIENT_TAGS: i8 = 6;
 
-/// Whether streams groups are enabled. At older metadata versions, some brokers may not know the `streams.version`
-/// feature, so it is not required there.
+/// Whether streams groups are enabled. At older metadata versions, some brokers may not know the
+/// `streams.version` feature, so it is not required there.
 pub(crate) fn is_enabled(broker: &Context) -> bool {
     let features = &broker.metadata.image().features;
     let is_enabled =
@@ -59,7 +63,8 @@ pub(crate) fn handle(
         if is_enabled(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
     let beat = checked.map(|()| broker.groups.streams_heartbeat(client.context(), &request, IfMissing::Wait));
 
-    // Forget the connection of a leaving member, so that an advance of the `dev` clock does not treat it as connected.
+    // Forget the connection of a leaving member, so that an advance of the `dev` clock does not treat it as
+    // connected.
     if request.member_epoch < 0 {
         broker.groups.record_connection(&request.group_id, &request.member_id, None);
     }
@@ -72,7 +77,8 @@ pub(crate) fn handle(
             return Ok(beat);
         }
 
-        // Create the topics on behalf of the client. A failure does not fail the heartbeat, but is reported in its status.
+        // Create the topics on behalf of the client. A failure does not fail the heartbeat, but is reported
+        // in its status.
         let failure = match may_create(&client.access, &beat.missing) {
             Err(denied) => Some(format!("Unauthorized to CREATE on topics {}.", denied.join(", "))),
             Ok(()) => {
@@ -139,8 +145,8 @@ fn may_create(access: &Access, missing: &[StreamsTopicInfo]) -> Result<(), Vec<S
     if denied.is_empty() { Ok(()) } else { Err(denied) }
 }
 
-/// Formats the controller's errors for the first three rejected topics. Each message is truncated, because it may quote a
-/// value of any length.
+/// Formats the controller's errors for the first three rejected topics. Each message is truncated, because it
+/// may quote a value of any length.
 fn creation_failure(rejected: &[CreatableTopicResult]) -> Option<String> {
     let reasons = rejected.iter().take(3).map(|topic| {
         let reason = topic.error_message.as_deref().unwrap_or(ErrorCode(topic.error_code).name());
@@ -177,7 +183,8 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Rejected> {
     let (joins, reported_lists) =
         (request.member_epoch == 0, tasks.iter().filter(|tasks| tasks.is_some()).count());
 
-    // Report only the first problem. A member sends epoch 0 to join, -1 to leave, and -2 to leave temporarily.
+    // Report only the first problem. A member sends epoch 0 to join, -1 to leave, and -2 to leave
+    // temporarily.
     let problem = if parts.into_iter().any(|part| !part.source_topic_regex.is_empty()) {
         "Regular expressions for source topics are not supported yet."
     } else if request.member_id.trim().is_empty() {
@@ -213,7 +220,8 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Rejected> {
     request.topology.as_ref().map_or(Ok(()), check_topology)
 }
 
-/// Validates a topology's topic names. Changelog topics must not specify a partition count, because the coordinator derives it.
+/// Validates a topology's topic names. Changelog topics must not specify a partition count, because the
+/// coordinator derives it.
 fn check_topology(topology: &Topology) -> Result<(), Rejected> {
     let named = |is_invalid: &dyn Fn(&str) -> bool| -> Option<String> {
         let names: Vec<&str> = topics_of(topology).filter(|name| is_invalid(name)).collect();

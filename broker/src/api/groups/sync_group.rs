@@ -30,7 +30,8 @@ pub(crate) fn handle(
         return ResponseFuture::ready(response(version, &SyncResponse::error(ErrorCode::INVALID_GROUP_ID)));
     }
 
-    // Only the leader sends assignments. Copy them, so that the group does not keep the request's buffer alive.
+    // Only the leader sends assignments. Copy them, so that the group does not keep the request's buffer
+    // alive.
     let text = |text: &Option<StrBytes>| text.as_ref().map(|text| Arc::from(text.as_str()));
     let assignments = request.assignments.iter();
     let assignments =

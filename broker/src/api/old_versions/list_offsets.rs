@@ -1,8 +1,9 @@
-//! ListOffsets (key 2), version 0, which uses the modification times of segments instead of record timestamps.
+//! ListOffsets (key 2), version 0, which uses the modification times of segments instead of record
+//! timestamps.
 //!
-//! The response lists the base offsets of the segments that were last modified before the requested time, newest
-//! first. The high watermark is treated as one more segment, modified just now. The timestamp -1 matches all
-//! segments, and -2 only the oldest.
+//! The response lists the base offsets of the segments that were last modified before the requested time,
+//! newest first. The high watermark is treated as one more segment, modified just now. The timestamp -1
+//! matches all segments, and -2 only the oldest.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -96,8 +97,9 @@ async fn find_all(
             let max_offsets = usize::try_from(requested.max_num_offsets).unwrap_or(0);
             let query = Query { timestamp: requested.timestamp, max_offsets };
 
-            // Authorization errors take precedence over lookup errors, so that the response does not reveal whether a
-            // topic exists. Repeats are limited, because each one can return a long list of offsets.
+            // Authorization errors take precedence over lookup errors, so that the response does not reveal
+            // whether a topic exists. Repeats are limited, because each one can return a long list of
+            // offsets.
             let found = match (injected_error, replicas.by_name(name, index)) {
                 (Some(injected_error), _) if injected_error.affects(&key, index) => Err(injected_error.code),
                 _ if !may_see => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
@@ -163,8 +165,8 @@ fn offsets_before(segments: &[(i64, PathBuf)], log_end: i64, query: Query) -> Ve
         written.is_some_and(|time| i64::try_from(time.as_millis()).is_ok_and(|ms| ms <= query.timestamp))
     };
 
-    // The log end offset counts as a segment that was modified just now, unless the newest segment is empty and
-    // already starts there.
+    // The log end offset counts as a segment that was modified just now, unless the newest segment is empty
+    // and already starts there.
     let has_end = (query.timestamp == LATEST || query.timestamp >= clock::now_ms())
         && segments.first().is_some_and(|(start, _)| *start < log_end);
     let takes_all = has_end || matches!(query.timestamp, EARLIEST | LATEST);

@@ -1,9 +1,9 @@
-//! OffsetCommit (key 8) and OffsetFetch (key 9), version 0. These versions store offsets in ZooKeeper, separately
-//! from the offsets that the group coordinator manages.
+//! OffsetCommit (key 8) and OffsetFetch (key 9), version 0. These versions store offsets in ZooKeeper,
+//! separately from the offsets that the group coordinator manages.
 //!
 //! Any broker serves these requests. An offset is stored as a decimal number in
-//! `/consumers/GROUP/offsets/TOPIC/PARTITION`, and its metadata is discarded. In KRaft mode each partition gets
-//! UNSUPPORTED_VERSION, as in Apache Kafka 3.9.
+//! `/consumers/GROUP/offsets/TOPIC/PARTITION`, and its metadata is discarded. In KRaft mode each partition
+//! gets UNSUPPORTED_VERSION, as in Apache Kafka 3.9.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -40,8 +40,8 @@ impl Store {
         }
     }
 
-    /// Commits the offsets one at a time. The broker's own requests share this ZooKeeper session, and must not be
-    /// queued behind a large number of writes.
+    /// Commits the offsets one at a time. The broker's own requests share this ZooKeeper session, and must
+    /// not be queued behind a large number of writes.
     pub(crate) async fn commit(self, request: OffsetCommitRequest) -> OffsetCommitResponse {
         let mut topics = Vec::new();
         for topic in request.topics {
@@ -126,8 +126,8 @@ impl Store {
     }
 }
 
-/// Whether `name` is valid as a single component of a znode path. A group id with a slash could otherwise reach
-/// another group's offsets.
+/// Whether `name` is valid as a single component of a znode path. A group id with a slash could otherwise
+/// reach another group's offsets.
 fn is_znode_name(name: &str) -> bool {
     let is_allowed = |c: char| !c.is_control() && !matches!(c, '/' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..);
     !matches!(name, "" | "." | "..") && name.chars().all(is_allowed)

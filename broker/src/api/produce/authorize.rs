@@ -1,5 +1,6 @@
-//! Authorizes the partitions of a Produce request. The client needs Write on each topic, and on the transactional
-//! id if the request has one. A partition that is denied, or has an injected error, gets a `Permit::Forbidden`.
+//! Authorizes the partitions of a Produce request. The client needs Write on each topic, and on the
+//! transactional id if the request has one. A partition that is denied, or has an injected error, gets a
+//! `Permit::Forbidden`.
 
 use metadata::authorizer::{Access, Resource};
 use protocol::ErrorCode;

@@ -65,8 +65,8 @@ pub(super) fn wait(
             }
         };
 
-        // This runs outside the connection's turn, so wake the waiting fetches here. Free the copy of the request
-        // before waiting for replication.
+        // This runs outside the connection's turn, so wake the waiting fetches here. Free the copy of the
+        // request before waiting for replication.
         produced.appended_partitions.iter().for_each(|partition| partition.waiters.appended());
         drop(frame);
         match outcome {

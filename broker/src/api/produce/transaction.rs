@@ -62,8 +62,8 @@ pub(super) fn check(
         return None;
     };
 
-    // Verify with the coordinator that these partitions are in the transaction. Its response is stored in `codes`,
-    // where the permits can read it.
+    // Verify with the coordinator that these partitions are in the transaction. Its response is stored in
+    // `codes`, where the permits can read it.
     let (positions, partitions) = unverified.into_iter().unzip();
     let retries = earlier_retries.unwrap_or_else(|| ctx.verifier.retries(protocol));
     let reply = ctx.verifier.verify(transaction, partitions, protocol);
@@ -127,8 +127,8 @@ impl Verification<'_> {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         }
 
-        // The coordinator must verify the partition unless verification is disabled, or the transaction is already
-        // open in the partition's log.
+        // The coordinator must verify the partition unless verification is disabled, or the transaction is
+        // already open in the partition's log.
         let partition = find(self.ctx, topic, data.index)?;
         let verifier = &self.ctx.verifier;
         let guard = verifier.begin(&partition, transaction, batch.base_sequence, self.protocol)?;

@@ -1,4 +1,5 @@
-//! DeleteShareGroupOffsets (key 92), version 0 (KIP-932): deletes an empty share group's offsets for some topics.
+//! DeleteShareGroupOffsets (key 92), version 0 (KIP-932): deletes an empty share group's offsets for some
+//! topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +39,8 @@ pub(crate) fn handle(
             Err(error) => return error_response(error),
         };
 
-        // An unknown topic and a topic without state get the same error code. Only the message distinguishes them.
+        // An unknown topic and a topic without state get the same error code. Only the message distinguishes
+        // them.
         let topics = request.topics.into_iter().map(|topic| {
             let topic_id = id(&topic.topic_name);
             let error = topic_id.and_then(|id| done.get(&id)).copied();
@@ -58,7 +60,8 @@ pub(crate) fn handle(
     }
 }
 
-/// Deletes all share state of an empty group, before DeleteGroups deletes the group. Fails if any topic fails.
+/// Deletes all share state of an empty group, before DeleteGroups deletes the group. Fails if any topic
+/// fails.
 pub(crate) async fn delete_group_state(
     groups: Arc<GroupCoordinator>,
     shares: Arc<SharePartitions>,
@@ -68,15 +71,16 @@ pub(crate) async fn delete_group_state(
     done.into_values().find(|error| *error != ErrorCode::NONE).map_or(Ok(()), Err)
 }
 
-/// Deletes an empty group's share state for `topics`, or for all topics if that is `None`. Returns a result for each topic
-/// that had state.
+/// Deletes an empty group's share state for `topics`, or for all topics if that is `None`. Returns a result
+/// for each topic that had state.
 async fn delete_states(
     groups: &Arc<GroupCoordinator>,
     shares: &Arc<SharePartitions>,
     group_id: &str,
     topics: Option<&BTreeSet<Uuid>>,
 ) -> Result<BTreeMap<Uuid, ErrorCode>, ErrorCode> {
-    // The group coordinator goes first. It checks that the group is empty, and knows which partitions have state.
+    // The group coordinator goes first. It checks that the group is empty, and knows which partitions have
+    // state.
     let partitions = groups.delete_share_states(group_id, topics).await?;
     let requests = partitions.iter().map(|partition| (partition, StateRequest::Delete));
     let results = send_all(shares, &group_id.into(), requests).await;

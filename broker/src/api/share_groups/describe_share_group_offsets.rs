@@ -51,7 +51,8 @@ pub(crate) fn handle(
         has_lag: client.version >= 1,
     };
 
-    // The response has no top-level error code, so every error is reported per group, even if share groups are disabled.
+    // The response has no top-level error code, so every error is reported per group, even if share groups
+    // are disabled.
     async move {
         let mut described = Vec::with_capacity(request.groups.len());
         for group in request.groups {
@@ -101,8 +102,8 @@ impl Sources {
             false => EndOffsets::new(),
         };
 
-        // `states` is sorted, so the partitions of a topic are adjacent. If a state could not be read, its start offset
-        // is reported as unknown, without an error.
+        // `states` is sorted, so the partitions of a topic are adjacent. If a state could not be read, its
+        // start offset is reported as unknown, without an error.
         let mut described: Vec<DescribeShareGroupOffsetsResponseTopic> =
             unknown.into_iter().map(unknown_topic).collect();
         for ((topic_id, partition), state) in states {
@@ -130,7 +131,8 @@ impl Sources {
         Ok(DescribeShareGroupOffsetsResponseGroup { topics: described, ..Default::default() })
     }
 
-    /// Looks up the high watermark of each partition that the group has started to read. Failed lookups are omitted.
+    /// Looks up the high watermark of each partition that the group has started to read. Failed lookups are
+    /// omitted.
     async fn ends(&self, states: &[(TopicPartition, Result<PartitionState, ErrorCode>)]) -> EndOffsets {
         // Read the offsets of partitions that this broker leads, and group the other partitions by leader.
         let mut ends = EndOffsets::new();

@@ -48,7 +48,8 @@ pub(crate) fn handle(
         });
         let mut acks: Vec<_> = acks.collect();
 
-        // Apply the acknowledgements and start their writes now. The returned future only waits for the results.
+        // Apply the acknowledgements and start their writes now. The returned future only waits for the
+        // results.
         let image = broker.metadata.image();
         reject_unreadable(&image, access, &mut acks);
         let lock_ms = shares.group_config(&image, &member.group).record_lock_ms;
@@ -61,8 +62,8 @@ pub(crate) fn handle(
             Err(error) => return error_response(error),
         };
 
-        // End the session only after the writes. Ending it releases the member's locked records, and a failed write
-        // restores locks.
+        // End the session only after the writes. Ending it releases the member's locked records, and a failed
+        // write restores locks.
         let results = results.await;
         if epoch == FINAL_EPOCH {
             shares.end_session(&member, None);
@@ -109,8 +110,8 @@ pub(crate) fn validate_member(group: Option<&str>, member: Option<&str>) -> Resu
 /// A member's acknowledgements for each partition, or the error with which they were rejected.
 pub(crate) type PartitionAcknowledgements = Vec<(TopicPartition, Result<Vec<Acknowledgement>, ErrorCode>)>;
 
-/// Rejects the acknowledgements for topics that the member may not read. The member may have lost the permission
-/// after it acquired the records.
+/// Rejects the acknowledgements for topics that the member may not read. The member may have lost the
+/// permission after it acquired the records.
 pub(crate) fn reject_unreadable(
     image: &MetadataImage,
     access: &Access,
@@ -156,8 +157,8 @@ pub(crate) fn apply_acknowledgements(
     }
 }
 
-/// Validates and decodes the acknowledgement batches of one partition. Renewals are valid only if `renews` is set,
-/// which is the request's `is_renew_ack` flag.
+/// Validates and decodes the acknowledgement batches of one partition. Renewals are valid only if `renews` is
+/// set, which is the request's `is_renew_ack` flag.
 pub(crate) fn decode_acknowledgements(
     batches: &[AcknowledgementBatch],
     renews: bool,
@@ -165,7 +166,8 @@ pub(crate) fn decode_acknowledgements(
     let mut acks = Vec::new();
     let mut end = -1;
     for batch in batches {
-        // Batches must be in ascending order, without overlap. Each has one type for all records, or one per record.
+        // Batches must be in ascending order, without overlap. Each has one type for all records, or one per
+        // record.
         let (first, last, types) = (batch.first_offset, batch.last_offset, &batch.acknowledge_types);
         let count = usize::try_from(last.saturating_sub(first)).map_or(0, |more| more.saturating_add(1));
         let has_types = types.len() == 1 || types.len() == count;

@@ -1,9 +1,9 @@
 //! ShareFetch (key 78), versions 1-2 (KIP-932): a member of a share group acquires records.
 //!
-//! As with Fetch, the records go directly from the file to the socket. The response consists of whole batches, so
-//! the broker reads only the batch headers. If no records are available, the request waits until new ones arrive or
-//! other members release theirs. v2 adds a strict record limit (KIP-1206) and the renewal of acquisition locks
-//! (KIP-1222).
+//! As with Fetch, the records go directly from the file to the socket. The response consists of whole
+//! batches, so the broker reads only the batch headers. If no records are available, the request waits until
+//! new ones arrive or other members release theirs. v2 adds a strict record limit (KIP-1206) and the renewal
+//! of acquisition locks (KIP-1222).
 
 mod response;
 mod scan;
@@ -46,8 +46,8 @@ use crate::wire::TopicKey;
 /// The acquire mode in which `max_records` is a strict limit.
 const EXACT: i8 = 1;
 
-/// The maximum number of unknown partitions in a session. Some are allowed, because this broker's metadata may be behind
-/// the client's.
+/// The maximum number of unknown partitions in a session. Some are allowed, because this broker's metadata
+/// may be behind the client's.
 const MAX_UNKNOWN_PARTITIONS: usize = 1_000;
 
 /// A fetch in progress.
@@ -57,7 +57,8 @@ struct ShareFetch {
     partitions: Vec<TopicPartition>,
     limits: Limits,
     min_bytes: usize,
-    /// Whether the request opens a session. If so, the response also lists the partitions that have no records.
+    /// Whether the request opens a session. If so, the response also lists the partitions that have no
+    /// records.
     is_first: bool,
     acquisition: AcquireRequest,
     deadline: Instant,
@@ -104,7 +105,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
         }
     };
 
-    // Tie a new session to this connection, so that the member's records are released when the connection closes.
+    // Tie a new session to this connection, so that the member's records are released when the connection
+    // closes.
     if let Some(guard) = guard {
         connection.share_session = Some(guard);
     }
@@ -123,7 +125,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
         false => MAX_RESPONSE_RECORD_BYTES,
     };
 
-    // Apply the acknowledgements before fetching. They can free room under the in-flight limit, which this fetch may need.
+    // Apply the acknowledgements before fetching. They can free room under the in-flight limit, which this
+    // fetch may need.
     let fetch = ShareFetch::new(ctx, &request, member, partitions, max_response_bytes);
     let acknowledged = apply_acknowledgements(&ctx.shares, &fetch.member, fetch.acquisition.lock_ms, acks);
     let is_last = request.share_session_epoch == FINAL_EPOCH;
@@ -139,8 +142,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
                 .map(|key| PartitionResult::failed(key, ErrorCode::TOPIC_AUTHORIZATION_FAILED)),
         );
 
-        // Respond only when the acknowledgements are persisted. The final request then ends the session, which
-        // releases the records that the member still holds.
+        // Respond only when the acknowledgements are persisted. The final request then ends the session,
+        // which releases the records that the member still holds.
         let acknowledged = acknowledged.await;
         if is_last {
             fetch.ctx.shares.end_session(&fetch.member, None);
@@ -154,7 +157,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
     }))
 }
 
-/// Responds with SHARE_SESSION_LIMIT_REACHED after `max_wait_ms`. Without the delay, clients would retry in a tight loop.
+/// Responds with SHARE_SESSION_LIMIT_REACHED after `max_wait_ms`. Without the delay, clients would retry in a
+/// tight loop.
 fn reject_session(correlation_id: i32, max_wait_ms: i32, wait: Arc<Wait>) -> RequestOutcome {
     RequestOutcome::Exclusive(Box::pin(async move {
         // The wait ends early if the connection closes.
@@ -179,7 +183,8 @@ fn forbidden(ctx: &Context, access: &Access, partitions: &mut Vec<TopicPartition
 
 type Opened = (Member, Vec<TopicPartition>, Option<crate::share::SessionGuard>);
 
-/// Opens or updates the member's session. Returns the member, the partitions to fetch and, for a new session, its guard.
+/// Opens or updates the member's session. Returns the member, the partitions to fetch and, for a new session,
+/// its guard.
 fn open_session(
     ctx: &Context,
     request: &ShareFetchRequest,
@@ -277,7 +282,8 @@ impl ShareFetch {
         }
     }
 
-    /// Runs the fetch. Returns the records that the member has acquired, and the partitions that have an error.
+    /// Runs the fetch. Returns the records that the member has acquired, and the partitions that have an
+    /// error.
     async fn run(&self) -> Vec<PartitionResult> {
         // Unload stale share partitions first, so that `open` reloads them.
         self.confirm().await;
@@ -301,8 +307,9 @@ impl ShareFetch {
         found
     }
 
-    /// Checks the loaded share partitions against the share coordinator, if the session is new or fetching has paused. The
-    /// group may have been empty in the meantime, which allows an administrator to change its offsets.
+    /// Checks the loaded share partitions against the share coordinator, if the session is new or fetching
+    /// has paused. The group may have been empty in the meantime, which allows an administrator to change its
+    /// offsets.
     async fn confirm(&self) {
         let (shares, mut checks) = (&self.ctx.shares, JoinSet::new());
         for (topic, partition) in self.partitions.iter().copied() {
@@ -313,7 +320,8 @@ impl ShareFetch {
         }
 
         while let Ok(Some(_)) = timeout_at(self.deadline, checks.join_next()).await {}
-        // If the coordinator is unavailable, fetch with the loaded state. The checks continue in the background.
+        // If the coordinator is unavailable, fetch with the loaded state. The checks continue in the
+        // background.
         checks.detach_all();
     }
 
@@ -323,7 +331,8 @@ impl ShareFetch {
         opened: &[(TopicPartition, Arc<SharePartition>)],
         found: &mut Vec<PartitionResult>,
     ) {
-        // Records become available when the log commits new ones, or when the share partition releases some. Wait for both.
+        // Records become available when the log commits new ones, or when the share partition releases some.
+        // Wait for both.
         let wait = &self.wait;
         let logs = opened.iter().filter_map(|(key, _)| self.ctx.replicas.by_id(key.0, key.1).ok());
         let _logs: Vec<_> = logs.map(|log| log.waiters.add(wait, WaitsFor::Commits)).collect();
@@ -334,8 +343,9 @@ impl ShareFetch {
             // From here on, any change wakes this fetch, so nothing is missed between the read and the sleep.
             wait.expect(0);
 
-            // Stop waiting if a partition has an error, so that the member learns of it at once. Also stop if a share
-            // partition was unloaded: it will never have records again, and the next fetch reloads it or reports the error.
+            // Stop waiting if a partition has an error, so that the member learns of it at once. Also stop if
+            // a share partition was unloaded: it will never have records again, and the next fetch reloads it
+            // or reports the error.
             let has_news = found.iter().any(PartitionResult::has_records_or_error)
                 || opened.iter().any(|(_, partition)| partition.is_unloaded());
             let must_respond =
@@ -343,11 +353,13 @@ impl ShareFetch {
 
             let read = self.read(opened).await;
             if wait.is_abandoned() {
-                // The client has disconnected. Acquiring records now would waste one of their delivery attempts.
+                // The client has disconnected. Acquiring records now would waste one of their delivery
+                // attempts.
                 return;
             }
 
-            // Acquire records only when the response can be sent, so that their locks cannot expire during the wait.
+            // Acquire records only when the response can be sent, so that their locks cannot expire during
+            // the wait.
             let bytes: usize = read.iter().map(|(_, _, read)| read.len()).sum();
             let has_enough = bytes >= self.min_bytes || read.iter().any(|(_, _, read)| read.is_urgent());
             if has_enough || must_respond {
@@ -359,7 +371,8 @@ impl ShareFetch {
                     return;
                 }
                 if has_moved {
-                    // Skipping a long aborted transaction takes many iterations without a wait, so let other tasks run.
+                    // Skipping a long aborted transaction takes many iterations without a wait, so let other
+                    // tasks run.
                     tokio::task::yield_now().await;
                     continue;
                 }
@@ -370,10 +383,11 @@ impl ShareFetch {
         }
     }
 
-    /// Returns the session's share partitions, loading them if necessary, and the errors of those that failed. A partition
-    /// that is not loaded by the deadline is left for a later fetch.
+    /// Returns the session's share partitions, loading them if necessary, and the errors of those that
+    /// failed. A partition that is not loaded by the deadline is left for a later fetch.
     async fn open(&self) -> (Vec<(TopicPartition, Arc<SharePartition>)>, Vec<PartitionResult>) {
-        // Load the missing share partitions concurrently, because each needs a request to the share coordinator.
+        // Load the missing share partitions concurrently, because each needs a request to the share
+        // coordinator.
         let mut loads = JoinSet::new();
         let mut opened = Vec::with_capacity(self.partitions.len());
         for (at, (topic, partition)) in self.partitions.iter().copied().enumerate() {
@@ -381,7 +395,8 @@ impl ShareFetch {
             match self.ctx.shares.get(&key) {
                 Some(known) => opened.push((at, (topic, partition), Ok(known))),
                 None => match self.ctx.replicas.by_id(topic, partition) {
-                    // This broker has no usable replica. Report that at once, without contacting the coordinator.
+                    // This broker has no usable replica. Report that at once, without contacting the
+                    // coordinator.
                     Err(error) => opened.push((at, (topic, partition), Err(error))),
                     Ok(_) => {
                         let shares = self.ctx.shares.clone();
@@ -410,7 +425,8 @@ impl ShareFetch {
         (ready, found)
     }
 
-    /// Reads each partition's log from the first offset that the member could acquire. Returns that offset with each result.
+    /// Reads each partition's log from the first offset that the member could acquire. Returns that offset
+    /// with each result.
     async fn read(
         &self,
         opened: &[(TopicPartition, Arc<SharePartition>)],
@@ -438,8 +454,8 @@ impl ShareFetch {
         positions.into_iter().zip(read).map(|((_, partition, from), read)| (partition, from, read)).collect()
     }
 
-    /// Acquires records from one partition's read, and adds them to `found`. Returns whether the caller should read again at
-    /// once, because the records were deleted, skipped or acquired by another member.
+    /// Acquires records from one partition's read, and adds them to `found`. Returns whether the caller
+    /// should read again at once, because the records were deleted, skipped or acquired by another member.
     fn take(
         &self,
         partition: &Arc<SharePartition>,
@@ -447,7 +463,8 @@ impl ShareFetch {
         mut read: ReadResult,
         found: &mut Vec<PartitionResult>,
     ) -> bool {
-        // If the records were deleted from the log, skip to the log start offset, because a member cannot seek by itself.
+        // If the records were deleted from the log, skip to the log start offset, because a member cannot
+        // seek by itself.
         if read.error == ErrorCode::OFFSET_OUT_OF_RANGE {
             let log = self.ctx.replicas.find(&read.key.0, read.key.1);
             return log
@@ -464,7 +481,8 @@ impl ShareFetch {
             return false;
         }
 
-        // Read the batch headers, to find the offsets in the slice and the batches that must not be delivered.
+        // Read the batch headers, to find the offsets in the slice and the batches that must not be
+        // delivered.
         let Some(slice) = &read.slice else { return false };
         let batches = match scan::batches(slice, from, acquisition.portion.records, read.aborted.as_deref()) {
             Ok(batches) => batches,
@@ -479,7 +497,8 @@ impl ShareFetch {
             return false;
         }
 
-        // The share partition was not locked during the read, so some of these records may no longer be available.
+        // The share partition was not locked during the read, so some of these records may no longer be
+        // available.
         let fetched: Vec<_> = batches.iter().map(|batch| batch.offsets).collect();
         let acquired = self.ctx.shares.acquire(partition, from, &fetched, &acquisition);
         if acquired.is_empty() {

@@ -19,7 +19,8 @@ pub(crate) fn handle(broker: &Context, request: ShareGroupDescribeRequest) -> Sh
         |id| broker.groups.describe_share(id),
     );
 
-    // Each group has its own error code. Authorization later narrows `operations` to those that the ACLs allow.
+    // Each group has its own error code. Authorization later narrows `operations` to those that the ACLs
+    // allow.
     let described = described.map(|(group_id, described)| {
         let described = match described {
             Ok(group) => group.with_authorized_operations(operations),

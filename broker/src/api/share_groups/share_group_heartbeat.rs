@@ -1,7 +1,8 @@
 //! ShareGroupHeartbeat (key 76), version 1 (KIP-932): a member of a share group joins, stays or leaves.
 //!
-//! If the group reads new partitions, the share coordinator must initialize their state. This usually takes a few
-//! milliseconds, and the member gets the partitions in the same response. With Apache Kafka, it gets them with the next heartbeat.
+//! If the group reads new partitions, the share coordinator must initialize their state. This usually takes a
+//! few milliseconds, and the member gets the partitions in the same response. With Apache Kafka, it gets them
+//! with the next heartbeat.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -28,8 +29,8 @@ pub(crate) fn is_enabled(broker: &Context) -> bool {
     broker.metadata.image().features.level(SHARE_VERSION) > 0
 }
 
-/// Returns the error for a heartbeat while share groups are disabled. The remedy is also logged, because the Java client
-/// replaces the error message with its own.
+/// Returns the error for a heartbeat while share groups are disabled. The remedy is also logged, because the
+/// Java client replaces the error message with its own.
 fn switched_off() -> Rejected {
     const REMEDY: &str = "Share groups are disabled in this cluster, because upgrading does not enable new features. Run \
          `kafka-features --bootstrap-server HOST:PORT upgrade --feature share.version=1`";
@@ -40,8 +41,8 @@ fn switched_off() -> Rejected {
     Rejected { error: ErrorCode::UNSUPPORTED_VERSION, message: REMEDY.to_owned() }
 }
 
-/// The maximum time that a response waits for the share coordinator. The wait is also limited to a quarter of the heartbeat
-/// interval, so that the member's session cannot expire meanwhile.
+/// The maximum time that a response waits for the share coordinator. The wait is also limited to a quarter of
+/// the heartbeat interval, so that the member's session cannot expire meanwhile.
 const STATE_INIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Handles a heartbeat, with which a member joins its group, extends its session or leaves.
@@ -63,8 +64,8 @@ pub(crate) fn handle(
         match result {
             Ok(beat) if beat.initialize.is_empty() => beat.response,
             Ok(Heartbeat { response, initialize, added, epoch }) => {
-                // New partitions cannot be assigned until they have state. Initialize it in a separate task, which
-                // continues after a timeout, so that a later heartbeat gets the partitions.
+                // New partitions cannot be assigned until they have state. Initialize it in a separate task,
+                // which continues after a timeout, so that a later heartbeat gets the partitions.
                 let group: Arc<str> = request.group_id.as_str().into();
                 let begun = net::tasks::spawn(initialize_states(
                     groups.clone(),
@@ -79,8 +80,8 @@ pub(crate) fn handle(
                     return response;
                 }
 
-                // Repeat the heartbeat on the member's behalf, with its new epoch and an unchanged subscription.
-                // If that yields no assignment, the first response is still valid.
+                // Repeat the heartbeat on the member's behalf, with its new epoch and an unchanged
+                // subscription. If that yields no assignment, the first response is still valid.
                 let again =
                     request.with_member_epoch(response.member_epoch).with_subscribed_topic_names(None);
                 let second = groups.share_heartbeat(client.context(), &again).await;
@@ -109,16 +110,16 @@ async fn initialize_states(
     partitions: Partitions,
     added: Partitions,
 ) {
-    // A partition that was added to a topic that the group already reads starts at 0, so that no records are skipped.
-    // For the others, -1 lets the leader apply `share.auto.offset.reset`.
+    // A partition that was added to a topic that the group already reads starts at 0, so that no records are
+    // skipped. For the others, -1 lets the leader apply `share.auto.offset.reset`.
     let requests = partitions.iter().map(|(topic, partition)| {
         let start_offset = if added.contains(topic, partition) { 0 } else { -1 };
         ((topic, partition), StateRequest::Initialize { state_epoch: epoch, start_offset })
     });
     let done = send_all(&shares, &group, requests).await;
 
-    // If one partition fails, retry its whole topic. Otherwise the retry would mistake the failed partitions for newly
-    // added ones, and start them at 0.
+    // If one partition fails, retry its whole topic. Otherwise the retry would mistake the failed partitions
+    // for newly added ones, and start them at 0.
     let failed: BTreeSet<Uuid> =
         done.iter().filter(|(_, result)| result.is_err()).map(|(key, _)| key.0).collect();
     let (failed, begun) = partitions.split(|topic, _| failed.contains(&topic));
@@ -138,7 +139,8 @@ async fn initialize_states(
     }
 }
 
-/// Sends a request for each partition to its share coordinator, concurrently. The results are sorted by partition.
+/// Sends a request for each partition to its share coordinator, concurrently. The results are sorted by
+/// partition.
 pub(crate) async fn send_all(
     shares: &Arc<SharePartitions>,
     group: &Arc<str>,

@@ -1,8 +1,9 @@
-//! The five APIs of the share coordinator (keys 83 to 87), which partition leaders and group coordinators call:
-//! InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
+//! The five APIs of the share coordinator (keys 83 to 87), which partition leaders and group coordinators
+//! call: InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
 //! ReadShareGroupStateSummary.
 //!
-//! Version 1 of the write and summary APIs adds the number of finished records, which is needed to compute the lag (KIP-1226).
+//! Version 1 of the write and summary APIs adds the number of finished records, which is needed to compute
+//! the lag (KIP-1226).
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,15 +20,16 @@ use protocol::messages::{
     read_share_group_state_response,
 };
 
-/// Passes each partition of a request to the coordinator, and collects the results. `$to_request` converts a partition
-/// into a `StateRequest`, or `None` if it is invalid. `$fill` copies the returned state into the partition's result.
+/// Passes each partition of a request to the coordinator, and collects the results. `$to_request` converts a
+/// partition into a `StateRequest`, or `None` if it is invalid. `$fill` copies the returned state into the
+/// partition's result.
 macro_rules! handle_each {
     (
         $coordinator:ident, $request:ident => $response:ty, $topic:ty, $result:ty,
         |$partition:ident| $to_request:expr, |$filled:ident, $state:ident| $fill:block
     ) => {{
-        // Submit all partitions before waiting for any, so that their writes run concurrently. A request with an
-        // empty group id gets an empty response.
+        // Submit all partitions before waiting for any, so that their writes run concurrently. A request with
+        // an empty group id gets an empty response.
         let group: Arc<str> = Arc::from(&*$request.group_id);
         let topics = $request.topics.iter().filter(|_| !group.is_empty());
         let pending =
@@ -149,7 +151,8 @@ pub(crate) fn delete(
     )
 }
 
-/// Returns the start offset, epochs and number of finished records of share partitions, without fencing any leader.
+/// Returns the start offset, epochs and number of finished records of share partitions, without fencing any
+/// leader.
 pub(crate) fn read_summary(
     coordinator: &ShareCoordinator,
     request: &ReadShareGroupStateSummaryRequest,

@@ -1,8 +1,8 @@
 //! AddPartitionsToTxn (key 24), versions 0-5.
 //!
-//! Clients send versions 0 to 3, with one transaction. Brokers send later versions, with many (KIP-890): before a
-//! partition leader appends the first records of a transaction, it either verifies that the partition is in the
-//! transaction (`verify_only`), or adds it.
+//! Clients send versions 0 to 3, with one transaction. Brokers send later versions, with many (KIP-890):
+//! before a partition leader appends the first records of a transaction, it either verifies that the
+//! partition is in the transaction (`verify_only`), or adds it.
 
 use coordinator::ResponseFuture;
 use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
@@ -26,7 +26,8 @@ pub(crate) fn handle(
     version: i16,
     request: AddPartitionsToTxnRequest,
 ) -> ResponseFuture<AddPartitionsToTxnResponse> {
-    // A broker's request batches independent transactions. Start them all, and respond when the last has a result.
+    // A broker's request batches independent transactions. Start them all, and respond when the last has a
+    // result.
     if version >= 4 {
         let replies = request
             .transactions
@@ -57,8 +58,8 @@ fn add_or_verify(
     let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, topics, .. } =
         requested;
 
-    // Partitions are added atomically, so one unknown partition fails them all. OPERATION_NOT_ATTEMPTED marks those
-    // that were not at fault.
+    // Partitions are added atomically, so one unknown partition fails them all. OPERATION_NOT_ATTEMPTED marks
+    // those that were not at fault.
     let exists = |topic: &str, partition: i32| {
         image.topics.by_name(topic).is_some_and(|topic| topic.partition(partition).is_some())
     };
@@ -78,8 +79,8 @@ fn add_or_verify(
         );
     }
 
-    // Verification changes nothing, so it needs no write. If a partition is not in the transaction, the producer can
-    // recover by aborting.
+    // Verification changes nothing, so it needs no write. If a partition is not in the transaction, the
+    // producer can recover by aborting.
     let producer = Producer { id: producer_id.0, epoch: producer_epoch };
     if requested.verify_only {
         let known = transactions.verify(&transactional_id, producer);
@@ -92,8 +93,8 @@ fn add_or_verify(
         })));
     }
 
-    // Version 5 comes from a leader that adds partitions implicitly (transactions v2). Only a client's request may
-    // wait for the previous transaction to complete: `Adding::may_wait` explains why.
+    // Version 5 comes from a leader that adds partitions implicitly (transactions v2). Only a client's
+    // request may wait for the previous transaction to complete: `Adding::may_wait` explains why.
     let mut partitions = Partitions::new();
     for topic in &topics {
         partitions.entry(topic.name.as_str().into()).or_default().extend(&topic.partitions);

@@ -1,4 +1,5 @@
-//! DescribeProducers (key 61), version 0 (KIP-664): the producer state in this broker's replica of a partition.
+//! DescribeProducers (key 61), version 0 (KIP-664): the producer state in this broker's replica of a
+//! partition.
 
 use metadata::config::alter::validate_topic_name;
 use metadata::image::MetadataImage;

@@ -47,8 +47,8 @@ async fn end_transaction(
         fresh_id: None,
     };
 
-    // If the bump exhausts the epochs, the producer needs a new id. The coordinator cannot allocate one, so do that
-    // here and retry.
+    // If the bump exhausts the epochs, the producer needs a new id. The coordinator cannot allocate one, so
+    // do that here and retry.
     loop {
         match transactions.end(&request.transactional_id, end).await {
             TransactionResponse::Done(next) => return Ok(next),

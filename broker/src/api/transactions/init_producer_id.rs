@@ -9,7 +9,8 @@ use protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, Producer
 
 use crate::cluster::producer_ids::ProducerIds;
 
-/// Returns a new producer id for an idempotent producer, or the producer id and next epoch of a transactional id.
+/// Returns a new producer id for an idempotent producer, or the producer id and next epoch of a transactional
+/// id.
 pub(crate) async fn handle(
     transactions: Arc<TransactionCoordinator>,
     ids: Arc<ProducerIds>,
@@ -32,7 +33,8 @@ async fn init_producer(
     ids: &Arc<ProducerIds>,
     request: InitProducerIdRequest,
 ) -> Result<Producer, ErrorCode> {
-    // A producer that recovers from an error sends its current id and epoch (KIP-360). It must send both or neither.
+    // A producer that recovers from an error sends its current id and epoch (KIP-360). It must send both or
+    // neither.
     let current = Producer { id: request.producer_id.0, epoch: request.producer_epoch };
     if (current.id < 0) != (current.epoch < 0) {
         return Err(ErrorCode::INVALID_REQUEST);
@@ -52,8 +54,8 @@ async fn init_producer(
         return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
     }
 
-    // Allocate a producer id only if the coordinator needs one: for a new transactional id, or when the epochs are
-    // exhausted.
+    // Allocate a producer id only if the coordinator needs one: for a new transactional id, or when the
+    // epochs are exhausted.
     let mut init = Init { timeout_ms, expected: (current.id >= 0).then_some(current), fresh_id: None };
     loop {
         match transactions.init(transactional_id, init).await {
@@ -64,7 +66,8 @@ async fn init_producer(
     }
 }
 
-/// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions before `since`, which lack that code.
+/// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions before `since`, which lack that
+/// code.
 pub(crate) fn fenced_error_for_version(version: i16, since: i16, error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::PRODUCER_FENCED if version < since => ErrorCode::INVALID_PRODUCER_EPOCH,

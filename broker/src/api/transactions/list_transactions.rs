@@ -1,4 +1,5 @@
-//! ListTransactions (key 66), versions 0-2: v1 a filter for the duration (KIP-994), v2 a pattern for ids (KIP-1152).
+//! ListTransactions (key 66), versions 0-2: v1 a filter for the duration (KIP-994), v2 a pattern for ids
+//! (KIP-1152).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,7 +21,8 @@ pub(crate) fn handle(
     transactions: &TransactionCoordinator,
     request: &ListTransactionsRequest,
 ) -> ListTransactionsResponse {
-    // An unknown state name is not an error. The response lists it, so that the client can notice a misspelling.
+    // An unknown state name is not an error. The response lists it, so that the client can notice a
+    // misspelling.
     let unknown: Vec<_> =
         request.state_filters.iter().filter(|name| State::named(name).is_none()).cloned().collect();
     let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown);
@@ -49,7 +51,8 @@ fn list(
         return transactions.list(&filter(request));
     };
 
-    // The client's pattern may be slow. Match it against a copy of the list, so that no shard is locked meanwhile.
+    // The client's pattern may be slow. Match it against a copy of the list, so that no shard is locked
+    // meanwhile.
     let pattern = Pattern::compile(pattern).map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
     let (all, mut found) = (transactions.list(&filter(request))?, Vec::new());
     let deadline = Instant::now() + MATCHING_LIMIT;

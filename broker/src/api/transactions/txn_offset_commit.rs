@@ -1,10 +1,11 @@
 //! TxnOffsetCommit (key 28), versions 0-6: commits offsets of a group within a transaction.
 //!
 //! The offsets become visible when the transaction is committed. Before the first write of a transaction, the
-//! transaction coordinator must confirm that it includes the group's partition of `__consumer_offsets` (KIP-890).
+//! transaction coordinator must confirm that it includes the group's partition of `__consumer_offsets`
+//! (KIP-890).
 //!
-//! v2 leader epoch, v3 member and generation (KIP-447), v4 TRANSACTION_ABORTABLE, v5 the broker adds the partition to
-//! the transaction, v6 topic ids and the error codes of the newer group protocols (KIP-1319).
+//! v2 leader epoch, v3 member and generation (KIP-447), v4 TRANSACTION_ABORTABLE, v5 the broker adds the
+//! partition to the transaction, v6 topic ids and the error codes of the newer group protocols (KIP-1319).
 
 use std::sync::Arc;
 
@@ -36,7 +37,8 @@ pub(crate) async fn handle(
         return response(&request, &codes);
     }
 
-    // Verify the transaction before writing. Offsets that are written outside it would get no marker, and stay pending.
+    // Verify the transaction before writing. Offsets that are written outside it would get no marker, and
+    // stay pending.
     let committed = match request.group_id.is_empty() {
         true => Err(ErrorCode::INVALID_GROUP_ID),
         false => {
@@ -48,8 +50,8 @@ pub(crate) async fn handle(
         }
     };
 
-    // The offsets are written together, so a failure applies to all partitions that exist. Older versions get error
-    // codes that their clients can handle.
+    // The offsets are written together, so a failure applies to all partitions that exist. Older versions get
+    // error codes that their clients can handle.
     if let Err(error) = committed {
         let error = match error {
             // Producers older than Apache Kafka 2.3 may treat this error as fatal.
@@ -95,8 +97,8 @@ impl OffsetsLog {
         Self { replicas: broker.replicas.clone(), verifier: broker.verifier.clone() }
     }
 
-    /// Returns the verification guard that the transaction needs to write to a partition. Contacts the transaction
-    /// coordinator if necessary.
+    /// Returns the verification guard that the transaction needs to write to a partition. Contacts the
+    /// transaction coordinator if necessary.
     async fn guard(
         &self,
         partition: i32,
@@ -111,11 +113,12 @@ impl OffsetsLog {
             producer_epoch: request.producer_epoch,
         };
 
-        // With transactions v2, the producer's previous transaction may still be completing. Retry for a while, instead of
-        // returning CONCURRENT_TRANSACTIONS at once.
+        // With transactions v2, the producer's previous transaction may still be completing. Retry for a
+        // while, instead of returning CONCURRENT_TRANSACTIONS at once.
         let retries = self.verifier.retries(protocol);
         let (guard, codes) = loop {
-            // The coordinator is not needed if verification is disabled, or the transaction is already open in this partition.
+            // The coordinator is not needed if verification is disabled, or the transaction is already open
+            // in this partition.
             let guard = self.verifier.begin(&partition, &transaction, NO_SEQUENCE, protocol);
             let guard = guard.map_err(write_error)?;
             if guard.is_none_or(|guard| guard == VerificationGuard::NONE) {
@@ -132,7 +135,8 @@ impl OffsetsLog {
 
         match codes.first() {
             Some(&ErrorCode::NONE) => Ok(protocol.guard_after_verification(guard)),
-            // Old producers do not expect NETWORK_EXCEPTION here, but they retry after COORDINATOR_LOAD_IN_PROGRESS.
+            // Old producers do not expect NETWORK_EXCEPTION here, but they retry after
+            // COORDINATOR_LOAD_IN_PROGRESS.
             Some(&ErrorCode::NETWORK_EXCEPTION) | None => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
             Some(error) => Err(write_error(*error)),
         }

@@ -1,14 +1,17 @@
-//! WriteTxnMarkers (key 27), versions 1 and 2: a transaction coordinator ends transactions in partitions that this broker leads.
+//! WriteTxnMarkers (key 27), versions 1 and 2: a transaction coordinator ends transactions in partitions that
+//! this broker leads.
 //!
-//! Each partition gets a control batch, and the response is sent when all batches are committed, as with acks=all. In
-//! `__consumer_offsets`, the group coordinator writes the marker, and makes the transaction's offsets visible.
+//! Each partition gets a control batch, and the response is sent when all batches are committed, as with
+//! acks=all. In `__consumer_offsets`, the group coordinator writes the marker, and makes the transaction's
+//! offsets visible.
 //!
-//! The log rejects markers from a replaced coordinator (TRANSACTION_COORDINATOR_FENCED), and markers with an old producer
-//! epoch (INVALID_PRODUCER_EPOCH). With version 2, it also rejects a duplicate marker that arrives while the producer's next
-//! transaction is open.
+//! The log rejects markers from a replaced coordinator (TRANSACTION_COORDINATOR_FENCED), and markers with an
+//! old producer epoch (INVALID_PRODUCER_EPOCH). With version 2, it also rejects a duplicate marker that
+//! arrives while the producer's next transaction is open.
 //!
-//! Such a duplicate is recognized by its epoch (KIP-1228). With transactions v2, a marker has a higher producer epoch
-//! than the records that it completes, and the next transaction's records have the same epoch as the marker.
+//! Such a duplicate is recognized by its epoch (KIP-1228). With transactions v2, a marker has a higher
+//! producer epoch than the records that it completes, and the next transaction's records have the same epoch
+//! as the marker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -86,8 +89,8 @@ fn to_marker(marker: &WritableTxnMarker) -> TransactionMarker {
     }
 }
 
-/// Translates the group coordinator's errors, which a transaction coordinator does not expect in this response.
-/// NOT_LEADER_OR_FOLLOWER makes it retry.
+/// Translates the group coordinator's errors, which a transaction coordinator does not expect in this
+/// response. NOT_LEADER_OR_FOLLOWER makes it retry.
 fn from_group_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::COORDINATOR_NOT_AVAILABLE
@@ -146,8 +149,8 @@ impl MarkerWriter {
     }
 }
 
-/// Groups the results by producer and topic. A request may have several markers for one producer, but a coordinator
-/// reads only one result per producer.
+/// Groups the results by producer and topic. A request may have several markers for one producer, but a
+/// coordinator reads only one result per producer.
 #[derive(Default)]
 struct ResponseBuilder(BTreeMap<i64, BTreeMap<String, Vec<WritableTxnMarkerPartitionResult>>>);
 

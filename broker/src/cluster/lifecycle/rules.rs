@@ -1,4 +1,5 @@
-//! The state machine that decides when a broker registers, sends heartbeats and gives up. The code is pure: the caller does the IO.
+//! The state machine that decides when a broker registers, sends heartbeats and gives up. The code is pure:
+//! the caller does the IO.
 //!
 //! At most one request is in flight. A new request replaces it.
 
@@ -7,14 +8,19 @@ use protocol::messages::{BrokerHeartbeatResponse, BrokerRegistrationResponse};
 
 use crate::config::BrokerSettings;
 
-/// The initial backoff before a registration or a heartbeat is retried. It doubles up to the heartbeat interval, but not beyond `RETRY_MAX_MS`, so that a restarted node rejoins the cluster quickly.
+/// The initial backoff before a registration or a heartbeat is retried. It doubles up to the heartbeat
+/// interval, but not beyond `RETRY_MAX_MS`, so that a restarted node rejoins the cluster quickly.
 const RETRY_MIN_MS: i64 = 10;
 const RETRY_MAX_MS: i64 = 200;
 /// How long a stopping broker waits for the controller's permission to stop.
 const SHUTDOWN_TIMEOUT_MS: i64 = 5_000;
-/// How long a stopping broker waits if no controller responds. This is short because the controllers may have stopped too. If they are running, they move the broker's leaderships when they notice that its process has ended.
+/// How long a stopping broker waits if no controller responds. This is short because the controllers may have
+/// stopped too. If they are running, they move the broker's leaderships when they notice that its process has
+/// ended.
 const CONTROLLER_LOST_MS: i64 = 1_500;
-/// The time added to `SHUTDOWN_TIMEOUT_MS` for each replica, because the other brokers must first apply the partition changes. A quarter of it is added to `CONTROLLER_LOST_MS`, because the controller must write those changes before it responds.
+/// The time added to `SHUTDOWN_TIMEOUT_MS` for each replica, because the other brokers must first apply the
+/// partition changes. A quarter of it is added to `CONTROLLER_LOST_MS`, because the controller must write
+/// those changes before it responds.
 const SHUTDOWN_MS_PER_REPLICA: i64 = 2;
 /// The time between two heartbeats during a controlled shutdown.
 const SHUTDOWN_HEARTBEAT_MS: i64 = 20;
@@ -128,7 +134,8 @@ impl LifecycleRules {
         self.epoch
     }
 
-    /// How long the controller has recently left heartbeats without a response: the time since its last response, or the gap before that response if that is longer.
+    /// How long the controller has recently left heartbeats without a response: the time since its last
+    /// response, or the gap before that response if that is longer.
     pub(crate) fn recent_silence_ms(&self, now_ms: i64) -> i64 {
         self.last_gap_ms.max(now_ms - self.heard_ms)
     }
@@ -165,9 +172,11 @@ impl LifecycleRules {
                 self.last_gap_ms = now_ms - std::mem::replace(&mut self.heard_ms, now_ms);
                 let code = ErrorCode(response.error_code);
 
-                // Register again if a newer registration has replaced this one. Do not do so if the registration was removed (UnregisterBroker), because an administrator did that on purpose.
+                // Register again if a newer registration has replaced this one. Do not do so if the
+                // registration was removed (UnregisterBroker), because an administrator did that on purpose.
                 if code == ErrorCode::STALE_BROKER_EPOCH && known_epoch > Some(self.epoch) {
-                    // Send no previous epoch, because a clean shutdown cannot be proven now. If another live process has this broker id, the controller rejects the registration.
+                    // Send no previous epoch, because a clean shutdown cannot be proven now. If another live
+                    // process has this broker id, the controller rejects the registration.
                     return Some(LifecycleRequest::Registration { previous_epoch: -1 });
                 }
 
@@ -191,7 +200,8 @@ impl LifecycleRules {
         self.due(now_ms)
     }
 
-    /// Whether to log a failed heartbeat as a warning. A fenced broker retries often and its first attempts may fail, so it warns at most once per heartbeat interval.
+    /// Whether to log a failed heartbeat as a warning. A fenced broker retries often and its first attempts
+    /// may fail, so it warns at most once per heartbeat interval.
     fn may_warn(&mut self, now_ms: i64) -> bool {
         let is_due = self.state == BrokerState::Fenced && now_ms >= self.warned_ms + self.interval_ms;
         if is_due {
@@ -232,7 +242,8 @@ impl LifecycleRules {
         })
     }
 
-    /// Schedules the next request after one has completed. Fails the registration instead if its timeout has expired.
+    /// Schedules the next request after one has completed. Fails the registration instead if its timeout has
+    /// expired.
     fn pause(&mut self, now_ms: i64) {
         let pause_ms = match self.state {
             BrokerState::Registering if now_ms >= self.deadline_ms => {
@@ -246,7 +257,8 @@ impl LifecycleRules {
         self.due_ms = Some(now_ms + pause_ms);
     }
 
-    /// Handles the response to a registration. Only the first registration can fail permanently. A running broker whose registration was replaced keeps retrying.
+    /// Handles the response to a registration. Only the first registration can fail permanently. A running
+    /// broker whose registration was replaced keeps retrying.
     fn registered(&mut self, response: &BrokerRegistrationResponse, now_ms: i64) {
         let (id, epoch, code) = (self.id, response.broker_epoch, ErrorCode(response.error_code));
         let (is_first, error) = (self.state == BrokerState::Registering, code.name());

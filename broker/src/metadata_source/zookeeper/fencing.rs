@@ -1,7 +1,8 @@
-//! Fences stale control requests, as a whole and for each replica. All rules are those of Apache Kafka 3.9, except the
-//! one about a controller's earlier connections.
+//! Fences stale control requests, as a whole and for each replica. All rules are those of Apache Kafka 3.9,
+//! except the one about a controller's earlier connections.
 //!
-//! Source: `KafkaApis.isBrokerEpochStale`, `ReplicaManager.becomeLeaderOrFollower`, `ReplicaManager.stopReplicas`.
+//! Source: `KafkaApis.isBrokerEpochStale`, `ReplicaManager.becomeLeaderOrFollower`,
+//! `ReplicaManager.stopReplicas`.
 
 use metadata::config::alter::validate_topic_name;
 use protocol::ErrorCode;
@@ -56,7 +57,9 @@ macro_rules! stamp_of {
 stamp_of!(LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest);
 
 impl Stamp {
-    /// Rejects a request that is meant for an earlier registration of this broker, or is not from the newest controller. A higher broker epoch is accepted, because the controller may learn of it before this broker does. Returns the sender of an accepted request.
+    /// Rejects a request that is meant for an earlier registration of this broker, or is not from the newest
+    /// controller. A higher broker epoch is accepted, because the controller may learn of it before this
+    /// broker does. Returns the sender of an accepted request.
     pub(super) fn check(self, newest: Sender, arrival: Arrival) -> Result<Sender, ErrorCode> {
         if self.is_kraft_controller {
             // Only a migration to KRaft sends this.
@@ -69,7 +72,9 @@ impl Stamp {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
 
-        // After a timeout, a controller resends its request on a new connection. If the first attempt arrived late, it would undo the requests sent since then. The damage would be permanent, because UpdateMetadata is incremental and has no version.
+        // After a timeout, a controller resends its request on a new connection. If the first attempt arrived
+        // late, it would undo the requests sent since then. The damage would be permanent, because
+        // UpdateMetadata is incremental and has no version.
         if self.controller_epoch == newest.epoch && arrival.connection_number < newest.connection_number {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
@@ -95,7 +100,8 @@ pub(crate) enum LogState {
     Unavailable,
     /// There is no log. If there was one, it may be in a directory that has failed.
     PerhapsOffline,
-    /// The topic's logs are open under a topic id that ZooKeeper has lost. They get the new id at the next startup.
+    /// The topic's logs are open under a topic id that ZooKeeper has lost. They get the new id at the next
+    /// startup.
     OpenWithLostId,
 }
 
@@ -108,7 +114,8 @@ pub(super) fn check_role(
     state: &LeaderAndIsrPartitionState,
 ) -> Result<(), ErrorCode> {
     let is_known = known.is_some_and(|known| state.leader_epoch <= known.leader_epoch);
-    // If a directory has failed, create a missing log only for a new replica. An existing replica's log may be in that directory.
+    // If a directory has failed, create a missing log only for a new replica. An existing replica's log may
+    // be in that directory.
     match log {
         LogState::Offline => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
         LogState::Unavailable if is_known => return Err(ErrorCode::KAFKA_STORAGE_ERROR),

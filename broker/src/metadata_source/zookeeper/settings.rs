@@ -1,4 +1,5 @@
-//! Applies znodes with configurations, quotas, credentials and ACLs, and remembers those that an operator must correct.
+//! Applies znodes with configurations, quotas, credentials and ACLs, and remembers those that an operator
+//! must correct.
 
 use std::collections::BTreeMap;
 
@@ -63,7 +64,8 @@ impl SettingZnodes {
         self.record_result(path, result.map_err(|error| format!("{error}. {consequence}")));
     }
 
-    /// Records whether a znode is damaged. Logs the error, unless the same error was last logged for this znode.
+    /// Records whether a znode is damaged. Logs the error, unless the same error was last logged for this
+    /// znode.
     fn record_result(&mut self, path: &str, result: Result<(), String>) {
         let logged = self.damaged.remove(path);
         let Err(error) = result else { return };
@@ -75,7 +77,8 @@ impl SettingZnodes {
     }
 }
 
-/// Replays as much of a configuration as can be read. Fails if the result does not reliably determine retention and compaction.
+/// Replays as much of a configuration as can be read. Fails if the result does not reliably determine
+/// retention and compaction.
 fn replay_config(
     delta: &mut MetadataDelta,
     resource: &ConfigResource,

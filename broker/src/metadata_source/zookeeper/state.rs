@@ -1,8 +1,13 @@
-//! Builds a broker's metadata from control requests and znodes. The code is pure: each request produces a delta.
+//! Builds a broker's metadata from control requests and znodes. The code is pure: each request produces a
+//! delta.
 //!
-//! The image is used for responses to clients. The local replicas follow only LeaderAndIsr and StopReplica, because UpdateMetadata can be ahead of those. At the end of a reassignment, for example, UpdateMetadata omits a replica that is still in the ISR. If that replica were deleted and the controller then died, the replica could be elected without its records.
+//! The image is used for responses to clients. The local replicas follow only LeaderAndIsr and StopReplica,
+//! because UpdateMetadata can be ahead of those. At the end of a reassignment, for example, UpdateMetadata
+//! omits a replica that is still in the ISR. If that replica were deleted and the controller then died, the
+//! replica could be elected without its records.
 //!
-//! Invariants: the first delta contains all configurations and the brokers that the controller knows. Metadata offsets number the deltas from 0.
+//! Invariants: the first delta contains all configurations and the brokers that the controller knows.
+//! Metadata offsets number the deltas from 0.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -44,7 +49,8 @@ pub(super) struct ZkState {
     /// The zxid of the last write to this broker's own configuration.
     own_config_zxid: Option<i64>,
     has_observed: bool,
-    /// Whether an UpdateMetadata has arrived. It may not list this broker, if the controller considered it dead.
+    /// Whether an UpdateMetadata has arrived. It may not list this broker, if the controller considered it
+    /// dead.
     has_update_metadata: bool,
     has_begun: bool,
 }
@@ -69,7 +75,9 @@ impl ZkState {
         &self.image
     }
 
-    /// Returns the image, or `None` if no znodes have been read yet. Before the first UpdateMetadata, its offset is reported as 0 instead of -1 so that its ACLs take effect. The controller may need one of those ACLs to send that request.
+    /// Returns the image, or `None` if no znodes have been read yet. Before the first UpdateMetadata, its
+    /// offset is reported as 0 instead of -1 so that its ACLs take effect. The controller may need one of
+    /// those ACLs to send that request.
     pub(super) fn observed(&self) -> Option<MetadataImage> {
         let mut image = self.image.clone();
         image.provenance.last_offset = image.provenance.last_offset.max(0);
@@ -106,7 +114,8 @@ impl ZkState {
         self.settings.damaged().cloned().collect()
     }
 
-    /// Marks this broker's configuration as changed if its znode was written, even if no value has changed. Any such write must reload the keystores.
+    /// Marks this broker's configuration as changed if its znode was written, even if no value has changed.
+    /// Any such write must reload the keystores.
     fn mark_own_config_if_written(&mut self, znodes: &[(String, Option<Znode>)], delta: &mut MetadataDelta) {
         let own = ConfigResource::broker(self.me);
         let own_path = ConfigEntity::Resource(own.clone()).path();
@@ -119,7 +128,8 @@ impl ZkState {
         }
     }
 
-    /// Returns the configuration paths of the resources that this broker can describe: known topics, itself, and the cluster defaults.
+    /// Returns the configuration paths of the resources that this broker can describe: known topics, itself,
+    /// and the cluster defaults.
     pub(super) fn config_paths(&self, resources: impl Iterator<Item = ConfigResource>) -> Vec<String> {
         let me = self.me.to_string();
         let known = resources.filter(|resource| match resource.kind {
@@ -129,7 +139,8 @@ impl ZkState {
         known.filter_map(|resource| ConfigEntity::Resource(resource).path()).collect()
     }
 
-    /// Returns the configuration paths of the topics that are not in the image. Topics are compared by id, because a topic may be recreated under the same name.
+    /// Returns the configuration paths of the topics that are not in the image. Topics are compared by id,
+    /// because a topic may be recreated under the same name.
     pub(super) fn unread_configs<'a>(&self, topics: impl Iterator<Item = (&'a str, Uuid)>) -> Vec<String> {
         // Skip invalid names here. They are rejected when the request is applied.
         let new = topics
@@ -137,7 +148,8 @@ impl ZkState {
         new.filter_map(|(topic, _)| config_path(topic)).collect()
     }
 
-    /// Stores prefetched topic configurations until a control request creates the topics. [`ZkState::observe`] keeps them current.
+    /// Stores prefetched topic configurations until a control request creates the topics.
+    /// [`ZkState::observe`] keeps them current.
     pub(super) fn store_prefetched_configs(&mut self, znodes: Znodes) {
         self.configs = znodes.into_iter().collect();
     }
@@ -148,7 +160,8 @@ impl ZkState {
         let mut delta = self.replay(&decode::update_metadata(&self.image, self.me, request));
         mark_vanished_topics(&mut delta, request);
 
-        // Replicas take only the changes that no LeaderAndIsr or StopReplica will deliver: changes within a leader epoch, and removals that this broker has missed.
+        // Replicas take only the changes that no LeaderAndIsr or StopReplica will deliver: changes within a
+        // leader epoch, and removals that this broker has missed.
         let changed = delta.local_changes(self.me);
         let mut local = self.within_epochs(changed.leads.into_iter().chain(changed.follows));
         if request.request_type == FULL {
@@ -160,7 +173,10 @@ impl ZkState {
         self.publish(delta, local)
     }
 
-    /// Removes the roles of replicas that were reassigned away, but whose StopReplica was lost in a controller failover or a new registration. This is safe because a full UpdateMetadata is never ahead of ZooKeeper. The replicas become strays instead of being deleted, because ZooKeeper may have been restored from a backup.
+    /// Removes the roles of replicas that were reassigned away, but whose StopReplica was lost in a
+    /// controller failover or a new registration. This is safe because a full UpdateMetadata is never ahead
+    /// of ZooKeeper. The replicas become strays instead of being deleted, because ZooKeeper may have been
+    /// restored from a backup.
     fn release_moved(&mut self, image: &MetadataImage, local: &mut LocalChanges) {
         self.roles.retain(|_, role| {
             let now =
@@ -172,7 +188,8 @@ impl ZkState {
         });
     }
 
-    /// Stops a replica whose partition was deleted or reassigned. A broker gets no StopReplica for changes that were made while it was not registered, so it would otherwise remain the leader forever.
+    /// Stops a replica whose partition was deleted or reassigned. A broker gets no StopReplica for changes
+    /// that were made while it was not registered, so it would otherwise remain the leader forever.
     fn stop_if_replaced(
         &mut self,
         dropped: &DroppedReplica,
@@ -193,7 +210,8 @@ impl ZkState {
         }
     }
 
-    /// Clears the replica's leader and epochs, as after a restart. If the topic's znodes are later corrected or restored, their epochs may be equal to or lower than the previous ones, and must still be accepted.
+    /// Clears the replica's leader and epochs, as after a restart. If the topic's znodes are later corrected
+    /// or restored, their epochs may be equal to or lower than the previous ones, and must still be accepted.
     fn reset(&mut self, replica: TopicPartition, local: &mut LocalChanges) {
         if let Some(mut role) = self.roles.get(&replica).cloned() {
             let state = Arc::make_mut(&mut role.state);
@@ -202,7 +220,8 @@ impl ZkState {
         }
     }
 
-    /// Clears the replica's leader. The replica stays stopped until it gets a role with a higher leader epoch.
+    /// Clears the replica's leader. The replica stays stopped until it gets a role with a higher leader
+    /// epoch.
     fn stop(&mut self, replica: TopicPartition, local: &mut LocalChanges) {
         if let Some(mut role) = self.roles.get(&replica).cloned() {
             Arc::make_mut(&mut role.state).leader = NO_LEADER;
@@ -255,7 +274,8 @@ impl ZkState {
                 });
 
                 if checked.is_ok() {
-                    // Even after an unclean election, the leader serves immediately, because it cannot hand over to another replica in this mode.
+                    // Even after an unclean election, the leader serves immediately, because it cannot hand
+                    // over to another replica in this mode.
                     let leader_recovery_state = LeaderRecoveryState::Recovered;
                     let state = PartitionRegistration { leader_recovery_state, ..decode::role(state) };
                     let topic = StrBytes::from_string(topic.topic_name.clone());
@@ -273,7 +293,8 @@ impl ZkState {
             response.topics.push(LeaderAndIsrTopicError { topic_id, partition_errors });
         }
 
-        // A topic may not be in the image yet. Apply its configuration anyway, because its logs are created now.
+        // A topic may not be in the image yet. Apply its configuration anyway, because its logs are created
+        // now.
         let mut delta = self.replay(&[]);
         for topic in &request.topic_states {
             if self.image.topics.by_id(topic.topic_id).is_none() && check_name(&topic.topic_name, 0).is_ok() {
@@ -283,14 +304,16 @@ impl ZkState {
         (self.publish(delta, local), response)
     }
 
-    /// Applies the configuration of a new topic, which was prefetched before the request ([`ZkState::store_prefetched_configs`]).
+    /// Applies the configuration of a new topic, which was prefetched before the request
+    /// ([`ZkState::store_prefetched_configs`]).
     fn apply_prefetched_config(&mut self, delta: &mut MetadataDelta, topic: &str) {
         let Some(path) = config_path(topic) else { return };
         let znode = self.configs.get(&path).and_then(Option::as_ref);
         self.settings.apply_config(delta, &ConfigResource::topic(topic), &path, znode);
     }
 
-    /// Stops or deletes local replicas. The response has an error for each replica for which the request is rejected.
+    /// Stops or deletes local replicas. The response has an error for each replica for which the request is
+    /// rejected.
     pub(super) fn stop_replica(
         &mut self,
         request: &StopReplicaRequest,
@@ -352,7 +375,8 @@ impl ZkState {
         roles.push(role.clone());
     }
 
-    /// Applies the partition changes that keep the same leader and leader epoch. The controller sends no LeaderAndIsr for such changes.
+    /// Applies the partition changes that keep the same leader and leader epoch. The controller sends no
+    /// LeaderAndIsr for such changes.
     fn within_epochs(&mut self, changed: impl Iterator<Item = LocalPartition>) -> LocalChanges {
         let mut local = LocalChanges::default();
         for mut new in changed {
@@ -371,7 +395,8 @@ impl ZkState {
         local
     }
 
-    /// Returns the delta that results from applying the records to the current image. Invalid records are logged and skipped.
+    /// Returns the delta that results from applying the records to the current image. Invalid records are
+    /// logged and skipped.
     fn replay(&mut self, records: &[Record]) -> MetadataDelta {
         let mut delta = MetadataDelta::new(self.image.clone());
         let mut records = records.iter();
@@ -386,7 +411,8 @@ impl ZkState {
         delta
     }
 
-    /// Applies a delta, and returns it if it changes anything. Returns `None` until both the znodes and an UpdateMetadata have arrived. The first delta that is returned contains the whole image.
+    /// Applies a delta, and returns it if it changes anything. Returns `None` until both the znodes and an
+    /// UpdateMetadata have arrived. The first delta that is returned contains the whole image.
     fn publish(&mut self, mut delta: MetadataDelta, local: LocalChanges) -> Option<MetadataDelta> {
         if !self.has_begun {
             self.image = delta.after().clone();
@@ -410,7 +436,8 @@ fn config_path(topic: &str) -> Option<String> {
     ConfigEntity::Resource(ConfigResource::topic(topic)).path()
 }
 
-/// Marks a topic as vanished if `request` omits it or lists it with another id, without deleting it. A vanished topic keeps its records and committed offsets.
+/// Marks a topic as vanished if `request` omits it or lists it with another id, without deleting it. A
+/// vanished topic keeps its records and committed offsets.
 fn mark_vanished_topics(delta: &mut MetadataDelta, request: &UpdateMetadataRequest) {
     let deleted = request.topic_states.iter().filter(|topic| decode::is_deletion(topic));
     let deleted: BTreeSet<&str> = deleted.map(|topic| topic.topic_name.as_str()).collect();
@@ -488,7 +515,8 @@ mod tests {
         LogState::Usable
     }
 
-    /// The leader epoch and the partition epoch of the roles in a delta, first as a leader, then as a follower.
+    /// The leader epoch and the partition epoch of the roles in a delta, first as a leader, then as a
+    /// follower.
     fn epochs(delta: Option<MetadataDelta>) -> [Vec<(i32, i32)>; 2] {
         let local = delta.map(|delta| delta.local_changes(1)).unwrap_or_default();
         let of = |roles: Vec<LocalPartition>| {

@@ -23,8 +23,8 @@ impl ReplicaManager {
     /// Returns all leadership changes that have not been reported yet. They include the changes made by an
     /// earlier applier thread that hung and was replaced. It is safe to call this again with the same delta.
     pub(crate) fn apply(&self, delta: &MetadataDelta, attempt: &ApplyAttempt<'_>) -> Vec<LeadershipChange> {
-        // Find the changes that concern this broker. Take out the replicas that have moved away and the logs that stay
-        // unopened, and then test whether the affected log directories respond.
+        // Find the changes that concern this broker. Take out the replicas that have moved away and the logs
+        // that stay unopened, and then test whether the affected log directories respond.
         let mut local_changes = delta.local_changes(self.node_id);
         self.mark_moved_replicas_as_strays(&mut local_changes);
         self.leave_out_unopened(&mut local_changes, delta);
@@ -78,7 +78,8 @@ impl ReplicaManager {
             return Vec::new();
         }
 
-        // Pass configuration changes on to the logs. The roles applied above may also have completed a metadata restore.
+        // Pass configuration changes on to the logs. The roles applied above may also have completed a
+        // metadata restore.
         if !delta.changes.configs.is_empty() {
             self.reconfigure(delta);
         }
@@ -139,8 +140,8 @@ impl ReplicaManager {
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
 
-        // If the metadata was restored from a backup and is older than the log, request a higher leader epoch from the
-        // controller. The replica neither leads nor follows until the epoch has been raised.
+        // If the metadata was restored from a backup and is older than the log, request a higher leader epoch
+        // from the controller. The replica neither leads nor follows until the epoch has been raised.
         if let Some(epoch) = self.awaited_epoch(&partition, &local.state) {
             partition.assume_lost_tail();
             self.report_epoch(partition, epoch);
@@ -240,7 +241,8 @@ impl ReplicaManager {
             return Err(ReplicaError::DirectoryStalled);
         }
 
-        // Use the log that was found at startup, or a stray that can be restored. Create a log only if there is neither.
+        // Use the log that was found at startup, or a stray that can be restored. Create a log only if there
+        // is neither.
         let current = self.claim(local, &name);
         let found = match self.current_or_stray(local, &settings, current)? {
             Some(mut found) => {

@@ -4,8 +4,8 @@
 //! it is written only if an offset has changed, so an idle node writes nothing.
 //!
 //! A write normally collects offsets only from the active replicas, because those of idle replicas do not
-//! change. It collects them from all replicas in three cases: on the first write, after a replica has left a directory,
-//! and while the directory has future logs or logs that belong to no replica.
+//! change. It collects them from all replicas in three cases: on the first write, after a replica has left a
+//! directory, and while the directory has future logs or logs that belong to no replica.
 //!
 //! A deleted replica's offsets may stay in a file until its next write. [`Checkpoints::forget`] removes them
 //! before a new log is created for a partition with the same name.
@@ -32,8 +32,8 @@ pub(super) const NEVER_TOO_HIGH: [Checkpoint; 3] =
 
 type Offsets = HashMap<TopicPartition, i64>;
 
-/// How a checkpoint write handles a stalled log directory. A stall is not necessarily a failure, because a healthy disk
-/// can be slow for a while.
+/// How a checkpoint write handles a stalled log directory. A stall is not necessarily a failure, because a
+/// healthy disk can be slow for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stalled {
     /// Skip the stalled directory. The next periodic write will cover it.
@@ -56,9 +56,9 @@ pub(super) struct File {
     offsets: Option<Offsets>,
     /// The pending changes to `offsets`. `None` removes a replica from the file.
     changes: HashMap<TopicPartition, Option<i64>>,
-    /// The value of `Checkpoints::generation` when the offsets were last collected from all replicas. Until the
-    /// generation changes, the cached offsets of idle replicas stay correct, so a write collects offsets only
-    /// from active replicas.
+    /// The value of `Checkpoints::generation` when the offsets were last collected from all replicas. Until
+    /// the generation changes, the cached offsets of idle replicas stay correct, so a write collects offsets
+    /// only from active replicas.
     complete_in: Option<u64>,
     /// Whether this process has written the whole file.
     is_written: bool,
@@ -120,8 +120,8 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Checks whether the replica may become idle. If so, this caches the replica's offsets, because checkpoint
-    /// writes do not visit idle replicas. It then calls `make_idle` under the partition's lock.
+    /// Checks whether the replica may become idle. If so, this caches the replica's offsets, because
+    /// checkpoint writes do not visit idle replicas. It then calls `make_idle` under the partition's lock.
     ///
     /// Returns `None` if the replica must stay active. It also returns `None` rather than wait for a lock,
     /// because the lock's holder may be hung on a disk.
@@ -171,7 +171,8 @@ impl Checkpoints {
             return false;
         };
 
-        // Collecting offsets from the active replicas is enough if the cached offsets of all other logs are still valid.
+        // Collecting offsets from the active replicas is enough if the cached offsets of all other logs are
+        // still valid.
         let file = &mut files[kind as usize];
         let writer = Writer { replicas, at, kind, stalled };
         let generation = self.generation.load(Ordering::Acquire);
@@ -224,8 +225,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Writes all checkpoint files at shutdown. Waits for stalled directories, so that afterwards the files are
-    /// current in every directory that is not offline.
+    /// Writes all checkpoint files at shutdown. Waits for stalled directories, so that afterwards the files
+    /// are current in every directory that is not offline.
     pub(crate) fn write_last_checkpoints(&self) {
         self.checkpoints.invalidate();
         for kind in Checkpoint::ALL {
@@ -342,8 +343,8 @@ fn offset_in(partition: &Partition, state: &PartitionState, kind: Checkpoint) ->
     }
 }
 
-/// The log's offset to write to a checkpoint file, for the kinds of checkpoint that need no other state of the
-/// replica.
+/// The log's offset to write to a checkpoint file, for the kinds of checkpoint that need no other state of
+/// the replica.
 pub(super) fn offset_of(log: &Log, kind: Checkpoint) -> Option<i64> {
     let start = log.log_start_offset();
     match kind {

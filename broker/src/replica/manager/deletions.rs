@@ -1,11 +1,12 @@
-//! Removes replicas permanently, and renames their partition directories: either for deletion, or as strays that an
-//! administrator may want to keep.
+//! Removes replicas permanently, and renames their partition directories: either for deletion, or as strays
+//! that an administrator may want to keep.
 //!
-//! A replica is removed from the lookup tables at once. The rename may hang ([`super::stall_probe`]), so it is added to a
-//! queue of its log directory. Each entry of the queue is processed by only one thread.
+//! A replica is removed from the lookup tables at once. The rename may hang ([`super::stall_probe`]), so it
+//! is added to a queue of its log directory. Each entry of the queue is processed by only one thread.
 //!
-//! Invariant: while a log directory has queued renames, no replica's log is created in it, and no move to it is finished,
-//! because either could need a name that is still in use. A future log has a unique name, and may be created at any time.
+//! Invariant: while a log directory has queued renames, no replica's log is created in it, and no move to it
+//! is finished, because either could need a name that is still in use. A future log has a unique name, and
+//! may be created at any time.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::path::PathBuf;
@@ -23,8 +24,8 @@ use crate::replica::partition::Partition;
 pub(super) enum PendingRename {
     /// The partition directory of a deleted replica.
     Deleted(Arc<Partition>),
-    /// The partition directory of a replica that becomes a stray. Either its topic has been replaced by a new topic with the
-    /// same name, or the replica has moved to another broker without a StopReplica request.
+    /// The partition directory of a replica that becomes a stray. Either its topic has been replaced by a new
+    /// topic with the same name, or the replica has moved to another broker without a StopReplica request.
     Displaced(Arc<Partition>),
     /// The directory of a deleted partition whose log was found on disk, but never became an open replica.
     Unclaimed(TopicPartition, PathBuf),
@@ -71,8 +72,8 @@ impl Deletions {
 }
 
 impl ReplicaManager {
-    /// Takes deleted replicas out of service, and queues their partition directories for renaming. The caller must call
-    /// [`ReplicaManager::rename_queued_dirs`] afterwards.
+    /// Takes deleted replicas out of service, and queues their partition directories for renaming. The caller
+    /// must call [`ReplicaManager::rename_queued_dirs`] afterwards.
     pub(super) fn drop_replicas(&self, dropped: &[DroppedReplica]) {
         let mut unclaimed = std::mem::take(&mut self.deletions.lock().awaited);
         for dropped in dropped {
@@ -106,8 +107,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Finds the partitions whose replica list does not include this broker, removes them from `local_changes`, and turns
-    /// their local replicas into strays.
+    /// Finds the partitions whose replica list does not include this broker, removes them from
+    /// `local_changes`, and turns their local replicas into strays.
     pub(super) fn mark_moved_replicas_as_strays(&self, local_changes: &mut LocalChanges) {
         for moved in local_changes.follows.extract_if(.., |role| !role.state.replicas.contains(&self.node_id))
         {
@@ -131,8 +132,8 @@ impl ReplicaManager {
     ) -> bool {
         let ongoing = self.moves.lock().get(&(topic_id, name.partition)).cloned();
         if let Some(ongoing) = ongoing {
-            // Only unregister the move between directories. The task that runs the move deletes the future log,
-            // because deleting it here could block this thread on a hung target directory.
+            // Only unregister the move between directories. The task that runs the move deletes the future
+            // log, because deleting it here could block this thread on a hung target directory.
             self.forget_move(&ongoing);
         }
 
@@ -159,8 +160,8 @@ impl ReplicaManager {
         true
     }
 
-    /// Renames the queued partition directories in all log directories that are not stalled, and syncs those log directories.
-    /// This blocks.
+    /// Renames the queued partition directories in all log directories that are not stalled, and syncs those
+    /// log directories. This blocks.
     pub(super) fn rename_queued_dirs(&self, attempt: &ApplyAttempt<'_>) {
         for at in (0..self.dirs.len()).filter(|at| !self.must_wait_for(*at)) {
             while !attempt.is_superseded() {
@@ -215,9 +216,9 @@ impl ReplicaManager {
         let at = partition.log_dir();
         self.dirs[at].remove_replica();
 
-        // Do not rename the partition directory if a new replica with the same name now owns it. This can happen if the
-        // deleted replica finished moving into the new replica's log directory. The deleted replica's log was
-        // then already renamed as a stray when the new log was created.
+        // Do not rename the partition directory if a new replica with the same name now owns it. This can
+        // happen if the deleted replica finished moving into the new replica's log directory. The deleted
+        // replica's log was then already renamed as a stray when the new log was created.
         let is_replaced = self.hosted_as(name).is_some_and(|new| new.log_dir() == at);
         if partition.is_offline() || has_failed() || is_replaced {
             return;

@@ -29,8 +29,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Wakes all requests that wait for a replica outside `log_dir`. Called when that directory stalls, because a thread that
-    /// is blocked there may have been about to wake them.
+    /// Wakes all requests that wait for a replica outside `log_dir`. Called when that directory stalls,
+    /// because a thread that is blocked there may have been about to wake them.
     pub(crate) fn wake_others(&self, log_dir: usize) {
         self.all().iter().filter(|p| p.log_dir() != log_dir).for_each(|p| p.waiters.wake_all());
     }
@@ -122,7 +122,8 @@ impl ReplicaManager {
             }
         }
 
-        // Notify the heartbeat, which reports the failure, and wake the requests that are waiting for this directory.
+        // Notify the heartbeat, which reports the failure, and wake the requests that are waiting for this
+        // directory.
         self.dir_failures.send_modify(|failures| *failures += 1);
         self.shared.stall_detector.changed();
     }
@@ -181,8 +182,8 @@ impl ReplicaManager {
                 ErrorCode::CORRUPT_MESSAGE
             }
             ReadError::Io(error) => {
-                // If a segment is missing but its partition directory exists, the disk works and the file has been deleted by hand.
-                // So the log directory stays online.
+                // If a segment is missing but its partition directory exists, the disk works and the file has
+                // been deleted by hand. So the log directory stays online.
                 let has_dir = || error.path.parent().is_some_and(Path::is_dir);
                 let Some(base_offset) = error.missing_segment().filter(|_| has_dir()) else {
                     return self.storage_failed(partition, error);

@@ -38,7 +38,8 @@ type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
 /// The logs that were found in the log directories at startup.
 #[derive(Default)]
 pub(crate) struct Loaded {
-    /// The opened logs, by partition. A partition has several logs only if someone has moved partition directories by hand.
+    /// The opened logs, by partition. A partition has several logs only if someone has moved partition
+    /// directories by hand.
     pub(crate) logs: Logs,
     /// The logs that have not been opened yet. This is empty unless the node has a single log directory and
     /// was shut down cleanly.
@@ -99,7 +100,8 @@ impl Loaded {
         previous_epoch(self.clean_epoch, self.has_lost)
     }
 
-    /// Finds a partition with two logs that may belong to the same topic, and returns their partition directories.
+    /// Finds a partition with two logs that may belong to the same topic, and returns their partition
+    /// directories.
     pub(crate) fn duplicate(&self) -> Option<(TopicPartition, [PathBuf; 2])> {
         for (name, logs) in &self.logs {
             for (at, first) in logs.iter().enumerate() {
@@ -208,8 +210,8 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
     let clean_epoch = epochs.into_iter().reduce(|a, b| if a == b { a } else { None }).flatten();
     let FoundDirs { mut replicas, copies, strays } = found_dirs;
 
-    // Logs are opened lazily only if there is a single log directory and no interrupted move. Then each partition
-    // has exactly one log, and a slow open cannot delay the replicas on another disk.
+    // Logs are opened lazily only if there is a single log directory and no interrupted move. Then each
+    // partition has exactly one log, and a slow open cannot delay the replicas on another disk.
     let may_open_lazily = is_metadata_early && clean_epoch.is_some() && dirs.len() == 1 && copies.is_empty();
     let opened_now = if may_open_lazily { OPENED_AT_ONCE.min(replicas.len()) } else { replicas.len() };
     let unopened = replicas.drain(opened_now..).map(|log| (log.name.clone(), log)).collect();
@@ -254,8 +256,8 @@ fn lacks_partition_dirs(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> 
     !missing.is_empty()
 }
 
-/// The partition directories found in all log directories, grouped by kind: replicas, strays and future logs. No
-/// log is open yet.
+/// The partition directories found in all log directories, grouped by kind: replicas, strays and future logs.
+/// No log is open yet.
 #[derive(Default)]
 struct FoundDirs {
     replicas: Vec<ClosedLog>,
@@ -277,7 +279,8 @@ impl FoundDirs {
                 let copy = ClosedLog { name: name.clone(), path, log_dir, args };
                 self.copies.insert(name, copy);
             }
-            // Finish the deletions that the last shutdown interrupted, and drop any second future log of a partition.
+            // Finish the deletions that the last shutdown interrupted, and drop any second future log of a
+            // partition.
             PartitionDir::Deleted | PartitionDir::Future(_) => {
                 if let Err(error) = remove_dir(&path) {
                     tracing::warn!("{error}");
@@ -363,7 +366,8 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
         log.remember_lost_tail().map_err(OpenError::from)?;
     }
 
-    // `loss` decides how the replica recovers. `has_lost` makes the broker register as after an unclean shutdown.
+    // `loss` decides how the replica recovers. `has_lost` makes the broker register as after an unclean
+    // shutdown.
     let loss = match report.missing_from {
         Some(offset) => Loss::at(offset, end),
         None if report.proved_loss => Loss::Tail,
@@ -433,8 +437,9 @@ pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bo
 /// elected. But if no other replica leads, it may be elected with the empty log, possibly after another
 /// restart. In that case the loss must be on disk.
 pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (Loss, bool) {
-    // The log has lost nothing if the partition has never changed, or if a reassignment is adding this replica and it
-    // has never been in sync. Being in the ISR does not prove that it was in sync, because an unclean election also adds it.
+    // The log has lost nothing if the partition has never changed, or if a reassignment is adding this
+    // replica and it has never been in sync. Being in the ISR does not prove that it was in sync, because an
+    // unclean election also adds it.
     let is_candidate = state.may_elect(node_id) || state.last_known_elr.contains(&node_id);
     let was_in_sync = is_candidate && state.leader_recovery_state != LeaderRecoveryState::Recovering;
     if state.partition_epoch == 0 || (state.adding_replicas.contains(&node_id) && !was_in_sync) {
@@ -457,7 +462,8 @@ impl ReplicaManager {
     }
 }
 
-/// Reads the topic id from the partition directory of a future log. `None` if the id is missing or unreadable.
+/// Reads the topic id from the partition directory of a future log. `None` if the id is missing or
+/// unreadable.
 pub(super) fn topic_id_of(copy: &ClosedLog) -> Option<Uuid> {
     read_partition_metadata(&copy.path).ok().flatten()
 }

@@ -1,16 +1,17 @@
 //! Moves replicas between the log directories of a node (KIP-113).
 //!
-//! The replica's log is copied into a separate partition directory (`<topic>-<partition>.<id>-future`). Kafka calls this
-//! copy the future log. Once the copy is complete, it replaces the log under the partition's lock.
+//! The replica's log is copied into a separate partition directory (`<topic>-<partition>.<id>-future`). Kafka
+//! calls this copy the future log. Once the copy is complete, it replaces the log under the partition's lock.
 //!
 //! If a restart has interrupted a move, the copy is not opened at startup, but by the task that resumes the
 //! move. After a crash, opening it checks every byte, and nothing else should have to wait for that.
 //!
 //! Invariants:
 //! - The replica keeps using its old log until the copy is complete and synced.
-//! - The log is not compacted during a move. Retention and truncation continue, and `FutureLog::reconcile` applies their
-//!   effects to the copy.
-//! - The lock order is the copy, then the new directory's `naming`, then the partition's `files`, `syncing` and state.
+//! - The log is not compacted during a move. Retention and truncation continue, and `FutureLog::reconcile`
+//!   applies their effects to the copy.
+//! - The lock order is the copy, then the new directory's `naming`, then the partition's `files`, `syncing`
+//!   and state.
 //!
 //! Source: Kafka's `Partition.maybeReplaceCurrentWithFutureReplica`,
 //! `LogManager.replaceCurrentWithFutureLog`.
@@ -167,8 +168,8 @@ impl Move {
             _ => return Ok(()),
         };
 
-        // Opening may change the copy, so stop checkpointing its recovery point. A copy that is damaged or cannot be opened is
-        // replaced with an empty one, because the replica's log still has all records.
+        // Opening may change the copy, so stop checkpointing its recovery point. A copy that is damaged or
+        // cannot be opened is replaced with an empty one, because the replica's log still has all records.
         self.closed_at.store(-1, Ordering::Release);
         let config = self.partition.settings().log.clone();
         let log = match Log::open(&closed.path, config.clone(), closed.args) {
@@ -355,7 +356,8 @@ impl ReplicaManager {
             return Ok(());
         }
 
-        // Remove stale checkpoint entries from the target directory first, so that the copy does not inherit their offsets.
+        // Remove stale checkpoint entries from the target directory first, so that the copy does not inherit
+        // their offsets.
         let path = self.dirs[to].dir.path().join(marked_dir_name(&partition.name, random_uuid(), FUTURE));
         let work = self.stall_detector().work(to);
         self.checkpoints.forget(to, &self.dirs[to].dir, &[&partition.name].into())?;
@@ -467,8 +469,8 @@ impl ReplicaManager {
         let Some(Replacement::Open(future)) = copy.as_mut() else { return Ok(Progress::Over) };
 
         if self.deletions.lock().has_work_in(ending.to) {
-            // Retry later. The partition directory of a deleted replica is still waiting to be renamed, and it may have
-            // the name that the copy needs.
+            // Retry later. The partition directory of a deleted replica is still waiting to be renamed, and
+            // it may have the name that the copy needs.
             return Ok(Progress::Copied(0));
         }
 
@@ -478,8 +480,8 @@ impl ReplicaManager {
             return Ok(Progress::Copied(0));
         }
 
-        // Take the locks that keep other threads from creating a partition directory with this name in the target, and from
-        // replacing the log's files.
+        // Take the locks that keep other threads from creating a partition directory with this name in the
+        // target, and from replacing the log's files.
         let naming = self.dirs[ending.to].naming.as_ref().map(Mutex::lock);
         if let Some(clash) = self.dirs[ending.to].name_clash(&partition.name)? {
             return Err(MoveError::NameClash(clash));
@@ -523,8 +525,8 @@ impl ReplicaManager {
         self.forget_move(ending);
 
         if partition.is_offline() {
-            // The target directory went offline during the swap. Do not delete the replica's old partition directory,
-            // because a new topic with the same name may own it by now.
+            // The target directory went offline during the swap. Do not delete the replica's old partition
+            // directory, because a new topic with the same name may own it by now.
             return Ok(Progress::Over);
         }
 

@@ -1,8 +1,8 @@
 //! Creates the logs of new replicas.
 //!
-//! Each new log needs two fsyncs, one for `partition.metadata` and one for its partition directory. Logs are created in
-//! parallel, so that the file system can commit many of these fsyncs with one journal write. If hundreds of
-//! logs are created at once, two syncs of the whole file system replace the individual fsyncs.
+//! Each new log needs two fsyncs, one for `partition.metadata` and one for its partition directory. Logs are
+//! created in parallel, so that the file system can commit many of these fsyncs with one journal write. If
+//! hundreds of logs are created at once, two syncs of the whole file system replace the individual fsyncs.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -40,15 +40,17 @@ struct NewLog<'a> {
 }
 
 impl ReplicaManager {
-    /// Creates the logs of new replicas in parallel, and stores them in `unclaimed_logs`, from where `new_replica` claims
-    /// them. Errors are ignored here: adding the replica retries the creation and reports the error.
+    /// Creates the logs of new replicas in parallel, and stores them in `unclaimed_logs`, from where
+    /// `new_replica` claims them. Errors are ignored here: adding the replica retries the creation and
+    /// reports the error.
     pub(super) fn make_logs(
         &self,
         new: &[&LocalPartition],
         settings: &mut SettingsOfTopics,
         attempt: &ApplyAttempt<'_>,
     ) {
-        // With one directory and one log, there is nothing to run in parallel and no hang to track. `new_replica` creates the log.
+        // With one directory and one log, there is nothing to run in parallel and no hang to track.
+        // `new_replica` creates the log.
         if self.dirs.len() < 2 && new.len() < 2 {
             return;
         }
@@ -208,7 +210,8 @@ impl ReplicaManager {
             return Err(ReplicaError::DirectoryMissing(format!("beside {}", copy.path.display())));
         }
 
-        // Use the directory that the metadata assigns if it is online. If it is not, it may hold the only complete log.
+        // Use the directory that the metadata assigns if it is online. If it is not, it may hold the only
+        // complete log.
         let Some(assigned) = local.state.directory(self.node_id) else { return Ok(None) };
         if let Some(at) = self.dirs.iter().position(|dir| dir.id == assigned && !dir.is_offline()) {
             return Ok(Some(at));
@@ -269,8 +272,8 @@ impl ReplicaManager {
             faults.before_write().map_err(StorageError::of("create", name.to_string()))?;
         }
 
-        // On a case-insensitive file system, hold the lock from the check until the partition directory exists, so that no other
-        // thread takes the name in between.
+        // On a case-insensitive file system, hold the lock from the check until the partition directory
+        // exists, so that no other thread takes the name in between.
         let naming = self.dirs[log_dir].naming.as_ref().map(Mutex::lock);
         if let Some(clash) = self.dirs[log_dir].name_clash(name)? {
             return Err(ReplicaError::NameClash(clash));
@@ -279,17 +282,18 @@ impl ReplicaManager {
         let dir = &self.dirs[log_dir].dir;
         let path = dir.partition_path(name);
         if path.exists() {
-            // A partition directory with this name exists already. It is left from an older topic whose deletion was
-            // interrupted, so rename it as a stray.
+            // A partition directory with this name exists already. It is left from an older topic whose
+            // deletion was interrupted, so rename it as a stray.
             dir.mark_dir(&path, name, random_uuid(), STRAY)?;
         }
 
-        // Remove stale checkpoint entries first, so that the new log does not inherit the offsets of a deleted one.
+        // Remove stale checkpoint entries first, so that the new log does not inherit the offsets of a
+        // deleted one.
         self.checkpoints.forget(log_dir, dir, &HashSet::from([name]))?;
         let (mut log, _) =
             Log::open(&path, config.clone(), OpenArgs::new_log(clock::now_ms())).inspect_err(|_| {
-                // Remove the partition directory if it is empty. If it has files, the next attempt to create this log
-                // turns it into a stray.
+                // Remove the partition directory if it is empty. If it has files, the next attempt to create
+                // this log turns it into a stray.
                 let _ = std::fs::remove_dir(&path);
             })?;
         drop(naming);
@@ -300,9 +304,9 @@ impl ReplicaManager {
         }
         self.preferred_dirs.lock().remove(name);
 
-        // Determine whether this empty log replaces one that had records. That is impossible if the partition was created
-        // while this broker was running. Its partition epoch alone would not show that, because it may have been raised
-        // already, for example when another replica reported its directory.
+        // Determine whether this empty log replaces one that had records. That is impossible if the partition
+        // was created while this broker was running. Its partition epoch alone would not show that, because
+        // it may have been raised already, for example when another replica reported its directory.
         let (loss, must_remember) =
             if local.is_created { (Loss::None, false) } else { loss_of_new_log(&local.state, self.node_id) };
         if loss != Loss::None && is_awaited(&local.state, self.node_id) {

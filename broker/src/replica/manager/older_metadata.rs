@@ -5,8 +5,8 @@
 //!
 //! Each restore has a number, and each number has its own range of leader epochs ([`metadata::restore`]).
 //! After a restore, a replica neither leads nor follows until the partition's leader epoch is in that range.
-//! The replica requests such an epoch with AlterPartition. The controller elects the first replica that does so, and that
-//! replica compares its log with the others before it serves ([`crate::replica::recovery`]).
+//! The replica requests such an epoch with AlterPartition. The controller elects the first replica that does
+//! so, and that replica compares its log with the others before it serves ([`crate::replica::recovery`]).
 //!
 //! Invariant: records written after the restore have higher leader epochs than all older records. So a
 //! replica that comes back late needs no special handling. It truncates its log where it diverges from the
@@ -37,11 +37,13 @@ const PRODUCER_ID_BLOCK_SIZE: i64 = 1_000;
 /// contains the number of the restore.
 const SIGNAL_FILE: &str = "metadata-restored";
 
-/// A restore of the metadata from a backup, which the administrator has announced by creating [`SIGNAL_FILE`].
+/// A restore of the metadata from a backup, which the administrator has announced by creating
+/// [`SIGNAL_FILE`].
 pub(super) struct Announcement {
     restore: Restore,
-    /// Selects the range of new producer ids. This is normally `restore`. If a log's leader epoch shows that this
-    /// number was already used, it is the first number whose epoch range lies above the epochs of all logs.
+    /// Selects the range of new producer ids. This is normally `restore`. If a log's leader epoch shows that
+    /// this number was already used, it is the first number whose epoch range lies above the epochs of all
+    /// logs.
     of_producer_ids: Restore,
     /// Whether the startup has finished, but the signal file has not been removed yet.
     is_ending: AtomicBool,
@@ -59,8 +61,8 @@ impl Announcement {
         tracing::warn!("Found the file {SIGNAL_FILE}: replicas compare their logs before one of them leads");
 
         let epochs = loaded.logs.values().flatten().filter_map(|found| found.log.latest_epoch());
-        // For each log, find the first restore number whose range of leader epochs lies above the log's latest
-        // epoch. If the log's epoch is too high for any range, it must be corrupt, so ignore it.
+        // For each log, find the first restore number whose range of leader epochs lies above the log's
+        // latest epoch. If the log's epoch is too high for any range, it must be corrupt, so ignore it.
         let later = epochs.map(Restore::after_epoch).filter(|later| later.first_epoch() < i32::MAX);
         Some(Self {
             restore,
@@ -80,8 +82,8 @@ impl ReplicaManager {
     /// restore.
     fn restore_since(&self, log: &Log, state: &PartitionRegistration) -> Option<Restore> {
         // Ignore the administrator's announcement of a restore if this replica is empty and a reassignment is
-        // adding it. Such a replica must not request a higher leader epoch, because the controller elects the first replica that
-        // does.
+        // adding it. Such a replica must not request a higher leader epoch, because the controller elects the
+        // first replica that does.
         let is_added = log.latest_epoch().is_none() && state.adding_replicas.contains(&self.node_id);
         let announced = self.announcement.as_ref().filter(|_| !is_added);
 
@@ -112,8 +114,9 @@ impl ReplicaManager {
         self.raise_epoch_above(partition, leader_epoch);
     }
 
-    /// Sends an AlterPartition request that makes the controller raise the partition's leader epoch above `leader_epoch`.
-    /// This is needed if `leader_epoch` may already have been used, but the metadata has a lower epoch.
+    /// Sends an AlterPartition request that makes the controller raise the partition's leader epoch above
+    /// `leader_epoch`. This is needed if `leader_epoch` may already have been used, but the metadata has a
+    /// lower epoch.
     pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
         self.propose_isr(IsrProposal {
             partition,
@@ -165,7 +168,8 @@ impl ReplicaManager {
         if restore.is_some_and(|restore| !is_new || state.leader_epoch < restore.first_epoch())
             && !found.loss.is_known()
         {
-            // The restored metadata does not show whether this replica was in sync, so assume that it was not.
+            // The restored metadata does not show whether this replica was in sync, so assume that it was
+            // not.
             found.loss = Loss::Tail;
         }
 

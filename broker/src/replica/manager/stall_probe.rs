@@ -9,13 +9,13 @@
 //! new logs are created elsewhere. The whole metadata is applied again periodically, until the directory
 //! responds or goes offline ([`ReplicaManager::needs_retry`]).
 //!
-//! A disk can also hang after the probe. So the applier registers each of its file operations as a [`FileOperation`],
-//! for example when it changes a replica's role, creates logs, or renames a partition directory. If such an operation
-//! makes no progress, a new thread replaces the applier.
+//! A disk can also hang after the probe. So the applier registers each of its file operations as a
+//! [`FileOperation`], for example when it changes a replica's role, creates logs, or renames a partition
+//! directory. If such an operation makes no progress, a new thread replaces the applier.
 //!
 //! The new thread skips the directory until the hung operation returns, so that changes are not applied out
-//! of order. Until then, the names of the partition directories that the hung operation may create or rename are reserved:
-//! no log with such a name is created in any directory.
+//! of order. Until then, the names of the partition directories that the hung operation may create or rename
+//! are reserved: no log with such a name is created in any directory.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::File;
@@ -51,8 +51,8 @@ struct FileOperation {
     end: ProbeResult,
 }
 
-/// A guard that the applier holds during a file operation, so that a hang can be detected. Dropping it unregisters the
-/// operation's [`FileOperation`].
+/// A guard that the applier holds during a file operation, so that a hang can be detected. Dropping it
+/// unregisters the operation's [`FileOperation`].
 pub(super) struct FileOperationGuard<'a> {
     manager: &'a ReplicaManager,
     attempt: u64,
@@ -90,8 +90,8 @@ pub(super) struct StallProbe {
     operation: Option<FileOperation>,
     /// The replicas whose latest metadata has not been applied, because their directory was skipped.
     replicas: HashSet<(Uuid, i32)>,
-    /// The partitions whose directories a hung operation may still create or rename, each with the log directory of that
-    /// operation.
+    /// The partitions whose directories a hung operation may still create or rename, each with the log
+    /// directory of that operation.
     reserved: HashMap<TopicPartition, usize>,
 }
 
@@ -159,8 +159,8 @@ impl ReplicaManager {
         begun.iter().for_each(|(at, _)| self.log_skipped_dir(*at));
         pending.append(&mut begun);
 
-        // A hung operation reserves the names of the partition directories that it may create or rename. Release these
-        // names if its log directory has recovered or gone offline.
+        // A hung operation reserves the names of the partition directories that it may create or rename.
+        // Release these names if its log directory has recovered or gone offline.
         let mut stall_probe = self.stall_probe.lock();
         let waits =
             |at: usize| pending.iter().any(|(skipped, _)| *skipped == at) && !self.dirs[at].is_offline();
@@ -169,8 +169,8 @@ impl ReplicaManager {
     }
 
     /// Registers a file operation that the applier is about to run in a directory, so that a hang can be
-    /// detected. `names` are the partitions whose directories it may create or rename. Returns `None` on a node
-    /// with a single log directory, where hangs are not tracked.
+    /// detected. `names` are the partitions whose directories it may create or rename. Returns `None` on a
+    /// node with a single log directory, where hangs are not tracked.
     pub(super) fn begin_file_operation<'a>(
         &self,
         log_dir: usize,
@@ -190,8 +190,8 @@ impl ReplicaManager {
 
     /// Completes when the applier is hung, and must be replaced by a new thread.
     ///
-    /// Awaiting this can revoke the current thread's [`ApplyAttempt`]. So only the task that starts the replacement
-    /// may await it.
+    /// Awaiting this can revoke the current thread's [`ApplyAttempt`]. So only the task that starts the
+    /// replacement may await it.
     pub(crate) fn applier_hangs(&self) -> impl Future<Output = ()> + '_ {
         let offline_dir_hangs = self.hangs();
         async move {
@@ -202,9 +202,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Completes when a file operation of the applier has made no progress for [`PROBE_TIMEOUT`]. Before completing, it
-    /// revokes the applier's permission to apply metadata (its [`ApplyAttempt`]), and makes later metadata changes skip the hung
-    /// directory.
+    /// Completes when a file operation of the applier has made no progress for [`PROBE_TIMEOUT`]. Before
+    /// completing, it revokes the applier's permission to apply metadata (its [`ApplyAttempt`]), and makes
+    /// later metadata changes skip the hung directory.
     async fn is_operation_hung(&self) {
         loop {
             tokio::time::sleep(PROBE_TIMEOUT / 4).await;
@@ -258,8 +258,8 @@ impl ReplicaManager {
         std::thread::Builder::new().spawn(work).ok().map(|_| result)
     }
 
-    /// Waits up to `within` for a probe or a file operation, and returns whether it has ended. Reports an IO error of the
-    /// probe.
+    /// Waits up to `within` for a probe or a file operation, and returns whether it has ended. Reports an IO
+    /// error of the probe.
     fn has_ended(&self, log_dir: usize, probe: &ProbeResult, within: Duration) -> bool {
         let result = probe.recv_timeout(within);
         if let Ok(Err(error)) = &result {

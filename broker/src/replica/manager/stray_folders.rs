@@ -21,8 +21,8 @@ pub(super) struct Stray {
 }
 
 impl Stray {
-    /// Reads the topic id and the latest leader epoch from the stray directory at `path`. Returns `None` if the
-    /// partition directory has no topic id or no records, because it cannot be restored then.
+    /// Reads the topic id and the latest leader epoch from the stray directory at `path`. Returns `None` if
+    /// the partition directory has no topic id or no records, because it cannot be restored then.
     pub(super) fn read(log_dir: usize, path: PathBuf, partition: i32) -> Option<Self> {
         let topic_id = read_partition_metadata(&path).ok()??;
         let has_records = fs::read_dir(&path).ok()?.flatten().any(|file| {

@@ -1,9 +1,10 @@
-//! Stray directories: logs that the metadata does not assign to this broker. They are renamed, and never deleted.
+//! Stray directories: logs that the metadata does not assign to this broker. They are renamed, and never
+//! deleted.
 //!
 //! The metadata may have been wrong, for example after a startup without the metadata log. So if the
-//! partition is assigned to this broker again with the same topic id, its stray directory becomes the replica's
-//! log again. That does not happen if the replica has a newer log with records, or if a reassignment
-//! brings the partition back.
+//! partition is assigned to this broker again with the same topic id, its stray directory becomes the
+//! replica's log again. That does not happen if the replica has a newer log with records, or if a
+//! reassignment brings the partition back.
 
 use std::collections::HashSet;
 use std::fs;
@@ -38,8 +39,8 @@ impl ReplicaManager {
         self.unavailable.lock().retry_name_clashes();
     }
 
-    /// Like [`Self::mark_strays`], but only for partitions that `image` assigns to other brokers. This is for ZooKeeper mode,
-    /// where the image may lack topics, and the controller sends the replicas' roles later.
+    /// Like [`Self::mark_strays`], but only for partitions that `image` assigns to other brokers. This is for
+    /// ZooKeeper mode, where the image may lack topics, and the controller sends the replicas' roles later.
     pub(crate) fn mark_moved_as_strays(&self, image: &MetadataImage) {
         let has_moved = |name: &TopicPartition, log: &FoundLog| {
             let state = log.topic_id.and_then(|id| image.topics.partition(id, name.partition));
@@ -87,7 +88,8 @@ impl ReplicaManager {
             return Ok(current);
         };
 
-        // If the replica has an empty log, remove it first, so that the replica does not end up with two logs.
+        // If the replica has an empty log, remove it first, so that the replica does not end up with two
+        // logs.
         match current {
             Some(empty) => {
                 remove_dir(empty.log.dir())?;
@@ -115,7 +117,8 @@ impl ReplicaManager {
     }
 
     fn choose_stray(&self, local: &LocalPartition, settings: &TopicSettings) -> Option<Stray> {
-        // Restore nothing if there are several candidates, because it is unknown which of them is the right one.
+        // Restore nothing if there are several candidates, because it is unknown which of them is the right
+        // one.
         let mut strays = self.strays.lock().of(local);
         strays.retain(|stray| !self.dirs[stray.log_dir].is_offline() && stray.path.exists());
         if strays.len() > 1 {
@@ -128,9 +131,9 @@ impl ReplicaManager {
         }
         let stray = strays.pop()?;
 
-        // Do not restore the stray if a reassignment is adding this replica. A leader keeps tombstones and transaction markers
-        // only until the assigned replicas have them, so the stray may have missed some. Checking `cleanup.policy` would not
-        // be enough, because it may have changed since.
+        // Do not restore the stray if a reassignment is adding this replica. A leader keeps tombstones and
+        // transaction markers only until the assigned replicas have them, so the stray may have missed some.
+        // Checking `cleanup.policy` would not be enough, because it may have changed since.
         let state = &local.state;
         if state.adding_replicas.contains(&self.node_id) {
             return None;
@@ -156,7 +159,8 @@ impl ReplicaManager {
             stray.path.display()
         );
 
-        // Give the stray its regular name back. Remove stale checkpoint entries first, so that it does not inherit their offsets.
+        // Give the stray its regular name back. Remove stale checkpoint entries first, so that it does not
+        // inherit their offsets.
         let dir = &self.dirs[stray.log_dir].dir;
         let path = dir.partition_path(&name);
         self.checkpoints.forget(stray.log_dir, dir, &HashSet::from([&name]))?;
@@ -167,14 +171,14 @@ impl ReplicaManager {
         // for it.
         let args = OpenArgs { clean_shutdown: false, ..OpenArgs::new_log(clock::now_ms()) };
         let (mut log, report) = Log::open(&path, settings.log.clone(), args).inspect_err(|_| {
-            // Rename the partition directory back, so that the next attempt finds the stray again instead of creating an
-            // empty log.
+            // Rename the partition directory back, so that the next attempt finds the stray again instead of
+            // creating an empty log.
             let _ = fs::rename(&path, &stray.path);
         })?;
         self.strays.lock().remove(local);
 
-        // Restore the log start offset that `mark_stray` has saved, so that deleted records do not come back. The high watermark
-        // must be raised first, because the log start offset cannot pass it.
+        // Restore the log start offset that `mark_stray` has saved, so that deleted records do not come back.
+        // The high watermark must be raised first, because the log start offset cannot pass it.
         if let Some(log_start) = LogDir::take_log_start(&path, &name)? {
             log.set_high_watermark(log_start);
             log.advance_log_start(log_start);

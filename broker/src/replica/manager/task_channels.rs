@@ -11,8 +11,8 @@ use super::moves::Move;
 use crate::replica::followed_leader::FollowRequest;
 use crate::replica::partition::{IsrProposal, Partition};
 
-/// The maximum number of flush requests that are queued for the background task. Further requests are dropped, because
-/// a later flush covers their data.
+/// The maximum number of flush requests that are queued for the background task. Further requests are
+/// dropped, because a later flush covers their data.
 const FLUSH_QUEUE: usize = 1024;
 
 /// A request to sync a segment after the log has rolled.
@@ -46,7 +46,8 @@ pub(crate) struct TaskSenders {
     pub(crate) flushes: mpsc::Sender<FlushRequest>,
     /// The replicas that need a sync for `flush.messages`. A replica is in this queue at most once.
     pub(crate) syncs: mpsc::UnboundedSender<Arc<Partition>>,
-    /// ISR changes to send to the controller. A leader has at most one expansion or shrink pending for each partition.
+    /// ISR changes to send to the controller. A leader has at most one expansion or shrink pending for each
+    /// partition.
     pub(crate) isr_proposals: mpsc::UnboundedSender<IsrProposal>,
     /// Newly elected leaders that must compare their logs with their followers' before they serve clients.
     pub(crate) recoveries: mpsc::UnboundedSender<Arc<Partition>>,

@@ -177,8 +177,8 @@ fn topic_names_may_differ_only_in_case_on_a_case_sensitive_file_system() {
     assert_eq!(working, if replicas.dirs[0].naming.is_some() { 1 } else { 2 });
 }
 
-/// Writes a log with the offsets 0 to 2 and the log start offset 2. Then restarts the manager without metadata,
-/// which turns the log into a stray, and returns the restarted manager.
+/// Writes a log with the offsets 0 to 2 and the log start offset 2. Then restarts the manager without
+/// metadata, which turns the log into a stray, and returns the restarted manager.
 pub(super) fn with_a_stray(root: &Path) -> (ReplicaManager, TaskReceivers) {
     let (replicas, inlets) = manager(root);
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));

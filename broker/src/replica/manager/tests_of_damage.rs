@@ -1,4 +1,5 @@
-//! Tests of the replica manager with damaged, duplicate and unusable folders. The simulation reaches none of these cases.
+//! Tests of the replica manager with damaged, duplicate and unusable folders. The simulation reaches none of
+//! these cases.
 
 use std::fs;
 use std::path::{Path, PathBuf};

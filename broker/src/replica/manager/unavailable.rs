@@ -24,8 +24,8 @@ enum Reason {
     NoDir,
     /// Another topic's partition directory has the same name, except for case.
     NameClash,
-    /// The name clashed with another topic's partition directory, but some directories have been removed since, so another attempt
-    /// may succeed.
+    /// The name clashed with another topic's partition directory, but some directories have been removed
+    /// since, so another attempt may succeed.
     NameMayBeFree,
     Other,
 }
@@ -53,8 +53,9 @@ impl Unavailable {
         self.replicas.len()
     }
 
-    /// Allows a retry for every replica that failed because another topic's partition directory had the same name except for
-    /// case. Called after partition directories were deleted or renamed, which may have freed the name.
+    /// Allows a retry for every replica that failed because another topic's partition directory had the same
+    /// name except for case. Called after partition directories were deleted or renamed, which may have freed
+    /// the name.
     pub(super) fn retry_name_clashes(&mut self) {
         let clashes = self.replicas.values_mut().filter(|reason| **reason == Reason::NameClash);
         clashes.for_each(|reason| *reason = Reason::NameMayBeFree);

@@ -9,7 +9,8 @@
 //!
 //! Invariants:
 //! - A request gets a replica only after its log has passed the same checks as at startup.
-//! - The broker opens a log before it applies a change that adds a second replica to the partition or deletes it.
+//! - The broker opens a log before it applies a change that adds a second replica to the partition or deletes
+//!   it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -44,8 +45,8 @@ pub(super) struct Unopened {
 
 struct State {
     logs: BTreeMap<TopicPartition, ClosedLog>,
-    /// The topic settings for the latest metadata image that this broker has started to apply. No log is opened
-    /// while this is `None`.
+    /// The topic settings for the latest metadata image that this broker has started to apply. No log is
+    /// opened while this is `None`.
     settings: Option<SettingsOfTopics>,
 }
 
@@ -96,8 +97,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Opens the logs one at a time, as long as `should_continue` returns true. A log that fails for lack of file
-    /// descriptors or memory stays unopened. This blocks.
+    /// Opens the logs one at a time, as long as `should_continue` returns true. A log that fails for lack of
+    /// file descriptors or memory stays unopened. This blocks.
     pub(crate) fn open_unopened(&self, should_continue: impl Fn() -> bool) {
         let mut after = Bound::Unbounded;
         while self.has_unopened() && should_continue() {
@@ -112,8 +113,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Removes the partitions with unopened logs from `local_changes`, so that the caller does not apply their
-    /// changes. Such a replica gets its role from the latest image when its log is opened.
+    /// Removes the partitions with unopened logs from `local_changes`, so that the caller does not apply
+    /// their changes. Such a replica gets its role from the latest image when its log is opened.
     ///
     /// Logs that must not stay closed after this delta are opened first, so this blocks.
     pub(super) fn leave_out_unopened(&self, local_changes: &mut LocalChanges, delta: &MetadataDelta) {
@@ -145,7 +146,8 @@ impl ReplicaManager {
             self.open_lazily(&mut state, name);
         }
 
-        // From now on, logs are opened with the new image, so the changes to those that stay closed can be dropped.
+        // From now on, logs are opened with the new image, so the changes to those that stay closed can be
+        // dropped.
         state.settings = with_new_image().filter(|_| !state.logs.is_empty());
         for changed in [&mut local_changes.leads, &mut local_changes.follows] {
             changed.retain(|local| !state.logs.contains_key(&name_of(local)));

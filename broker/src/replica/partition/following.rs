@@ -1,8 +1,8 @@
 //! The follower role: appending the leader's records, and truncating records that the leader does not have.
 //!
 //! Invariants:
-//! - The high watermark is never above the log end offset, and never advances past the one that the leader has sent. Only
-//!   a truncation lowers it, so it may be above that of a newly elected leader.
+//! - The high watermark is never above the log end offset, and never advances past the one that the leader
+//!   has sent. Only a truncation lowers it, so it may be above that of a newly elected leader.
 //! - The log start offset follows the leader's, but never passes the high watermark.
 //! - If a new leader's log starts above this replica's high watermark, the records in between cannot be
 //!   compared with the leader's. They are not served to consumers, and their producer state is discarded.
@@ -50,7 +50,8 @@ pub(crate) fn append_copied(log: &mut Log, records: &[u8], now_ms: i64) -> Resul
 impl Partition {
     /// Appends the leader's records unchanged, and follows its high watermark and log start.
     ///
-    /// `records` may be empty. The leader's high watermark and log start offset are capped at the end of this log.
+    /// `records` may be empty. The leader's high watermark and log start offset are capped at the end of this
+    /// log.
     pub(crate) fn append_as_follower(
         &self,
         state: &mut PartitionState,
@@ -80,7 +81,8 @@ impl Partition {
             deleted_files.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
         }
 
-        // Append the records. If they need a sync, the fetcher does not acknowledge them until it has finished.
+        // Append the records. If they need a sync, the fetcher does not acknowledge them until it has
+        // finished.
         let mut appended = None;
         if !records.is_empty() {
             self.before_write()?;
@@ -118,8 +120,8 @@ impl Partition {
         Ok(appended)
     }
 
-    /// Advances the high watermark to the leader's, but not past the end of this log. The leader must have confirmed that
-    /// the two logs do not diverge.
+    /// Advances the high watermark to the leader's, but not past the end of this log. The leader must have
+    /// confirmed that the two logs do not diverge.
     pub(crate) fn follow_high_watermark(&self, state: &mut PartitionState, leader_high_watermark: i64) {
         let committed = leader_high_watermark.min(state.log.log_end_offset());
         if committed > self.high_watermark() {
@@ -160,7 +162,8 @@ impl Partition {
             Truncation::FullyAndStartAt(offset) => state.log.truncate_fully_and_start_at(offset)?,
         };
 
-        // The checkpoint files may now have offsets beyond the log end. The fetcher appends nothing until they are rewritten.
+        // The checkpoint files may now have offsets beyond the log end. The fetcher appends nothing until
+        // they are rewritten.
         if state.log.log_end_offset() < checkpointed {
             self.unwritten_truncations.fetch_add(1, Ordering::AcqRel);
         }
@@ -174,7 +177,8 @@ impl Partition {
         }
         state.clear_loss_if_rejoined()?;
 
-        // Clamp the high watermark to the truncated log, and make the waiting fetches check their offsets again.
+        // Clamp the high watermark to the truncated log, and make the waiting fetches check their offsets
+        // again.
         self.high_watermark.store(state.log.set_high_watermark(self.high_watermark()), Ordering::Release);
         self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
         self.debug_check_offsets(state);
@@ -250,8 +254,8 @@ mod tests {
         assert_eq!(produce(&partition, 7), (true, 0));
     }
 
-    /// The leader's log starts at offset 4, in the middle of a batch with the offsets 2 to 5. The follower has
-    /// different records at the offsets 2 and 3.
+    /// The leader's log starts at offset 4, in the middle of a batch with the offsets 2 to 5. The follower
+    /// has different records at the offsets 2 and 3.
     #[test]
     fn follower_truncates_fully_if_the_leaders_first_batch_overlaps_its_log() {
         let dir = tempfile::tempdir().unwrap();
@@ -287,8 +291,8 @@ mod tests {
         assert_eq!((state.log.log_start_offset(), state.log.log_end_offset()), (2, 3));
     }
 
-    /// The leader has deleted the first nine records of a batch. The follower receives the whole batch, so its
-    /// segment starts below the log start offset.
+    /// The leader has deleted the first nine records of a batch. The follower receives the whole batch, so
+    /// its segment starts below the log start offset.
     #[test]
     fn mid_batch_log_start_is_durable_only_after_the_checkpoint() {
         let dir = tempfile::tempdir().unwrap();

@@ -24,7 +24,8 @@ impl Partition {
     }
 
     /// Whether the replica on broker `id` may join the ISR: its broker is eligible, and fault injection does
-    /// not exclude it. The high watermark waits for a follower outside the ISR only if that follower may join.
+    /// not exclude it. The high watermark waits for a follower outside the ISR only if that follower may
+    /// join.
     pub(super) fn may_join_isr(&self, id: i32, epoch: i64) -> bool {
         self.shared.metadata.may_join_isr(id, epoch) && !self.is_kept_out(id)
     }

@@ -38,8 +38,8 @@ pub(crate) struct CommittedIsr {
 }
 
 impl PartitionState {
-    /// If too few ISR members have disk space to satisfy `min.insync.replicas`, returns one of the followers that are short
-    /// of space.
+    /// If too few ISR members have disk space to satisfy `min.insync.replicas`, returns one of the followers
+    /// that are short of space.
     pub(crate) fn needed_follower_without_space(&self) -> Option<i32> {
         let Role::Leader(leadership) = &self.role else { return None };
         let with_space = || leadership.followers_with_space(&self.isr);
@@ -110,8 +110,8 @@ impl Partition {
         Some(self.proposal(state, isr))
     }
 
-    /// Called after an append. Proposes removing the followers that have no disk space for the new records from the ISR, so
-    /// that they cannot be elected without those records.
+    /// Called after an append. Proposes removing the followers that have no disk space for the new records
+    /// from the ISR, so that they cannot be elected without those records.
     pub(crate) fn shrink_isr_for_space(self: &Arc<Self>, state: &mut PartitionState) -> Option<IsrProposal> {
         let Role::Leader(leadership) = &mut state.role else { return None };
         if !leadership.has_member_out_of_space(&state.isr) {
@@ -123,11 +123,11 @@ impl Partition {
         Some(self.proposal(state, isr))
     }
 
-    /// Returns a proposal to elect a follower in place of this leader, which is short of disk space. Returns `None` if this
-    /// replica should keep leading for now.
+    /// Returns a proposal to elect a follower in place of this leader, which is short of disk space. Returns
+    /// `None` if this replica should keep leading for now.
     pub(crate) fn handover(self: &Arc<Self>, state: &mut PartitionState) -> Option<IsrProposal> {
-        // Wait until all records are committed. Otherwise the producers that are waiting for a commit would get an error, and
-        // would send their records a second time.
+        // Wait until all records are committed. Otherwise the producers that are waiting for a commit would
+        // get an error, and would send their records a second time.
         let (leader_end, min_isr) = (state.log.log_end_offset(), state.min_isr());
         if self.high_watermark() < leader_end {
             return None;
@@ -165,8 +165,8 @@ impl Partition {
         let state = &mut *state;
         let Role::Leader(leadership) = &mut state.role else { return };
 
-        // Ignore the response if newer metadata has arrived first and cancelled this proposal. A newer proposal
-        // may be pending by now, and must not be cleared.
+        // Ignore the response if newer metadata has arrived first and cancelled this proposal. A newer
+        // proposal may be pending by now, and must not be cleared.
         let is_stale = state.partition_epoch != partition_epoch;
         if state.leader_epoch != leader_epoch || is_stale {
             return;

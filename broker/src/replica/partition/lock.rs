@@ -1,6 +1,7 @@
 //! The lock of a partition, which takes hung disks into account.
 //!
-//! A thread that writes to a hung disk holds the lock, maybe forever. So the methods differ in when they give up:
+//! A thread that writes to a hung disk holds the lock, maybe forever. So the methods differ in when they give
+//! up:
 //!
 //! - [`Partition::lock_unless_stalled`] gives up as soon as the directory is stalled.
 //! - [`Partition::lock_unless_hung`] gives a stalled directory a few seconds to recover.
@@ -127,8 +128,8 @@ impl Partition {
         if self.is_stalled() { None } else { self.lock_while(|| !self.is_stalled()) }
     }
 
-    /// Like [`Partition::lock_unless_stalled`], for a request that cannot wait asynchronously. It blocks for a limited
-    /// time, so that a disk that is merely slow causes no error.
+    /// Like [`Partition::lock_unless_stalled`], for a request that cannot wait asynchronously. It blocks for
+    /// a limited time, so that a disk that is merely slow causes no error.
     pub(crate) fn lock_unless_hung(&self) -> Option<Locked<'_>> {
         loop {
             if let Some(state) = self.lock_unless_stalled() {

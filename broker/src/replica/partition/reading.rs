@@ -1,4 +1,5 @@
-//! Validates a fetch before the log is read: whether this replica may serve the reader, and whether their logs diverge.
+//! Validates a fetch before the log is read: whether this replica may serve the reader, and whether their
+//! logs diverge.
 //!
 //! Source: Kafka's `Partition.readRecords`, KIP-320 (epochs),
 //! KIP-392 (followers serve consumers), KIP-595 (diverging epochs).
@@ -27,8 +28,8 @@ impl PartitionState {
         // Unlike Kafka's other requests, Fetch skips the check for every negative epoch, and not only for -1.
         self.check_epoch(reader.current_leader_epoch.max(-1))?;
 
-        // Reject a broker that is not a replica. If it has sent a leader epoch, this node may simply not have seen the
-        // reassignment yet.
+        // Reject a broker that is not a replica. If it has sent a leader epoch, this node may simply not have
+        // seen the reassignment yet.
         if reader.follower.is_some_and(|follower| !self.replicas.contains(&follower)) {
             return Err(match reader.current_leader_epoch {
                 0.. => ErrorCode::UNKNOWN_LEADER_EPOCH,
@@ -43,7 +44,8 @@ impl PartitionState {
         if may_serve { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
-    /// The epoch and the end offset where the reader's log diverges from this log. `None` if it does not diverge.
+    /// The epoch and the end offset where the reader's log diverges from this log. `None` if it does not
+    /// diverge.
     pub(crate) fn diverging(&self, reader: &Reader) -> Result<Option<(i32, i64)>, ErrorCode> {
         if reader.last_fetched_epoch < 0 {
             return Ok(None);

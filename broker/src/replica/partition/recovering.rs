@@ -8,9 +8,9 @@
 //! lost. ZooKeeper mode has no such report. There the broker registers again instead, which makes the
 //! controller remove it from all ISRs.
 //!
-//! Invariant: this replica does not decide to lead while a live follower has reported a log that qualifies it to take over
-//! ([`Comparison::HasMore`]). The exceptions are a cluster that does not support a handover, and a follower that fault
-//! injection keeps out of the ISR.
+//! Invariant: this replica does not decide to lead while a live follower has reported a log that qualifies it
+//! to take over ([`Comparison::HasMore`]). The exceptions are a cluster that does not support a handover, and
+//! a follower that fault injection keeps out of the ISR.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -312,8 +312,8 @@ mod tests {
         );
     }
 
-    /// One metadata record adds this replica to the ISR and completes the reassignment. The record also removes
-    /// replica 3, so it has a new leader epoch.
+    /// One metadata record adds this replica to the ISR and completes the reassignment. The record also
+    /// removes replica 3, so it has a new leader epoch.
     #[test]
     fn new_replica_counts_as_complete_once_its_reassignment_finishes() {
         let dir = tempfile::tempdir().unwrap();
@@ -365,8 +365,8 @@ mod tests {
         partition.lock().choose_repair(1, 3, LeaderOffsets { high_watermark, log_start: 0 }, &[])
     }
 
-    /// It keeps the records before the damage if the damage starts at the high watermark, or if it has rejoined
-    /// the ISR.
+    /// It keeps the records before the damage if the damage starts at the high watermark, or if it has
+    /// rejoined the ISR.
     #[test]
     fn follower_refetches_a_damaged_compacted_log_from_the_start() {
         let dir = tempfile::tempdir().unwrap();

@@ -5,8 +5,8 @@
 //! - The log is not modified until a live leader has responded. Until then, the follower fetches from the
 //!   start of the hole instead of its log end, so that the leader does not mistake its log for a complete
 //!   one.
-//! - If the follower is back in the ISR, the repair does not truncate the records before the hole, which its fetches have
-//!   acknowledged, unless the leader has deleted them too.
+//! - If the follower is back in the ISR, the repair does not truncate the records before the hole, which its
+//!   fetches have acknowledged, unless the leader has deleted them too.
 //! - A replica that is elected before the repair keeps the records after its hole.
 
 use metadata::directory;
@@ -83,8 +83,8 @@ impl PartitionState {
 }
 
 impl Partition {
-    /// Carries out a repair. The truncated segments are deleted at once, because the refetched records may need their disk
-    /// space.
+    /// Carries out a repair. The truncated segments are deleted at once, because the refetched records may
+    /// need their disk space.
     pub(crate) fn repair(&self, state: &mut PartitionState, repair: Repair) -> Result<(), StorageError> {
         match repair {
             Repair::Wait => Ok(()),

@@ -9,8 +9,8 @@ use tokio::sync::watch;
 
 /// A set of weak references to replicas.
 pub(crate) struct ReplicaSet<P> {
-    /// Keyed by address, because a replica may be deleted and recreated under the same name. Each value has a sequence
-    /// number that records the order in which the members were added.
+    /// Keyed by address, because a replica may be deleted and recreated under the same name. Each value has a
+    /// sequence number that records the order in which the members were added.
     members: Mutex<BTreeMap<usize, (u64, Weak<P>)>>,
     joined: AtomicU64,
     has_members: watch::Sender<bool>,

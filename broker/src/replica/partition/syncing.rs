@@ -9,16 +9,17 @@
 //! expire soon. Once this replica has acknowledged them, the other replicas may remove them. If this replica
 //! then lost them in a power failure, it could not fetch them again.
 //!
-//! Without eligible leader replicas, a log also needs a sync at the start of each leader epoch. In such a cluster, the last
-//! ISR member stays in the ISR after a crash. During its recovery, it treats the followers' records as uncommitted if it
-//! does not know their epoch ([`crate::replica::recovery`]). So a power failure must not erase an epoch from its log.
-//! Apache Kafka syncs its leader epoch checkpoint for each new epoch.
+//! Without eligible leader replicas, a log also needs a sync at the start of each leader epoch. In such a
+//! cluster, the last ISR member stays in the ISR after a crash. During its recovery, it treats the followers'
+//! records as uncommitted if it does not know their epoch ([`crate::replica::recovery`]). So a power failure
+//! must not erase an epoch from its log. Apache Kafka syncs its leader epoch checkpoint for each new epoch.
 //!
 //! Invariants while a log needs a sync:
 //! - A leader does not advance its high watermark past the recovery point. That holds back consumers,
 //!   acks=all, transaction markers and coordinators.
 //! - A request with acks=1 waits until the recovery point has passed its batch.
-//! - A follower does not fetch the partition, because the leader treats the fetch offset as an acknowledgement.
+//! - A follower does not fetch the partition, because the leader treats the fetch offset as an
+//!   acknowledgement.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -110,8 +111,8 @@ impl PartitionState {
         config.delete_retention_ms < WRITEBACK_MS || self.log.recovery_point() < self.expiring_end
     }
 
-    /// Whether none of the records of the latest non-empty leader epoch have been synced. Epoch 0 is exempt, because it
-    /// cannot be mistaken for an earlier epoch.
+    /// Whether none of the records of the latest non-empty leader epoch have been synced. Epoch 0 is exempt,
+    /// because it cannot be mistaken for an earlier epoch.
     fn has_unsynced_epoch(&self) -> bool {
         let later_epochs = self.log.leader_epochs().iter().filter(|entry| entry.epoch > 0);
         let latest = later_epochs.rev().find(|epoch| epoch.start_offset < self.log.log_end_offset());

@@ -1,5 +1,5 @@
-//! The idle partitions of a fetch session. The session's requests skip such a partition until the partition notifies the
-//! session of a change.
+//! The idle partitions of a fetch session. The session's requests skip such a partition until the partition
+//! notifies the session of a change.
 //!
 //! A partition notifies a session only once, so an abandoned session costs nothing after that.
 

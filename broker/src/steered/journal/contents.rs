@@ -1,6 +1,8 @@
-//! The part of a request that the request log stores: the resources that it names, each with its error and offset.
+//! The part of a request that the request log stores: the resources that it names, each with its error and
+//! offset.
 //!
-//! The names never change. Only the request's connection writes the results, so readers share the contents without a lock.
+//! The names never change. Only the request's connection writes the results, so readers share the contents
+//! without a lock.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI16, AtomicI64};
@@ -41,7 +43,8 @@ pub(super) struct Contents {
     /// The client id, followed by the names of the items.
     text: CompactString,
     client_len: usize,
-    /// The items in request order. A partition belongs to the preceding topic, and a topic belongs to the preceding group and transactional id.
+    /// The items in request order. A partition belongs to the preceding topic, and a topic belongs to the
+    /// preceding group and transactional id.
     items: SmallVec<[Item; 3]>,
     /// The index in `items` of the topic that further partitions can be added to.
     open_topic: Option<usize>,
@@ -51,7 +54,8 @@ pub(super) struct Contents {
 
 impl Contents {
     pub(super) fn new(client: &str) -> Self {
-        // Truncate the client id to one character more than the longest filter, so that a truncated id never equals a filter.
+        // Truncate the client id to one character more than the longest filter, so that a truncated id never
+        // equals a filter.
         let client_len = client.ceil_char_boundary(usize::from(u8::MAX) + 1);
         Self { text: client[..client_len].into(), client_len, ..Self::default() }
     }

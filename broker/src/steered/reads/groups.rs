@@ -24,11 +24,13 @@ pub struct SeenGroup {
     pub members: Vec<SeenMember>,
     /// The topics that the members subscribe to.
     pub subscribed: BTreeSet<String>,
-    /// The committed offsets. The offsets of a share group are not included, because the share coordinator stores them.
+    /// The committed offsets. The offsets of a share group are not included, because the share coordinator
+    /// stores them.
     pub committed: BTreeMap<(String, i32), i64>,
     /// The time of the latest offset commit, in milliseconds since 1970.
     pub last_commit_ms: Option<i64>,
-    /// The sequence number, in the request log, of the first request that arrived after the group last changed.
+    /// The sequence number, in the request log, of the first request that arrived after the group last
+    /// changed.
     pub assigned_at: u64,
 }
 
@@ -75,7 +77,8 @@ impl BrokerService {
         let mut group = SeenGroup { kind, ..described.map_err(|(error, _)| error)? };
         group.subscribed.extend(subscribed);
 
-        // Read this after the assignment, so that it never refers to an older assignment than the one returned.
+        // Read this after the assignment, so that it never refers to an older assignment than the one
+        // returned.
         group.assigned_at = groups.assigned_at(id)?;
         group.last_commit_ms = groups.last_commit_ms(id)?;
 

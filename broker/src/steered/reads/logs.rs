@@ -14,7 +14,8 @@ use crate::hooks::changes::ChangeListener;
 use crate::replica::partition::{LockedLog, Partition, ReadBound, Role};
 use crate::server::BrokerService;
 
-/// How long to wait for a new leader to learn which records are committed. Until then, its high watermark may be lower than the previous leader's.
+/// How long to wait for a new leader to learn which records are committed. Until then, its high watermark may
+/// be lower than the previous leader's.
 const NEW_LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A handle for reading a leader's log. It does not keep the broker or the partition alive.
@@ -65,7 +66,8 @@ impl From<ReadError> for Unreadable {
 }
 
 impl LedLog {
-    /// Reads committed batches, starting with the one that contains `offset`. `None` if the log cannot be read. This may block on the disk.
+    /// Reads committed batches, starting with the one that contains `offset`. `None` if the log cannot be
+    /// read. This may block on the disk.
     pub fn read(&self, offset: i64, max_bytes: usize) -> Option<LogPiece> {
         let partition = self.partition.upgrade()?;
         let state = partition.lock_unless_stalled()?;
@@ -73,7 +75,8 @@ impl LedLog {
         let offset = offset.max(log_start);
         let slice = partition.read(&state, offset, max_bytes, ReadBound::HighWatermark, true).ok()?;
 
-        // Collect the aborted and open transactions under the same lock, so that they are consistent with the slice. The producers are listed only if a transaction is open.
+        // Collect the aborted and open transactions under the same lock, so that they are consistent with the
+        // slice. The producers are listed only if a transaction is open.
         let aborted = state.log.aborted_transactions(offset, slice.upper_offset).ok()?;
         let producers = state.log.producers();
         let all = producers.first_undecided_offset().map(|_| producers.producers()).unwrap_or_default();
@@ -82,7 +85,8 @@ impl LedLog {
         Some(LogPiece { slice, log_start, aborted, open })
     }
 
-    /// The offset of the first record at or after `timestamp`, or [`Self::end`] if there is none. `None` if the log cannot be read.
+    /// The offset of the first record at or after `timestamp`, or [`Self::end`] if there is none. `None` if
+    /// the log cannot be read.
     pub fn offset_at(&self, timestamp: i64) -> Option<i64> {
         let partition = self.partition.upgrade()?;
         let found = offset_for_timestamp(
@@ -94,7 +98,8 @@ impl LedLog {
 }
 
 impl BrokerService {
-    /// Returns a handle for the log of each partition. An element is `None` unless this broker leads the partition and its disk responds.
+    /// Returns a handle for the log of each partition. An element is `None` unless this broker leads the
+    /// partition and its disk responds.
     pub async fn led_logs(&self, partitions: &[(Uuid, i32)]) -> Vec<Option<LedLog>> {
         let deadline = Instant::now() + NEW_LEADER_TIMEOUT;
         let mut logs = Vec::with_capacity(partitions.len());
@@ -108,7 +113,8 @@ impl BrokerService {
     }
 }
 
-/// Returns a handle for a leader's log. If the leader is new, waits until its high watermark is reliable, or until `deadline`.
+/// Returns a handle for a leader's log. If the leader is new, waits until its high watermark is reliable, or
+/// until `deadline`.
 async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog> {
     // A leader's high watermark is reliable once it has reached the start of the leader's epoch.
     let read_offsets = || {
@@ -122,7 +128,8 @@ async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog
         ))
     };
 
-    // Most leaders are not new, so subscribe to changes only after the first check has failed. From then on, listen before each check, so that no change is missed.
+    // Most leaders are not new, so subscribe to changes only after the first check has failed. From then on,
+    // listen before each check, so that no change is missed.
     let mut listener: Option<ChangeListener> = None;
     loop {
         let coming = listener.as_ref().map(ChangeListener::coming);

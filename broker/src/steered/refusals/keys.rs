@@ -15,7 +15,8 @@ const INLINE_BYTES: usize = 64 * 1024;
 const LIGHT_BYTES: usize = 1024 * 1024;
 
 impl BrokerService {
-    /// Calls `found` with the topic, partition and key of each record in a Produce request. A record may be reported more than once.
+    /// Calls `found` with the topic, partition and key of each record in a Produce request. A record may be
+    /// reported more than once.
     ///
     /// # Errors
     ///
@@ -28,7 +29,8 @@ impl BrokerService {
     ) -> Result<(), RequestOutcome> {
         let mut read = |allowance| self.read_keys(header, frame, allowance, found);
 
-        // Try again with a higher limit each time. As in record validation, only a request that decompresses to a large size has to queue for a slot.
+        // Try again with a higher limit each time. As in record validation, only a request that decompresses
+        // to a large size has to queue for a slot.
         let is_done =
             (frame.len() <= INLINE_BYTES && read(INLINE_BYTES)) || run_blocking(|| read(LIGHT_BYTES));
         if !is_done {
@@ -56,7 +58,8 @@ impl BrokerService {
             };
             let Some(name) = known.map(|known| known.name.as_str()) else { continue };
 
-            // Each partition has the decompression limit of a client's records. `allowance` covers the whole request.
+            // Each partition has the decompression limit of a client's records. `allowance` covers the whole
+            // request.
             for partition in topic.partitions {
                 let bytes = partition.records.and_then(|range| frame.get(range)).unwrap_or_default();
                 let mut limit = max_decompressed(bytes.len(), CLIENT_RATIO);
@@ -65,7 +68,8 @@ impl BrokerService {
                     scratch.clear();
                     let records = match batch.open_records(limit.min(allowance), &mut scratch) {
                         Ok(records) => records,
-                        // The allowance may be the only reason for the failure, so let the caller retry with a higher one.
+                        // The allowance may be the only reason for the failure, so let the caller retry with
+                        // a higher one.
                         Err(_) if allowance < limit => return false,
                         // Skip the rest of the partition. The broker rejects records that cannot be read.
                         Err(_) => break,

@@ -1,6 +1,7 @@
 //! Finds the subjects of a request: the topics, partitions, groups and transactional ids that it names.
 //!
-//! This runs for every request in the request log, so Produce and Fetch are read in place, without an allocation.
+//! This runs for every request in the request log, so Produce and Fetch are read in place, without an
+//! allocation.
 
 use std::cell::LazyCell;
 use std::collections::HashSet;
@@ -53,9 +54,11 @@ pub struct SubjectKinds {
     pub transactions: bool,
 }
 
-/// The maximum length of a topic name. Longer names are omitted, because a name is repeated for each of its partitions.
+/// The maximum length of a topic name. Longer names are omitted, because a name is repeated for each of its
+/// partitions.
 const MAX_TOPIC_NAME_BYTES: usize = 249;
-/// Parsing stops if a fetch removes more partitions than this from its session. This bounds the memory that they need.
+/// Parsing stops if a fetch removes more partitions than this from its session. This bounds the memory that
+/// they need.
 const MAX_FORGOTTEN_PARTITIONS: usize = 100_000;
 /// The key types of FindCoordinator.
 const GROUP_KEY: i8 = 0;
@@ -99,7 +102,9 @@ pub(super) fn find(
     let form = Form { version, flexible: is_flexible(key, version) };
     let mut fields = Reader::new(frame.get(header.body_start..)?);
 
-    // Produce and Fetch are read in place, and all other requests are decoded in full. An old version is first translated to one that the codec supports, except for ListOffsets version 0, which has its own type.
+    // Produce and Fetch are read in place, and all other requests are decoded in full. An old version is
+    // first translated to one that the codec supports, except for ListOffsets version 0, which has its own
+    // type.
     match key {
         ApiKey::PRODUCE => finder.produce(&mut fields, form),
         ApiKey::FETCH => finder.fetch(&mut fields, form),
@@ -162,7 +167,8 @@ impl Finder<'_> {
             TopicRef::Name(name) => Some(name).filter(|name| name.len() <= MAX_TOPIC_NAME_BYTES),
             TopicRef::Id(id) => self.image.topics.by_id(id).map(|topic| &*topic.name),
         };
-        // Consume the iterator even if the topic is unknown, because it may be advancing the reader of the request.
+        // Consume the iterator even if the topic is unknown, because it may be advancing the reader of the
+        // request.
         for (index, offset) in partitions {
             if let Some(name) = name {
                 (self.found)(Subject::Partition(name, index));
@@ -181,7 +187,8 @@ impl Finder<'_> {
         self.of(TopicRef::Id(id), indexes);
     }
 
-    /// Reads an array of topics with their partitions, without allocating. `rest` reads the fields that follow a partition's index, and returns its offset if it has one.
+    /// Reads an array of topics with their partitions, without allocating. `rest` reads the fields that
+    /// follow a partition's index, and returns its offset if it has one.
     fn in_place(
         &mut self,
         fields: &mut Reader<'_>,
@@ -199,7 +206,8 @@ impl Finder<'_> {
             });
             self.with_offsets(topic, indexes);
 
-            // The iterator stops at the first malformed partition. The rest of the request cannot be read in that case.
+            // The iterator stops at the first malformed partition. The rest of the request cannot be read in
+            // that case.
             (left == 0).then(|| fields.end_struct(form).ok())??;
         }
         Some(())
@@ -219,19 +227,22 @@ impl Finder<'_> {
     fn fetch(&mut self, fields: &mut Reader<'_>, form: Form) -> Option<()> {
         let since = |first: i16, bytes: usize| if form.version >= first { bytes } else { 0 };
 
-        // Skip the replica id (up to version 14), `max_wait_ms`, `min_bytes`, `max_bytes` and the isolation level.
+        // Skip the replica id (up to version 14), `max_wait_ms`, `min_bytes`, `max_bytes` and the isolation
+        // level.
         fields.bytes(12 - since(15, 4) + since(3, 4) + since(4, 1)).ok()?;
         let (session, epoch) =
             if form.version >= 7 { (fields.i32().ok()?, fields.i32().ok()?) } else { (0, -1) };
 
         self.in_place(fields, form, |fields| {
-            // Skip the current leader epoch before the offset. After it, skip the last fetched epoch, the log start offset and `partition_max_bytes`.
+            // Skip the current leader epoch before the offset. After it, skip the last fetched epoch, the log
+            // start offset and `partition_max_bytes`.
             fields.bytes(since(9, 4)).ok()?;
             let offset = fields.i64().ok()?;
             fields.bytes(since(12, 4) + since(5, 8) + 4).ok().map(|_| Some(offset))
         })?;
 
-        // An incremental fetch lists only the partitions that have changed, but it reads all partitions of its session.
+        // An incremental fetch lists only the partitions that have changed, but it reads all partitions of
+        // its session.
         let Some(session) = (epoch > 0).then(|| self.ctx.sessions.find(session)).flatten() else {
             return Some(());
         };
@@ -269,7 +280,8 @@ impl Finder<'_> {
             self.with_id(topic.topic_id, topic.partitions.iter().map(|p| p.partition_index));
         }
 
-        // A request in an existing share session also reads the session's partitions, except for those that it removes.
+        // A request in an existing share session also reads the session's partitions, except for those that
+        // it removes.
         if request.share_session_epoch > 0 {
             let member = Member { group: group.into(), id: id.into() };
             let forgotten: HashSet<_> = (request.forgotten_topics_data.iter())
@@ -284,8 +296,9 @@ impl Finder<'_> {
     }
 }
 
-/// Defines `decoded` and `subject_kinds` from a table. Each row lists some request types, the kinds of subjects that they can
-/// have, and the code that finds those subjects. A request type without a row has no subjects.
+/// Defines `decoded` and `subject_kinds` from a table. Each row lists some request types, the kinds of
+/// subjects that they can have, and the code that finds those subjects. A request type without a row has no
+/// subjects.
 macro_rules! subjects {
     (|$finder:ident, $request:ident, $version:ident| $($($kind:ident)|+ [$($has:ident),+] => $find:block)+) => {
         /// The kinds of subjects that a request with this API key can have.
@@ -363,7 +376,8 @@ subjects! {
     }
     DescribeLogDirsRequest [topics, partitions] => { r.topics.into_iter().flatten().for_each(|t| f.named(&t.topic, t.partitions)); }
     DescribeConfigsRequest | AlterConfigsRequest | IncrementalAlterConfigsRequest [groups, topics] => {
-        // Report the topics first, because a topic that follows a group would be taken to belong to that group.
+        // Report the topics first, because a topic that follows a group would be taken to belong to that
+        // group.
         r.resources.iter().filter(|c| c.resource_type == TOPIC_CONFIG).for_each(|c| f.topic(&c.resource_name));
         r.resources.iter().filter(|c| c.resource_type == GROUP_CONFIG).for_each(|c| f.group(&c.resource_name));
     }

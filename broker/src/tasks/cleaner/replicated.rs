@@ -1,10 +1,16 @@
-//! Finds the offset below which every assigned replica has all records. The code is pure: the time is an argument.
+//! Finds the offset below which every assigned replica has all records. The code is pure: the time is an
+//! argument.
 //!
-//! Compaction removes tombstones and transaction markers only below this offset. A replica that missed a tombstone would keep the deleted value. A replica that missed a marker would end the transaction with the producer's next marker instead.
+//! Compaction removes tombstones and transaction markers only below this offset. A replica that missed a
+//! tombstone would keep the deleted value. A replica that missed a marker would end the transaction with the
+//! producer's next marker instead.
 //!
-//! While all replicas are in sync, the offset is the high watermark. Otherwise it is 0. The offset that the missing replica had reached cannot be used, because that replica may since have lost the end of its log.
+//! While all replicas are in sync, the offset is the high watermark. Otherwise it is 0. The offset that the
+//! missing replica had reached cannot be used, because that replica may since have lost the end of its log.
 //!
-//! A follower needs the offset too, because it may become the leader. It learns the high watermark from the leader, but it learns the ISR from the controller, possibly later. So it trusts a high watermark only after a delay, during which the controller was reachable and the partition epoch did not change.
+//! A follower needs the offset too, because it may become the leader. It learns the high watermark from the
+//! leader, but it learns the ISR from the controller, possibly later. So it trusts a high watermark only
+//! after a delay, during which the controller was reachable and the partition epoch did not change.
 
 use std::time::{Duration, Instant};
 
@@ -42,7 +48,8 @@ impl Replicated {
             _ if !now.is_all_in_sync => (NOTHING, None),
             _ if now.is_leader => (now.high_watermark, Some(now)),
             None => (NOTHING, Some(now)),
-            // Require two heartbeats, because the controller may have responded to the first one before the earlier view was taken.
+            // Require two heartbeats, because the controller may have responded to the first one before the
+            // earlier view was taken.
             Some(before)
                 if now.at >= before.at + METADATA_DELAY && now.heartbeats >= before.heartbeats + 2 =>
             {

@@ -1,6 +1,7 @@
 //! Decides which log the cleaner takes next. The code is pure: the time is an argument.
 //!
-//! Invariant: no log can starve the others. Every log that is due is cleaned once before any is cleaned again, and a log whose cleaning has failed is retried only after a backoff.
+//! Invariant: no log can starve the others. Every log that is due is cleaned once before any is cleaned
+//! again, and a log whose cleaning has failed is retried only after a backoff.
 
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -11,7 +12,8 @@ use uuid::Uuid;
 /// The topic id and the partition number.
 pub(super) type LogId = (Uuid, i32);
 
-/// The backoff after a failure doubles up to this limit. Retries can be expensive: a failed cleaning may have read the whole log, or filled the disk.
+/// The backoff after a failure doubles up to this limit. Retries can be expensive: a failed cleaning may have
+/// read the whole log, or filled the disk.
 const MAX_RETRY_BACKOFF: Duration = Duration::from_secs(300);
 
 /// The scheduling state of the compacted logs.
@@ -34,13 +36,14 @@ struct Failures {
 
 impl Schedule {
     /// Takes the dirtiest of the logs that are due, and were not taken in this round. The caller calls
-    /// [`Turns::release`] afterwards.
+    /// [`Schedule::release`] afterwards.
     pub(super) fn take<T>(
         &mut self,
         mut logs: Vec<(LogId, T, Cleanable)>,
         now: Instant,
     ) -> Option<(T, Cleanable)> {
-        // Forget the failures of logs that are not due. Skip logs that are backing off, being cleaned or corrupt.
+        // Forget the failures of logs that are not due. Skip logs that are backing off, being cleaned or
+        // corrupt.
         logs.retain(|(_, _, cleanable)| cleanable.is_due());
         self.failing.retain(|failing, _| logs.iter().any(|(id, ..)| id == failing));
         logs.retain(|(id, ..)| {
@@ -60,7 +63,7 @@ impl Schedule {
         Some((log, cleanable))
     }
 
-    /// Releases a log that [`Turns::take`] has returned.
+    /// Releases a log that [`Schedule::take`] has returned.
     pub(super) fn release(&mut self, id: LogId) {
         self.busy.remove(&id);
     }
@@ -70,7 +73,8 @@ impl Schedule {
         self.failing.remove(&id);
     }
 
-    /// Records a failed cleaning. Returns the pause before the next attempt, which starts at `backoff` and doubles with each failure.
+    /// Records a failed cleaning. Returns the pause before the next attempt, which starts at `backoff` and
+    /// doubles with each failure.
     pub(super) fn failed(&mut self, id: LogId, backoff: Duration, now: Instant) -> Duration {
         let before = self.failing.get(&id).map_or(0, |failures| failures.count);
         let pause = backoff.saturating_mul(2_u32.saturating_pow(before)).min(MAX_RETRY_BACKOFF);

@@ -1,6 +1,8 @@
 //! Stops a cleaning before it fills a log directory that has a reserve.
 //!
-//! A cleaning writes a copy of each segment before the old one is deleted. It may use the reserve for this, because it frees space in the end. But it must leave a quarter of the reserve that was free when it started, for committed offsets and metadata.
+//! A cleaning writes a copy of each segment before the old one is deleted. It may use the reserve for this,
+//! because it frees space in the end. But it must leave a quarter of the reserve that was free when it
+//! started, for committed offsets and metadata.
 
 use std::cell::Cell;
 

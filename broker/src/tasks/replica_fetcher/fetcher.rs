@@ -41,7 +41,8 @@ const PARTITION_RETRY_MIN_MS: i64 = 1;
 const THROTTLE_PAUSE_MS: i64 = 100;
 /// The pause before a partition is checked again if its directory is stalled or its sync is slow.
 const STALL_PAUSE_MS: i64 = 100;
-/// The pause for a partition whose next batch does not fit in memory. It is long because each failed attempt closes the connection, which interrupts the other partitions.
+/// The pause for a partition whose next batch does not fit in memory. It is long because each failed attempt
+/// closes the connection, which interrupts the other partitions.
 const MEMORY_PAUSE_MS: i64 = 3_000;
 /// The maximum number of requests in flight.
 const IN_FLIGHT_MAX: usize = 2;
@@ -56,7 +57,8 @@ pub(super) enum Input {
     Connected(i16),
     /// The connection has failed, or could not be opened.
     Disconnected,
-    /// The connection was closed because a response did not fit in memory. The key identifies the partition with the oversized batch, if it is known.
+    /// The connection was closed because a response did not fit in memory. The key identifies the partition
+    /// with the oversized batch, if it is known.
     Oversized(Option<Key>),
     /// The response to the oldest Fetch.
     Fetched(FetchResponse),
@@ -205,7 +207,8 @@ impl Fetcher {
         }
     }
 
-    /// Returns the next action. After `None`, the caller waits for an input or for [`Fetcher::next_deadline`].
+    /// Returns the next action. After `None`, the caller waits for an input or for
+    /// [`Fetcher::next_deadline`].
     pub(super) fn poll(&mut self, now_ms: i64, ctx: &Context) -> Option<Action> {
         // Persist new log start offsets first, because the next request reports them to the leader.
         if !self.trimmed.is_empty() && !std::mem::replace(&mut self.has_tried_trimmed, true) {
@@ -273,7 +276,8 @@ impl Fetcher {
             return None;
         }
 
-        // Limit the response to this fetcher's share of the memory. There can be one fetcher for each other broker and log directory.
+        // Limit the response to this fetcher's share of the memory. There can be one fetcher for each other
+        // broker and log directory.
         self.link = Link::Up { version, may_wait: true };
         let mut settings = FetchSettings::new(ctx.config.node_id, ctx.lifecycle.epoch(), &ctx.settings());
         let leaders = ctx.metadata.image().cluster.brokers.len().saturating_sub(1);
@@ -299,7 +303,8 @@ impl Fetcher {
             }
         }
 
-        // When the directory reaches or leaves its reserve, all partitions must report that to the leader, even idle ones. They share one log directory, so checking one partition is enough.
+        // When the directory reaches or leaves its reserve, all partitions must report that to the leader,
+        // even idle ones. They share one log directory, so checking one partition is enough.
         let is_short = self
             .followed
             .values()
@@ -309,7 +314,8 @@ impl Fetcher {
             self.due.extend(self.followed.keys());
         }
 
-        // Recompute the positions. A partition stays due while it is paused, or while its position may change without a notification.
+        // Recompute the positions. A partition stays due while it is paused, or while its position may change
+        // without a notification.
         self.has_new = false;
         self.resume_ms = None;
         let mut syncs = None;
@@ -340,7 +346,8 @@ impl Fetcher {
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => self.session.opened(response.session_id),
             code => {
-                // The leader does not know the session, or its epoch is wrong. The next request begins a new session.
+                // The leader does not know the session, or its epoch is wrong. The next request begins a new
+                // session.
                 tracing::debug!("leader {}: {}", self.leader, code.name());
                 self.link = Link::Failed;
                 return;
@@ -381,7 +388,8 @@ impl Fetcher {
         }
     }
 
-    /// Pauses the partition with the oversized batch, so that the other partitions can continue in the next session.
+    /// Pauses the partition with the oversized batch, so that the other partitions can continue in the next
+    /// session.
     #[cold]
     fn handle_oversized(&mut self, key: Option<Key>, now_ms: i64, ctx: &Context) {
         static WARNINGS: LogPause = LogPause::new();

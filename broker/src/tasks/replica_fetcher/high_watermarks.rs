@@ -5,9 +5,14 @@
 //!   this task                     Fetch: asks for no bytes ──▶   returns when they are committed ──▶ consumer
 //! ```
 //!
-//! A fetcher learns a new high watermark only with the next records, or at the end of its long poll. If the leader ended that poll early, the next record would have to wait for a new fetch, which costs producers a round trip. So this task requests the high watermark on separate connections, and only while a consumer is waiting for uncommitted records. Its requests run concurrently, so that a partition that commits slowly does not delay the others.
+//! A fetcher learns a new high watermark only with the next records, or at the end of its long poll. If the
+//! leader ended that poll early, the next record would have to wait for a new fetch, which costs producers a
+//! round trip. So this task requests the high watermark on separate connections, and only while a consumer is
+//! waiting for uncommitted records. Its requests run concurrently, so that a partition that commits slowly
+//! does not delay the others.
 //!
-//! This task is only an optimization. If it fails, consumers get their records with the same delay as in Apache Kafka.
+//! This task is only an optimization. If it fails, consumers get their records with the same delay as in
+//! Apache Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,11 +40,14 @@ use crate::replica::partition::Partition;
 pub const HIGH_WATERMARK_CLIENT: &str = "high-watermarks";
 /// The maximum number of requests in flight to one leader.
 const IN_FLIGHT_MAX: usize = 4;
-/// The minimum time between a request that had no result and its retry, even if `replica.fetch.wait.max.ms` is lower.
+/// The minimum time between a request that had no result and its retry, even if `replica.fetch.wait.max.ms`
+/// is lower.
 const RETRY_MIN_MS: i32 = 100;
-/// How long to wait for a response beyond the fetch's maximum wait. The connections are often idle, so a firewall may have dropped them silently.
+/// How long to wait for a response beyond the fetch's maximum wait. The connections are often idle, so a
+/// firewall may have dropped them silently.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long to stop sending requests to a leader that has responded with records. Such a leader treats the request as an ordinary fetch, as Apache Kafka does, so some records would be transferred twice.
+/// How long to stop sending requests to a leader that has responded with records. Such a leader treats the
+/// request as an ordinary fetch, as Apache Kafka does, so some records would be transferred twice.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The replicas of one request, each with its position at that time.
@@ -65,11 +73,13 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
     let peers = Arc::new(peers);
     let mut requests: JoinSet<(RequestedPartitions, Outcome)> = JoinSet::new();
     let mut in_flight: BTreeSet<Key> = BTreeSet::new();
-    // The partitions whose last request had no result. They are added to another request, so that they do not each occupy a request of their own.
+    // The partitions whose last request had no result. They are added to another request, so that they do not
+    // each occupy a request of their own.
     let mut stuck = Partitions::new();
 
     loop {
-        // Wait until a consumer needs a high watermark, or until a request completes. The partitions of a completed request are requested again only if consumers are still waiting for them.
+        // Wait until a consumer needs a high watermark, or until a request completes. The partitions of a
+        // completed request are requested again only if consumers are still waiting for them.
         let mut candidates = tokio::select! {
             awaited = ctx.awaited_commits.take(leader), if requests.len() < IN_FLIGHT_MAX => awaited,
             Some(Ok((requested, outcome))) = requests.join_next() => {
@@ -187,7 +197,8 @@ fn apply(requested: &RequestedPartitions, response: &FetchResponse) -> Outcome {
     }
 }
 
-/// Applies the leader's high watermark, and returns whether it has reached `position`. Errors and diverging logs are ignored here, because the fetcher receives and handles them too.
+/// Applies the leader's high watermark, and returns whether it has reached `position`. Errors and diverging
+/// logs are ignored here, because the fetcher receives and handles them too.
 fn follow_high_watermark(partition: &Partition, position: &Position, data: &PartitionData) -> bool {
     if data.error_code != 0 || data.diverging_epoch.epoch >= 0 {
         return false;
@@ -197,7 +208,8 @@ fn follow_high_watermark(partition: &Partition, position: &Position, data: &Part
         return false;
     }
 
-    // Cap the high watermark at the requested offset. The leader has checked for divergence only below that offset.
+    // Cap the high watermark at the requested offset. The leader has checked for divergence only below that
+    // offset.
     partition.follow_high_watermark(&mut state, data.high_watermark.min(position.offset));
     data.high_watermark >= position.offset
 }

@@ -1,12 +1,14 @@
 //! Finds the partition to pause when a fetch response does not fit in memory.
 //!
-//! A leader exceeds the follower's size limit only for the first batch of a response. So the beginning of the response is enough to identify the partition.
+//! A leader exceeds the follower's size limit only for the first batch of a response. So the beginning of the
+//! response is enough to identify the partition.
 
 use protocol::wire::{DecodeError, Form, Reader};
 
 use super::Key;
 
-/// Returns the first partition whose records extend beyond `beginning`. `beginning` is a prefix of the response, starting with its header.
+/// Returns the first partition whose records extend beyond `beginning`. `beginning` is a prefix of the
+/// response, starting with its header.
 pub(super) fn partition_in(beginning: &[u8], version: i16) -> Option<Key> {
     read(Reader::new(beginning), Form { version, flexible: true }).ok().flatten()
 }

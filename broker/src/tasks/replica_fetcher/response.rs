@@ -174,7 +174,8 @@ pub(super) fn handle_out_of_range(
     Some(truncate(ctx, partition, state, truncation))
 }
 
-/// How to truncate a log that ends at `log_end`, so that it is within the leader's range. `None` if it already is.
+/// How to truncate a log that ends at `log_end`, so that it is within the leader's range. `None` if it
+/// already is.
 fn into_range(log_end: i64, earliest: i64, latest: i64) -> Option<Truncation> {
     if latest < log_end {
         Some(Truncation::To(latest))
@@ -195,7 +196,8 @@ pub(super) fn is_short_of_space(ctx: &Context, partition: &Partition) -> bool {
     ctx.replicas.reserve_of(partition).blocks(&partition.name.topic)
 }
 
-/// Whether this replica is being added by a reassignment, and appending `bytes` would leave its disk nearly full.
+/// Whether this replica is being added by a reassignment, and appending `bytes` would leave its disk nearly
+/// full.
 fn is_copy_without_space(ctx: &Context, partition: &Partition, state: &PartitionState, bytes: usize) -> bool {
     static WARNINGS: LogPause = LogPause::new();
     if bytes == 0 || !state.is_copy {
@@ -232,8 +234,8 @@ fn append(
     let records = data.records.as_deref().filter(|_| !must_wait).unwrap_or_default();
     let offered = up_to_epoch(records, state.leader_epoch);
 
-    // If the disk is nearly full, append only the transaction markers that come before the first data batch. The
-    // replica still follows the leader's log start offset, which lets it free space.
+    // If the disk is nearly full, append only the transaction markers that come before the first data batch.
+    // The replica still follows the leader's log start offset, which lets it free space.
     let records = if is_short_of_space(ctx, partition) {
         leading_batches(offered, BatchHeader::is_control)
     } else if is_copy_without_space(ctx, partition, &state, offered.len()) {

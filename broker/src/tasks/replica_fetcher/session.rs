@@ -1,4 +1,5 @@
-//! The fetch requests of a follower. With a session, a request leaves out the partitions that have not changed.
+//! The fetch requests of a follower. With a session, a request leaves out the partitions that have not
+//! changed.
 //!
 //! The code is pure. Source: Kafka's `FetchSessionHandler`, KIP-227.
 
@@ -26,7 +27,8 @@ pub(super) struct Position {
     /// The epoch of the last batch. -1 if the log is empty.
     pub(super) last_epoch: i32,
     pub(super) log_start: i64,
-    /// Whether the follower would discard the records for lack of disk space. It then requests as few bytes as possible.
+    /// Whether the follower would discard the records for lack of disk space. It then requests as few bytes
+    /// as possible.
     pub(super) is_short_of_space: bool,
 }
 

@@ -92,7 +92,8 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
             },
         };
 
-        // Any error ends the connection. If the response was too large, find the partition that must be paused.
+        // Any error ends the connection. If the response was too large, find the partition that must be
+        // paused.
         let input = input.unwrap_or_else(|error| {
             tracing::debug!("leader {leader}: {error}");
             let oversized = link.as_ref().and_then(|(connection, version)| {

@@ -1,7 +1,7 @@
 //! Golden scripts: what a member does after each event.
 //!
-//! `epochs.txt` has blocks of events, each followed by `---` and the steps that follow. Topics have letters as ids.
-//! `UPDATE_SCRIPTS=1` writes the file anew with the current steps.
+//! `epochs.txt` has blocks of events, each followed by `---` and the steps that follow. Topics have letters
+//! as ids. `UPDATE_SCRIPTS=1` writes the file anew with the current steps.
 
 use super::super::subscription::Pattern;
 use super::*;

@@ -113,8 +113,8 @@ impl State {
         tenure: Option<u64>,
         reply: Option<oneshot::Sender<Result<()>>>,
     ) {
-        // Until this commit succeeds, the coordinator may hold either the old or the new offset, so a later commit of
-        // the old offset must not be skipped.
+        // Until this commit succeeds, the coordinator may hold either the old or the new offset, so a later
+        // commit of the old offset must not be skipped.
         self.commits.committed.retain(|partition, _| !offsets.contains_key(partition));
         self.commits.latest += 1;
         self.effects.push(Effect::Commit(Commit { offsets, reply, number: self.commits.latest, tenure }));

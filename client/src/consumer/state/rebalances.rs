@@ -1,7 +1,7 @@
 //! Applies subscriptions, assignments and revocations.
 //!
-//! A *tenure* is a period in which the member has been in its group without a break. Everything that it has received in
-//! an earlier tenure is void at once, whether or not the application has heard of that yet.
+//! A *tenure* is a period in which the member has been in its group without a break. Everything that it has
+//! received in an earlier tenure is void at once, whether or not the application has heard of that yet.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -96,7 +96,8 @@ impl State {
         (self.subscription, self.is_reading) = (None, false);
         self.to_create.clear();
         if !partitions.is_empty() {
-            // The application now answers for the ownership of its partitions, and commits without a generation.
+            // The application now answers for the ownership of its partitions, and commits without a
+            // generation.
             self.ledger = Ledger::default();
         }
         partitions.iter().filter(|p| !self.positions.is_assigned(p)).for_each(|p| self.invalidate_topic(p));
@@ -290,8 +291,8 @@ impl State {
         self.end();
     }
 
-    /// Records that the runtime of the consumer's task has ended. Returns whether a new task can take over, which is
-    /// not possible for a member of a group.
+    /// Records that the runtime of the consumer's task has ended. Returns whether a new task can take over,
+    /// which is not possible for a member of a group.
     pub(in crate::consumer) fn runtime_ended(&mut self) -> bool {
         if self.subscription.is_some() || self.is_rebalancing() || self.member.has_ended {
             return false;

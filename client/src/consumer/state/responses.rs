@@ -98,8 +98,8 @@ impl State {
         self.positions.failed(requested, now, pause);
     }
 
-    /// Applies the result of a Fetch request. `parts` has an entry for each of `targets`, which is `None` if an
-    /// incremental response has omitted the partition.
+    /// Applies the result of a Fetch request. `parts` has an entry for each of `targets`, which is `None` if
+    /// an incremental response has omitted the partition.
     pub(in crate::consumer) fn fetched(
         &mut self,
         node: &Arc<Node>,

@@ -1,7 +1,7 @@
 //! Keeps the sends to a topic in order while some of them wait for metadata or memory. No IO.
 //!
-//! A send that must wait leaves a copy of its record here, and any later send that can go ahead appends those copies
-//! first. So no send waits for another one, whose future the application may not be polling.
+//! A send that must wait leaves a copy of its record here, and any later send that can go ahead appends those
+//! copies first. So no send waits for another one, whose future the application may not be polling.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -33,7 +33,8 @@ impl WaitingSends {
         self.queues.is_empty()
     }
 
-    /// Queues a copy of a record. Returns the number of its turn, and the channel that reports when it is appended.
+    /// Queues a copy of a record. Returns the number of its turn, and the channel that reports when it is
+    /// appended.
     pub(in crate::producer) fn join(&mut self, record: &Addressed<'_>) -> (u64, oneshot::Receiver<Delivery>) {
         let Addressed { topic, partition, timestamp, data } = *record;
         let copy = |field: Option<&[u8]>| field.map(<[u8]>::to_vec);

@@ -17,8 +17,8 @@ pub(super) struct Reminder {
 }
 
 impl Reminder {
-    /// Checks whether a warning is due. `waited` is how long the quorum has been leaderless, or `None` if it has a
-    /// leader. If a warning is due, returns `waited` in seconds.
+    /// Checks whether a warning is due. `waited` is how long the quorum has been leaderless, or `None` if it
+    /// has a leader. If a warning is due, returns `waited` in seconds.
     pub(super) fn due(&mut self, waited: Option<Duration>) -> Option<u64> {
         let Some(waited) = waited else {
             self.warned_at = None;

@@ -2,12 +2,12 @@
 //!
 //! Invariants:
 //!
-//! - [`KraftLog::sync`] makes all flushed records durable. The store calls it only before something that depends on
-//!   those records leaves this node, so several flushes can share one sync.
+//! - [`KraftLog::sync`] makes all flushed records durable. The store calls it only before something that
+//!   depends on those records leaves this node, so several flushes can share one sync.
 //! - A snapshot gets its final name only when it is complete and durable.
 //! - The log starts at 0 or at a snapshot.
-//! - The offset up to which the log was synced, called the synced end, is kept in a checkpoint file. If the log ends
-//!   below that offset at startup, the loss is always reported: see [`report_lost_records`].
+//! - The offset up to which the log was synced, called the synced end, is kept in a checkpoint file. If the
+//!   log ends below that offset at startup, the loss is always reported: see [`report_lost_records`].
 
 mod repair;
 pub(crate) mod synced_end;
@@ -40,8 +40,8 @@ pub(crate) struct KraftLog {
     partial: Option<(OffsetAndEpoch, File)>,
     /// Whether some flushed records are not synced yet.
     dirty: bool,
-    /// The checkpoint file with the offset up to which the log is synced. `None` for a temporary directory, which is
-    /// never synced.
+    /// The checkpoint file with the offset up to which the log is synced. `None` for a temporary directory,
+    /// which is never synced.
     synced_end: Option<SyncedEnd>,
     now_ms: fn() -> i64,
 }
@@ -111,19 +111,20 @@ impl KraftLog {
         let snapshots = find_snapshots(&dir)?;
         let stored_end = SyncedEnd::read(&dir)?;
         let snapshot_end = snapshots.last().map_or(0, |newest| newest.id.offset);
-        // If the newest snapshot covers all synced records, the log need not contain them. The node may have stopped
-        // after it stored the snapshot, but before it restarted the log at the snapshot's end offset.
+        // If the newest snapshot covers all synced records, the log need not contain them. The node may have
+        // stopped after it stored the snapshot, but before it restarted the log at the snapshot's end offset.
         let required_end = stored_end.filter(|end| *end > snapshot_end).unwrap_or(0);
 
-        // Open the log. The directory's clean shutdown marker does not cover this log, so it is always validated.
+        // Open the log. The directory's clean shutdown marker does not cover this log, so it is always
+        // validated.
         let args = OpenArgs { clean_shutdown: !existed, ..OpenArgs::new_log(now_ms) };
         let open =
             |end| storage::Log::open(&dir, log_config.clone(), OpenArgs { durable_end: Some(end), ..args });
         let mut result = open(required_end);
 
-        // If the log does not open, try to repair it. That requires the checkpoint file that records how far the log
-        // was synced. A directory written by Apache Kafka has no such file. Any of its records may have been synced, so
-        // it is not safe to remove any.
+        // If the log does not open, try to repair it. That requires the checkpoint file that records how far
+        // the log was synced. A directory written by Apache Kafka has no such file. Any of its records may
+        // have been synced, so it is not safe to remove any.
         if let (Err(_), Some(stored_end)) = (&result, stored_end)
             && let Some(end) = repair::repair(&dir, snapshot_end, stored_end)?
         {
@@ -141,7 +142,8 @@ impl KraftLog {
         }
         check_last_epoch(&log)?;
 
-        // If the log ends below the offset that was synced, it has lost records that this node may have acknowledged.
+        // If the log ends below the offset that was synced, it has lost records that this node may have
+        // acknowledged.
         let end = log.log_end_offset().max(snapshot_end);
         if end < required_end {
             let cause = format!(
@@ -151,13 +153,14 @@ impl KraftLog {
             report_lost_records(&dir, &cause)?;
         }
 
-        // Open the checkpoint file that records how far the log is synced. Do not advance it to the log end offset yet,
-        // because the newest records may not be durable. The log is opened with `dirty` set, so the first sync makes
-        // them durable.
+        // Open the checkpoint file that records how far the log is synced. Do not advance it to the log end
+        // offset yet, because the newest records may not be durable. The log is opened with `dirty` set, so
+        // the first sync makes them durable.
         let synced_end = config.durable.then(|| SyncedEnd::open(&dir, stored_end, end)).transpose()?;
 
-        // Write `partition.metadata` if it is missing, which syncs the directory. Otherwise sync the directory
-        // explicitly, because a killed process may have renamed a snapshot or `quorum-state` without syncing it.
+        // Write `partition.metadata` if it is missing, which syncs the directory. Otherwise sync the
+        // directory explicitly, because a killed process may have renamed a snapshot or `quorum-state`
+        // without syncing it.
         match read_partition_metadata(&dir)? {
             None => write_partition_metadata(&dir, METADATA_TOPIC_ID)?,
             Some(_) => durable::sync_dir(&dir)?,
@@ -169,9 +172,9 @@ impl KraftLog {
         Ok(opened)
     }
 
-    /// Discards the log and restarts it at the newest snapshot, if that snapshot has a later offset or epoch than the
-    /// log. That is the case if the node stopped right after it fetched the snapshot from the leader. This corresponds
-    /// to Kafka's `truncateToLatestSnapshot`.
+    /// Discards the log and restarts it at the newest snapshot, if that snapshot has a later offset or epoch
+    /// than the log. That is the case if the node stopped right after it fetched the snapshot from the
+    /// leader. This corresponds to Kafka's `truncateToLatestSnapshot`.
     fn skip_to_snapshot(&mut self) -> Result<(), OpenError> {
         let Some(id) = self.snapshots.last().map(|newest| newest.id) else { return Ok(()) };
         if id.offset > self.log.log_end_offset()
@@ -189,7 +192,8 @@ impl KraftLog {
         &self.dir
     }
 
-    /// Lowers the checkpoint of the synced offset to `offset`. This must be called before the log is truncated there.
+    /// Lowers the checkpoint of the synced offset to `offset`. This must be called before the log is
+    /// truncated there.
     fn lower_synced_end(&mut self, offset: i64) -> io::Result<()> {
         self.synced_end.as_mut().map_or(Ok(()), |synced_end| synced_end.lower(offset))
     }
@@ -220,9 +224,10 @@ impl KraftLog {
 
 /// Rejects a log whose last batch has a corrupt leader epoch, which the checksum does not cover.
 ///
-/// Every epoch starts with a control batch, so a data batch with a higher epoch than the batch before it must be
-/// corrupt. An epoch that is too high could let this node win an election without having the newest records. Only the
-/// last batch is checked, because the storage layer ignores such an epoch in earlier batches.
+/// Every epoch starts with a control batch, so a data batch with a higher epoch than the batch before it must
+/// be corrupt. An epoch that is too high could let this node win an election without having the newest
+/// records. Only the last batch is checked, because the storage layer ignores such an epoch in earlier
+/// batches.
 fn check_last_epoch(log: &storage::Log) -> Result<(), OpenError> {
     let header_before = |end: i64| -> io::Result<Option<BatchHeader>> {
         if end <= log.log_start_offset() {
@@ -327,8 +332,8 @@ impl raft::Log for KraftLog {
     }
 
     fn truncate_to(&mut self, end_offset: i64) -> Result<(), LogError> {
-        // Lower the checkpoint of the synced offset before truncating. In the other order, a crash in between would
-        // look like a loss of synced records.
+        // Lower the checkpoint of the synced offset before truncating. In the other order, a crash in between
+        // would look like a loss of synced records.
         self.lower_synced_end(end_offset)?;
         self.log.truncate_to(end_offset).map_err(failed)?.remove()?;
         self.dirty = true;
@@ -407,8 +412,8 @@ impl raft::Log for KraftLog {
     }
 
     fn delete_before(&mut self, id: OffsetAndEpoch) -> Result<(), LogError> {
-        // The log start offset cannot pass the high watermark, so raise the high watermark first. That is safe, because
-        // a snapshot contains only committed records.
+        // The log start offset cannot pass the high watermark, so raise the high watermark first. That is
+        // safe, because a snapshot contains only committed records.
         self.log.set_high_watermark(id.offset);
         self.log.advance_log_start(id.offset);
         self.log.truncate_epochs_to(id.offset).map_err(failed)?;
@@ -436,9 +441,9 @@ impl KraftLog {
         if self.synced_end.is_some() {
             durable::replace(&path, state.encode().as_bytes()).map_err(|error| error.source)
         } else {
-            // A temporary directory needs no atomic replacement, so overwrite the file in place. Set its length only
-            // afterwards. If the file were truncated first, ext4 would start writing it to disk, and the next change
-            // would have to wait for that write.
+            // A temporary directory needs no atomic replacement, so overwrite the file in place. Set its
+            // length only afterwards. If the file were truncated first, ext4 would start writing it to disk,
+            // and the next change would have to wait for that write.
             let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
             let text = state.encode();
             file.write_all(text.as_bytes())?;
@@ -454,8 +459,8 @@ impl KraftLog {
         if std::mem::take(&mut self.dirty)
             && let Some(synced_end) = &mut self.synced_end
         {
-            // Sync the records before raising the checkpoint of the synced offset, so that the checkpoint is never too
-            // high.
+            // Sync the records before raising the checkpoint of the synced offset, so that the checkpoint is
+            // never too high.
             let end = self.log.log_end_offset();
             self.log.flush(end)?;
             synced_end.set(end).map_err(StorageError::of("write", &self.dir))?;
@@ -471,8 +476,9 @@ impl KraftLog {
         self.log.close()
     }
 
-    /// Returns a function that writes a snapshot file durably. The function does not borrow the log, so the log stays
-    /// usable during the write. The snapshot is not used until [`KraftLog::adopt_snapshot`] is called.
+    /// Returns a function that writes a snapshot file durably. The function does not borrow the log, so the
+    /// log stays usable during the write. The snapshot is not used until [`KraftLog::adopt_snapshot`] is
+    /// called.
     pub(super) fn snapshot_writer(&self, id: OffsetAndEpoch) -> impl FnOnce(&[u8]) -> io::Result<()> + use<> {
         let partial = self.partial_path(id);
         move |bytes| {
@@ -482,8 +488,8 @@ impl KraftLog {
         }
     }
 
-    /// Starts using the snapshot `id`, after the function from [`KraftLog::snapshot_writer`] has written `bytes` to
-    /// its file.
+    /// Starts using the snapshot `id`, after the function from [`KraftLog::snapshot_writer`] has written
+    /// `bytes` to its file.
     ///
     /// # Errors
     /// The snapshot does not exist. The log is unchanged.

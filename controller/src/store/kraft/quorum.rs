@@ -2,12 +2,12 @@
 //!
 //! Invariants:
 //!
-//! - Each input to the Raft node (a step) returns a list of effects. They are executed in order, and before the next
-//!   step.
-//! - The election state and the log are durable before anything that depends on them leaves this node: a request, a
-//!   response, or committed records.
-//! - Records that the controller has queued are appended before any record that the Raft node writes itself, so every
-//!   record gets the offset that the controller expects.
+//! - Each input to the Raft node (a step) returns a list of effects. They are executed in order, and before
+//!   the next step.
+//! - The election state and the log are durable before anything that depends on them leaves this node: a
+//!   request, a response, or committed records.
+//! - Records that the controller has queued are appended before any record that the Raft node writes itself,
+//!   so every record gets the offset that the controller expects.
 //!
 //! IO: blocking.
 
@@ -65,8 +65,8 @@ pub(crate) enum QuorumEvent {
     Failed(String),
 }
 
-/// An entry in the queue of events for the controller's loop. The queue does not hold committed records: they are read
-/// from the log only when the loop asks for them.
+/// An entry in the queue of events for the controller's loop. The queue does not hold committed records: they
+/// are read from the log only when the loop asks for them.
 #[derive(Debug)]
 enum QueuedEvent {
     /// The high watermark has advanced to this offset, past records that the loop has not seen.
@@ -109,8 +109,8 @@ pub(crate) struct Quorum<P> {
     upgraded: Option<Result<(), UpgradeError>>,
     /// Whether the node has stopped, because the log is closed or a write has failed.
     is_stopped: bool,
-    /// During a shutdown, the time at which the log is closed even if the peers have not acknowledged this node's
-    /// resignation.
+    /// During a shutdown, the time at which the log is closed even if the peers have not acknowledged this
+    /// node's resignation.
     shutdown_deadline: Option<i64>,
     /// When the Raft thread's current sleep ends.
     sleeps_until: i64,
@@ -191,8 +191,8 @@ impl<P: Peers> Quorum<P> {
         self.update_metrics();
     }
 
-    /// Stops the Raft node after a fatal error, such as a failed write. The node must not send any further message,
-    /// because a message could depend on records that are not durable.
+    /// Stops the Raft node after a fatal error, such as a failed write. The node must not send any further
+    /// message, because a message could depend on records that are not durable.
     pub(super) fn fail(&mut self, reason: String) {
         self.is_stopped = true;
         self.events.clear();
@@ -226,7 +226,8 @@ impl<P: Peers> Quorum<P> {
             Effect::PersistQuorumState(state) => {
                 self.node.log_mut().write_quorum_state(&state).map_err(|error| error.to_string())?;
             }
-            // Sync the log before sending a request or a response, because the message may acknowledge records.
+            // Sync the log before sending a request or a response, because the message may acknowledge
+            // records.
             Effect::Send { id, to, address, request } => {
                 self.sync()?;
                 self.peers.send(id, to, address, request);
@@ -238,8 +239,8 @@ impl<P: Peers> Quorum<P> {
                     let _ = reply.send(response);
                 }
             }
-            // The records must end at exactly the expected offset, because the controller has already replayed them at
-            // those offsets. Any other offset is a fatal error.
+            // The records must end at exactly the expected offset, because the controller has already
+            // replayed them at those offsets. Any other offset is a fatal error.
             Effect::Appended { result: Ok(last), .. } if last + 1 == self.queued_end => {}
             Effect::Appended { result: Ok(last), .. } => {
                 return Err(format!("appended up to {last} where {} was expected", self.queued_end - 1));
@@ -257,8 +258,8 @@ impl<P: Peers> Quorum<P> {
                     self.stop_leading();
                 }
             }
-            // The active controller wrote the newly committed records itself, so it needs only the offset. Any other
-            // node must read the records from the log.
+            // The active controller wrote the newly committed records itself, so it needs only the offset.
+            // Any other node must read the records from the log.
             Effect::HighWatermark(offset) if self.leading.is_some() => {
                 self.emit(QuorumEvent::Committed(offset))
             }
@@ -327,8 +328,8 @@ impl<P: Peers> Quorum<P> {
         self.event_wake.notify_one();
     }
 
-    /// Queues a note that records are committed up to `offset`, and that the loop must read them from the log. If the
-    /// last queued entry is such a note too, it is updated instead.
+    /// Queues a note that records are committed up to `offset`, and that the loop must read them from the
+    /// log. If the last queued entry is such a note too, it is updated instead.
     fn emit_observable(&mut self, offset: i64) {
         match self.events.back_mut() {
             Some(QueuedEvent::Observable(end)) => *end = offset,
@@ -337,13 +338,13 @@ impl<P: Peers> Quorum<P> {
         self.event_wake.notify_one();
     }
 
-    /// Returns the next event for the controller's loop. `observed` is the offset of the first record that the loop has
-    /// not seen. If the event has committed records, they start at that offset. They are limited to `max_bytes`, but at
-    /// least one batch is returned.
+    /// Returns the next event for the controller's loop. `observed` is the offset of the first record that
+    /// the loop has not seen. If the event has committed records, they start at that offset. They are limited
+    /// to `max_bytes`, but at least one batch is returned.
     pub(super) fn next_event(&mut self, observed: i64, max_bytes: usize) -> Option<QuorumEvent> {
         loop {
-            // `Observable` stands for committed records that the loop has not read yet. The entry stays at the front of
-            // the queue until the loop has read all of them.
+            // `Observable` stands for committed records that the loop has not read yet. The entry stays at
+            // the front of the queue until the loop has read all of them.
             let records = match self.events.front()? {
                 QueuedEvent::Observable(end) if observed < *end => {
                     self.read_committed(observed, *end, max_bytes)
@@ -352,7 +353,8 @@ impl<P: Peers> Quorum<P> {
                     self.events.pop_front();
                     continue;
                 }
-                // Sync the log before reporting a commit, because the controller then publishes the committed records.
+                // Sync the log before reporting a commit, because the controller then publishes the committed
+                // records.
                 QueuedEvent::Other(QuorumEvent::Committed(_)) => self.sync().map(|()| None),
                 QueuedEvent::Other(_) => Ok(None),
             };
@@ -376,7 +378,8 @@ impl<P: Peers> Quorum<P> {
     ) -> Result<Option<QuorumEvent>, String> {
         let bytes = self.node.log().read(from, max_bytes).map_err(|error| error.to_string())?;
 
-        // Metadata must be durable before the loop publishes it. Control batches contain none, so they need no sync.
+        // Metadata must be durable before the loop publishes it. Control batches contain none, so they need
+        // no sync.
         let has_records = raft::batch::batches(&bytes).flatten().any(|batch| !batch.is_control());
         if has_records {
             self.sync()?;
@@ -404,8 +407,8 @@ impl<P: Peers> Quorum<P> {
         }
     }
 
-    /// Queues batches after all earlier records. Fails if this node is no longer the leader in `epoch`, or if the first
-    /// record would not get the offset `first_offset`.
+    /// Queues batches after all earlier records. Fails if this node is no longer the leader in `epoch`, or if
+    /// the first record would not get the offset `first_offset`.
     pub(super) fn queue(
         &mut self,
         epoch: i32,
@@ -415,8 +418,8 @@ impl<P: Peers> Quorum<P> {
         match self.end_offset(epoch) {
             Some(end) if end == first_offset => {}
             Some(end) if end > first_offset => return Err(AppendError::Overtaken),
-            // A lower end means that earlier records were dropped, because the node has stopped or resigned. Trying
-            // again would never succeed.
+            // A lower end means that earlier records were dropped, because the node has stopped or resigned.
+            // Trying again would never succeed.
             _ => return Err(AppendError::Fenced),
         }
 
@@ -449,8 +452,8 @@ impl<P: Peers> Quorum<P> {
         last_time_ms: i64,
     ) -> io::Result<()> {
         if self.is_stopped || self.node.log().snapshots().last().is_some_and(|known| known.id >= id) {
-            // The node has stopped, or a newer snapshot has arrived from the leader in the meantime. Ignore this
-            // snapshot. The next startup deletes its file.
+            // The node has stopped, or a newer snapshot has arrived from the leader in the meantime. Ignore
+            // this snapshot. The next startup deletes its file.
             return Ok(());
         }
 
@@ -468,8 +471,8 @@ impl<P: Peers> Quorum<P> {
         })
     }
 
-    /// Whether `node_id` has reported a high watermark of at least `offset`. If it has not, the next Fetch request from
-    /// any node triggers [`QuorumEvent::Heard`], so that the caller can check again.
+    /// Whether `node_id` has reported a high watermark of at least `offset`. If it has not, the next Fetch
+    /// request from any node triggers [`QuorumEvent::Heard`], so that the caller can check again.
     pub(super) fn is_known_to(&mut self, node_id: i32, offset: i64) -> bool {
         let is_known = self.node.high_watermark_known_to(node_id).is_some_and(|known| known >= offset);
         self.reports_next_fetch |= !is_known;
@@ -549,8 +552,8 @@ impl<P: Peers> Quorum<P> {
         self.node.next_deadline().into_iter().chain(self.shutdown_deadline).min().unwrap_or(i64::MAX)
     }
 
-    /// Wakes the Raft thread if the node has stopped, or if its next deadline is now earlier than the end of the
-    /// thread's sleep.
+    /// Wakes the Raft thread if the node has stopped, or if its next deadline is now earlier than the end of
+    /// the thread's sleep.
     fn reschedule(&mut self) {
         if self.is_stopped || self.next_deadline() < self.sleeps_until {
             self.tick_wake.notify_one();
@@ -558,8 +561,8 @@ impl<P: Peers> Quorum<P> {
     }
 }
 
-/// Whether the current write of the election state can be skipped. It can if one of the `remaining` effects overwrites
-/// that state before any message is sent.
+/// Whether the current write of the election state can be skipped. It can if one of the `remaining` effects
+/// overwrites that state before any message is sent.
 fn is_superseded(remaining: &VecDeque<Effect>) -> bool {
     let decisive = remaining.iter().find(|effect| {
         matches!(effect, Effect::PersistQuorumState(_) | Effect::Send { .. } | Effect::Reply { .. })

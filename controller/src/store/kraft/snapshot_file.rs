@@ -49,8 +49,9 @@ pub enum SnapshotError {
     Incomplete(&'static str),
 }
 
-/// The version in which the controller writes `record`. As in Kafka, a BrokerRegistrationChangeRecord uses the lowest
-/// version that has all of its changed fields. For all other records, `metadata_version` determines the version.
+/// The version in which the controller writes `record`. As in Kafka, a BrokerRegistrationChangeRecord uses
+/// the lowest version that has all of its changed fields. For all other records, `metadata_version`
+/// determines the version.
 pub(crate) fn record_version(record: &Record, metadata_version: i16) -> i16 {
     match record {
         Record::BrokerRegistrationChange(change) if change.cordoned_log_dirs.is_some() => 3,
@@ -60,7 +61,8 @@ pub(crate) fn record_version(record: &Record, metadata_version: i16) -> i16 {
     }
 }
 
-/// Encodes each record as the value of a record in the metadata log. The returned values are slices of one buffer.
+/// Encodes each record as the value of a record in the metadata log. The returned values are slices of one
+/// buffer.
 pub(crate) fn encode_records(
     records: impl IntoIterator<Item = impl Borrow<Record>>,
     metadata_version: i16,
@@ -122,8 +124,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<(Vec<Record>, i64), SnapshotError> 
     Ok((all, last_timestamp_ms))
 }
 
-/// Like [`decode`], but passes the records to `take` one batch at a time. If this returns an error, the caller must
-/// discard the records that it has already received.
+/// Like [`decode`], but passes the records to `take` one batch at a time. If this returns an error, the
+/// caller must discard the records that it has already received.
 pub(crate) fn decode_each(
     bytes: &[u8],
     mut take: impl FnMut(Vec<Record>) -> Result<(), SnapshotError>,

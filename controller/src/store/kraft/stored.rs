@@ -1,5 +1,5 @@
-//! Read-only access to the files of a metadata log. It avoids opening the log in the normal way, which would repair
-//! files and clean up the directory.
+//! Read-only access to the files of a metadata log. It avoids opening the log in the normal way, which would
+//! repair files and clean up the directory.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
@@ -23,7 +23,8 @@ pub struct StoredLog {
     dir: PathBuf,
     /// Base offsets of the segments, in ascending order.
     segments: Vec<i64>,
-    /// The ids of the snapshots, in ascending order. The bootstrap snapshot from `storage format` is left out.
+    /// The ids of the snapshots, in ascending order. The bootstrap snapshot from `storage format` is left
+    /// out.
     snapshots: Vec<OffsetAndEpoch>,
 }
 
@@ -113,8 +114,8 @@ impl StoredLog {
                 let offset = bytes.first_chunk().map_or(-1, |offset| i64::from_be_bytes(*offset));
                 let rest = match batch_size(&bytes) {
                     Ok(Some(size)) if size <= MAX_BATCH_BYTES => size - PREFIX_SIZE,
-                    // The magic byte is unknown. Report a newer format only if the batch's offset is plausible for this
-                    // segment. Otherwise the bytes are probably garbage from a crash.
+                    // The magic byte is unknown. Report a newer format only if the batch's offset is
+                    // plausible for this segment. Otherwise the bytes are probably garbage from a crash.
                     Err(BatchError::Magic(magic)) if offset.abs_diff(*base_offset) < 1 << 31 && magic > 0 => {
                         return Ok(StoredEnd::Format(magic));
                     }
@@ -135,8 +136,8 @@ impl StoredLog {
         Ok(StoredEnd::Done)
     }
 
-    /// Copies the records below `end` to a new metadata log in the empty directory `metadata_log_dir`, and gives that
-    /// log the election state `state`. The copy is durable when this returns.
+    /// Copies the records below `end` to a new metadata log in the empty directory `metadata_log_dir`, and
+    /// gives that log the election state `state`. The copy is durable when this returns.
     ///
     /// # Errors
     /// A file cannot be read or written, or records are missing.
@@ -144,7 +145,8 @@ impl StoredLog {
         let dir = metadata_log_dir.join(CLUSTER_METADATA_DIR);
         durable::create_dir_all(&dir)?;
 
-        // Copy the snapshot before opening the new log, so that the new log starts at the snapshot's end offset.
+        // Copy the snapshot before opening the new log, so that the new log starts at the snapshot's end
+        // offset.
         if let Some(name) = self.snapshot_before(end).map(file_name) {
             let snapshot = fs::read(self.dir.join(&name))?;
             durable::replace(&dir.join(name), &snapshot).map_err(io::Error::other)?;

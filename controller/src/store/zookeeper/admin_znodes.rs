@@ -1,8 +1,9 @@
-//! Admin znodes are the znodes under `/admin`, which are requests to the controller. Tools older than Kafka 2.4 write
-//! them. Brokers also write them, to mark topics for deletion.
+//! Admin znodes are the znodes under `/admin`, which are requests to the controller. Tools older than Kafka
+//! 2.4 write them. Brokers also write them, to mark topics for deletion.
 //!
-//! This module translates each admin znode into the request that a newer tool would send. The controller deletes the
-//! znode after it has decided on that request. Reassignments differ, and are in [`super::reassignment_plan`].
+//! This module translates each admin znode into the request that a newer tool would send. The controller
+//! deletes the znode after it has decided on that request. Reassignments differ, and are in
+//! [`super::reassignment_plan`].
 
 use metadata::zookeeper::znode::{
     LogDirEventZnode, PartitionsZnode, ReassignPartitionsZnode, TopicPartition, ZnodeKind,
@@ -42,7 +43,8 @@ pub(super) fn failed_dir(target: &Target, found: &Found) -> Option<(i32, String)
     }
 }
 
-/// The znodes that a new controller reads first, because they may have been written while there was no controller.
+/// The znodes that a new controller reads first, because they may have been written while there was no
+/// controller.
 pub(super) fn initial_reads() -> [Target; 4] {
     [
         Target::Children(LOG_DIR_EVENTS.to_owned()),
@@ -57,8 +59,9 @@ pub(super) fn deleted_topic(path: &str) -> Option<&str> {
     path.strip_prefix(DELETIONS)?.strip_prefix('/')
 }
 
-/// Translates the result of a read into an admin request. Returns `None` if the read found no new admin znode.
-/// `is_known` returns true for topics that are already being deleted, whose deletion markers are skipped.
+/// Translates the result of a read into an admin request. Returns `None` if the read found no new admin
+/// znode. `is_known` returns true for topics that are already being deleted, whose deletion markers are
+/// skipped.
 pub(super) fn admin_request(
     target: &Target,
     found: &Found,
@@ -83,8 +86,8 @@ pub(super) fn admin_request(
     }
 }
 
-/// Wraps a request in an event with request version 5, the last version in which DeleteTopics has a plain list of topic
-/// names. The version does not matter for the other requests.
+/// Wraps a request in an event with request version 5, the last version in which DeleteTopics has a plain
+/// list of topic names. The version does not matter for the other requests.
 fn event(request: impl Into<Request>) -> Event {
     Event::Request { version: 5, request: request.into() }
 }
@@ -95,8 +98,8 @@ pub(super) fn topic_name(name: &str) -> TopicName {
 
 /// Translates the preferred replica election znode into an ElectLeaders request.
 ///
-/// If the data is invalid, the request has no partitions. The znode is then still deleted after the decision. That
-/// matters because tools cannot request another election while the znode exists.
+/// If the data is invalid, the request has no partitions. The znode is then still deleted after the decision.
+/// That matters because tools cannot request another election while the znode exists.
 fn election(data: &[u8]) -> Request {
     let partitions = PartitionsZnode::decode(data).unwrap_or_else(|error| {
         tracing::error!(%error, "Deleting an invalid preferred replica election request");

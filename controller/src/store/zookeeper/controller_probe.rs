@@ -1,18 +1,19 @@
-//! Lets a candidate detect a dead controller quickly. ZooKeeper itself deletes `/controller` only when the controller's
-//! session expires, which takes 18 s by default.
+//! Lets a candidate detect a dead controller quickly. ZooKeeper itself deletes `/controller` only when the
+//! controller's session expires, which takes 18 s by default.
 //!
 //! ```text
 //!   connected to the controller's broker ─▶ the connection ends ─▶ new ones are refused ─▶ delete /controller
 //! ```
 //!
-//! That is the same [evidence](crate::liveness::probe) as for any other broker. A silent controller keeps its role
-//! until its session expires.
+//! That is the same [evidence](crate::liveness::probe) as for any other broker. A silent controller keeps its
+//! role until its session expires.
 //!
-//! Deleting the znode of a live controller by mistake is harmless. The new controller epoch fences the old controller,
-//! which can then be elected again.
+//! Deleting the znode of a live controller by mistake is harmless. The new controller epoch fences the old
+//! controller, which can then be elected again.
 //!
-//! If `/controller` names the candidate's own broker id, an earlier process of this broker left it behind. The
-//! candidate deletes it once its own broker has registered, which proves that the earlier process is gone.
+//! If `/controller` names the candidate's own broker id, an earlier process of this broker left it behind.
+//! The candidate deletes it once its own broker has registered, which proves that the earlier process is
+//! gone.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -92,8 +93,8 @@ async fn monitor(client: &Client, candidate: &Candidate, controller: i32) -> Res
     }
 }
 
-/// Reads the registration of a broker. If the broker is not registered yet, this waits for it, because a node can be
-/// elected as the controller before its broker registers.
+/// Reads the registration of a broker. If the broker is not registered yet, this waits for it, because a node
+/// can be elected as the controller before its broker registers.
 async fn registration(client: &Client, broker: i32) -> Result<BrokerProcess, Error> {
     let path = BrokerZnode::path(broker);
     loop {
@@ -103,8 +104,8 @@ async fn registration(client: &Client, broker: i32) -> Result<BrokerProcess, Err
             Err(error) => return Err(error),
         }
         if let (None, watcher) = client.watch_exists(&path).await? {
-            // Wait for the registration to appear. An error can be ignored: if the session has ended, the next read
-            // fails.
+            // Wait for the registration to appear. An error can be ignored: if the session has ended, the
+            // next read fails.
             let _ = watcher.changed().await;
         }
     }
@@ -116,8 +117,8 @@ async fn connect(candidate: &Candidate, process: &BrokerProcess) -> Option<Conne
     Connection::open(&listener.host, listener.port, Arc::clone(&candidate.limits)).await.ok()
 }
 
-/// Learns the addresses of all other brokers. ZooKeeper does not store that a broker is fenced, so the next controller
-/// needs its own evidence for each one that has died and is still registered.
+/// Learns the addresses of all other brokers. ZooKeeper does not store that a broker is fenced, so the next
+/// controller needs its own evidence for each one that has died and is still registered.
 async fn learn_addresses(client: &Client, candidate: &Candidate) -> Result<Infallible, Error> {
     let mut learner = AddressLearner::default();
     loop {
@@ -132,7 +133,8 @@ async fn learn_addresses(client: &Client, candidate: &Candidate) -> Result<Infal
     }
 }
 
-/// Reads the registrations except that of `own_id`. At least one watcher is returned, and one fires at any change.
+/// Reads the registrations except that of `own_id`. At least one watcher is returned, and one fires at any
+/// change.
 async fn read_registrations(
     client: &Client,
     own_id: i32,

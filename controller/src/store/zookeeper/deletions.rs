@@ -5,8 +5,8 @@
 //!        ─▶ all have responded ─▶ the topic's znodes are deleted
 //! ```
 //!
-//! If a broker is down, the deletion waits until it comes back. Until then, the topic name cannot be reused, because
-//! that broker would mistake its old log for a replica of the new topic.
+//! If a broker is down, the deletion waits until it comes back. Until then, the topic name cannot be reused,
+//! because that broker would mistake its old log for a replica of the new topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,8 +31,8 @@ struct Deletion {
     topic: Arc<TopicImage>,
     /// The brokers that still have a replica.
     waits_for: BTreeSet<i32>,
-    /// Whether the deletion marker under `/admin/delete_topics` is written. Replicas may be deleted only after that,
-    /// because without the marker a new controller would still see the topic as live.
+    /// Whether the deletion marker under `/admin/delete_topics` is written. Replicas may be deleted only
+    /// after that, because without the marker a new controller would still see the topic as live.
     is_durable: bool,
 }
 
@@ -45,8 +45,8 @@ impl Deletions {
 
     /// Starts tracking the deletion of a topic whose deletion marker is being written.
     ///
-    /// The deletion waits for every broker with a replica. Partitions with a negative partition epoch are skipped: they
-    /// have no state znode yet, so no broker has created a log for them.
+    /// The deletion waits for every broker with a replica. Partitions with a negative partition epoch are
+    /// skipped: they have no state znode yet, so no broker has created a log for them.
     pub(crate) fn begin(&self, topic: &Arc<TopicImage>) {
         let begun = topic.partitions.values().filter(|partition| partition.partition_epoch >= 0);
         let waits_for = begun.flat_map(|partition| partition.replicas.iter().copied()).collect();
@@ -65,7 +65,8 @@ impl Deletions {
         self.vanished.lock().contains(&topic_id)
     }
 
-    /// Records that the topic's deletion marker is durable. From now on, brokers are told to delete their replicas.
+    /// Records that the topic's deletion marker is durable. From now on, brokers are told to delete their
+    /// replicas.
     pub(crate) fn mark_durable(&self, name: &str) {
         let mut topics = self.topics.lock();
         let Some(deletion) = topics.get_mut(name) else { return };

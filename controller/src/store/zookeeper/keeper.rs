@@ -1,5 +1,5 @@
-//! The keeper is the task that talks to ZooKeeper. It maintains the session, takes part in the controller election, and
-//! reads and writes for the controller.
+//! The keeper is the task that talks to ZooKeeper. It maintains the session, takes part in the controller
+//! election, and reads and writes for the controller.
 //!
 //! ```text
 //!   connect ──▶ candidate ──claims /controller──▶ reads everything ──▶ controller: writes, reads, watches
@@ -44,8 +44,8 @@ impl Keeper {
         Self { rules: KeeperRules::new(broker_id, seed), commands, events, has_failed: false }
     }
 
-    /// Passes an input and all queued commands to the state machine, starts any due work, and forwards the events to
-    /// the store.
+    /// Passes an input and all queued commands to the state machine, starts any due work, and forwards the
+    /// events to the store.
     fn step(&mut self, input: Input, now: i64) {
         self.rules.step(input, now);
         while let Ok((epoch, command)) = self.commands.try_recv() {
@@ -89,8 +89,8 @@ impl Keeper {
             let has_ended = client.has_ended();
             self.step(if has_ended { Input::Disconnected } else { Input::Tick }, monotonic_ms());
 
-            // When the state machine restarts the election, it forgets which watches are set. Create a new reader, so
-            // that the old watches are dropped too.
+            // When the state machine restarts the election, it forgets which watches are set. Create a new
+            // reader, so that the old watches are dropped too.
             if let Some(reason) = self.rules.restart_reason.take() {
                 if warned.is_over(tokio::time::Instant::now()) {
                     tracing::warn!(%reason, "This broker lost the controller role in ZooKeeper, or was not elected");
@@ -106,8 +106,8 @@ impl Keeper {
                 None => self.wait(client, &mut reader, candidate).await,
             };
 
-            // Deliver the reply before any watch events. The reply tells the state machine which watches the read has
-            // set, and it ignores events from watches that it does not know.
+            // Deliver the reply before any watch events. The reply tells the state machine which watches the
+            // read has set, and it ignores events from watches that it does not know.
             self.rules.step(input, monotonic_ms());
             for target in reader.fired_so_far() {
                 self.rules.step(Input::Fired(target), monotonic_ms());
@@ -147,7 +147,8 @@ impl Keeper {
 
         match reply {
             Ok(reply) => Input::Replied(reply),
-            // This does not end the session. The client reconnects by itself, and then sends the next request.
+            // This does not end the session. The client reconnects by itself, and then sends the next
+            // request.
             Err(Error::ConnectionLoss) => Input::ConnectionLost,
             Err(error) => Input::Failed(error.to_string()),
         }

@@ -21,8 +21,8 @@ pub(super) struct MultiBuilder {
     pub(super) epoch: i32,
     /// The version of `/controller_epoch`, which every multi checks. The next election increments it.
     pub(super) epoch_version: i32,
-    /// The last known versions of the znodes that brokers write too: ACLs and the producer id block. The controller's
-    /// writes to them are conditional on these versions.
+    /// The last known versions of the znodes that brokers write too: ACLs and the producer id block. The
+    /// controller's writes to them are conditional on these versions.
     versions: Arc<BTreeMap<String, i32>>,
 }
 
@@ -41,8 +41,8 @@ impl MultiBuilder {
         }
     }
 
-    /// Builds the multis that write `deltas`. Also updates the known znode versions as if these multis had already
-    /// succeeded, so that the next write can be built before ZooKeeper responds.
+    /// Builds the multis that write `deltas`. Also updates the known znode versions as if these multis had
+    /// already succeeded, so that the next write can be built before ZooKeeper responds.
     pub(super) fn multis(&mut self, deltas: &[MetadataDelta]) -> Result<Vec<Vec<Op>>, AppendError> {
         let mut multis = Vec::new();
         for delta in deltas {

@@ -1,7 +1,8 @@
 //! The life of `/admin/reassign_partitions`. This module does no IO.
 //!
-//! Tools take the absence of this znode to mean that the data has moved. So, as in Apache Kafka 3.9, it lists a partition until
-//! that partition's reassignment is complete, cancelled or replaced, and is deleted with its last partition.
+//! Tools take the absence of this znode to mean that the data has moved. So, as in Apache Kafka 3.9, it lists
+//! a partition until that partition's reassignment is complete, cancelled or replaced, and is deleted with
+//! its last partition.
 
 use metadata::MetadataImage;
 use metadata::zookeeper::znode::{ReassignPartitionsZnode, TopicPartition, ZnodeError};
@@ -22,7 +23,8 @@ pub(super) struct ReassignmentPlan {
 }
 
 impl ReassignmentPlan {
-    /// Takes in a read of the znode. Returns the event for the controller's loop, unless the plan is already known.
+    /// Takes in a read of the znode. Returns the event for the controller's loop, unless the plan is already
+    /// known.
     pub(super) fn read(&mut self, znode: Option<&Znode>) -> Result<Option<Event>, ZnodeError> {
         let known = std::mem::take(self).stored;
         let Some(znode) = znode else { return Ok(None) };
@@ -34,7 +36,8 @@ impl ReassignmentPlan {
         Ok(event)
     }
 
-    /// The write that removes the partitions which are not moving to their targets. `image` has the loop's decision on the plan.
+    /// The write that removes the partitions which are not moving to their targets. `image` has the loop's
+    /// decision on the plan.
     pub(super) fn prune(&mut self, image: &MetadataImage) -> Option<Op> {
         if self.compared_at.replace(image.next_offset()) == Some(image.next_offset()) {
             return None;

@@ -1,9 +1,9 @@
 //! Finds brokers that have restarted while there was no active controller.
 //!
-//! A restarted broker may have lost acknowledged records, so the active controller removes it from the ISRs when it
-//! sees the broker register again. If there was no controller at that time, the next controller has to detect the
-//! restart afterwards. The sign is a broker registration that is newer than a partition state with that broker in its
-//! ISR.
+//! A restarted broker may have lost acknowledged records, so the active controller removes it from the ISRs
+//! when it sees the broker register again. If there was no controller at that time, the next controller has
+//! to detect the restart afterwards. The sign is a broker registration that is newer than a partition state
+//! with that broker in its ISR.
 
 use std::collections::BTreeMap;
 
@@ -14,26 +14,27 @@ use uuid::Uuid;
 
 use crate::event::Event;
 
-/// Returns an event for each broker that has restarted without a controller noticing. The event lists the partitions
-/// whose ISR the broker must leave.
+/// Returns an event for each broker that has restarted without a controller noticing. The event lists the
+/// partitions whose ISR the broker must leave.
 ///
-/// If all live members of an ISR have restarted, one of them stays in the ISR, preferably the last leader. That broker
-/// may have lost records, so it checks which replica has the most records before it acts as the leader.
+/// If all live members of an ISR have restarted, one of them stays in the ISR, preferably the last leader.
+/// That broker may have lost records, so it checks which replica has the most records before it acts as the
+/// leader.
 pub(super) fn unnoticed(image: &MetadataImage, tree: &Tree) -> Vec<Event> {
     let mut restarted: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
     for topic in image.topics.iter() {
         for (id, partition) in &topic.partitions {
             let Some(state) = tree.get(&PartitionStateZnode::path(&topic.name, *id)) else { continue };
 
-            // A broker has restarted if it registered after the partition state was last written. The broker epoch is
-            // the zxid of its registration, so the two zxids can be compared directly.
+            // A broker has restarted if it registered after the partition state was last written. The broker
+            // epoch is the zxid of its registration, so the two zxids can be compared directly.
             let has_restarted =
                 |member: &i32| image.cluster.broker(*member).is_some_and(|broker| broker.epoch > state.mzxid);
             let (newer, older): (Vec<i32>, Vec<i32>) =
                 partition.isr.iter().partition(|member| has_restarted(member));
 
-            // If the ISR has a live member that has not restarted, remove all restarted members from the ISR. Otherwise
-            // keep one restarted member, so that the partition can have a leader.
+            // If the ISR has a live member that has not restarted, remove all restarted members from the ISR.
+            // Otherwise keep one restarted member, so that the partition can have a leader.
             let has_intact_member = older.iter().any(|member| image.cluster.broker(*member).is_some());
             let preferred = newer.iter().find(|member| **member == partition.leader).or(newer.first());
             let survivor = if has_intact_member { None } else { preferred };
@@ -55,7 +56,8 @@ mod tests {
 
     use super::*;
 
-    /// Three brokers and a partition with all of them in sync. Those in `after` have registered after the state was written.
+    /// Three brokers and a partition with all of them in sync. Those in `after` have registered after the
+    /// state was written.
     fn found(after: &[i32]) -> Vec<Event> {
         let mut tree = Tree::default();
         let mut put = |path: &str, data: &str| {

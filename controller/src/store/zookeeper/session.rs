@@ -1,14 +1,14 @@
 //! Opens this node's ZooKeeper sessions, and checks that they reach the right cluster.
 //!
-//! A ZooKeeper client gives up when no server responds for longer than the session timeout. Its session may still be
-//! alive, because only ZooKeeper can expire a session, and sessions survive an outage of the whole ensemble. The next
-//! client therefore tries to resume the same session first.
+//! A ZooKeeper client gives up when no server responds for longer than the session timeout. Its session may
+//! still be alive, because only ZooKeeper can expire a session, and sessions survive an outage of the whole
+//! ensemble. The next client therefore tries to resume the same session first.
 //!
-//! Invariant: once this node knows its cluster id, it rejects a ZooKeeper that has a different cluster id or none.
-//! Otherwise, if ZooKeeper lost its data, the controller would conclude that all topics were deleted.
+//! Invariant: once this node knows its cluster id, it rejects a ZooKeeper that has a different cluster id or
+//! none. Otherwise, if ZooKeeper lost its data, the controller would conclude that all topics were deleted.
 //!
-//! A node has two sessions, one for its broker and one for the controller election, and both are opened here. They
-//! share the highest zxid that this node has seen, and reject a server that is behind it.
+//! A node has two sessions, one for its broker and one for the controller election, and both are opened here.
+//! They share the highest zxid that this node has seen, and reject a server that is behind it.
 
 pub(crate) mod reader;
 pub(crate) mod survey;
@@ -44,8 +44,8 @@ const PARENT_PATHS: [&str; 13] = [
     "/log_dir_event_notification",
 ];
 
-/// The other znodes that Apache Kafka creates at startup. They are needed only with `zookeeper.set.acl`: everyone can create
-/// a znode under the root, and would then own the ACLs or tokens below it.
+/// The other znodes that Apache Kafka creates at startup. They are needed only with `zookeeper.set.acl`:
+/// everyone can create a znode under the root, and would then own the ACLs or tokens below it.
 const RESERVED: [&str; 5] = [
     "/latest_producer_id_block",
     "/kafka-acl-changes",
@@ -59,11 +59,11 @@ const RESOURCE_TYPES: [&str; 6] = ["Topic", "Group", "Cluster", "TransactionalId
 
 /// The pause before a retry.
 pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// The backoff after this node has rejected a new ZooKeeper session, for example because ZooKeeper has the wrong
-/// cluster id.
+/// The backoff after this node has rejected a new ZooKeeper session, for example because ZooKeeper has the
+/// wrong cluster id.
 pub(crate) const REJECTION_BACKOFF: Duration = Duration::from_secs(1);
-/// How long a shutdown waits for ZooKeeper to close the session. If ZooKeeper does not respond in time, this node's
-/// ephemeral znodes stay until the session expires.
+/// How long a shutdown waits for ZooKeeper to close the session. If ZooKeeper does not respond in time, this
+/// node's ephemeral znodes stay until the session expires.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How this node reaches ZooKeeper.
@@ -89,8 +89,8 @@ impl Ensemble {
     }
 }
 
-/// Opens this node's ZooKeeper sessions. Clones share the expected cluster id, and what is known about the ZooKeeper
-/// servers.
+/// Opens this node's ZooKeeper sessions. Clones share the expected cluster id, and what is known about the
+/// ZooKeeper servers.
 #[derive(Clone, Debug)]
 pub(crate) struct Sessions {
     pub(crate) ensemble: Ensemble,
@@ -127,8 +127,8 @@ impl Sessions {
         }
     }
 
-    /// Sets the cluster id that all later sessions must find in ZooKeeper. Only the first call has an effect. Returns
-    /// the id from that first call.
+    /// Sets the cluster id that all later sessions must find in ZooKeeper. Only the first call has an effect.
+    /// Returns the id from that first call.
     pub(crate) fn belong_to(&self, cluster_id: String) -> &str {
         self.cluster_id.get_or_init(|| cluster_id)
     }
@@ -179,8 +179,8 @@ impl Sessions {
         Ok(client)
     }
 
-    /// Creates the chroot and the [`PARENT_PATHS`] where missing. Fails without creating anything if ZooKeeper has the wrong
-    /// cluster id.
+    /// Creates the chroot and the [`PARENT_PATHS`] where missing. Fails without creating anything if
+    /// ZooKeeper has the wrong cluster id.
     pub(crate) async fn create_parents(&self, client: &Client) -> Result<(), NoSession> {
         self.check_cluster(client).await?;
 

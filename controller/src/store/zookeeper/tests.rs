@@ -214,7 +214,8 @@ async fn controller_stays_active_through_a_short_zookeeper_outage() {
     assert!(append(&mut store, 2).await);
 }
 
-/// A tool creates many topics while the controller reads them. Each change of the parent znode lists them all again.
+/// A tool creates many topics while the controller reads them. Each change of the parent znode lists them all
+/// again.
 #[tokio::test]
 async fn topic_znode_is_read_once_even_if_the_topic_list_changes_repeatedly() {
     let ensemble = Ensemble::open(String::new(), Duration::from_secs(1));

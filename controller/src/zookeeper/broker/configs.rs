@@ -1,11 +1,11 @@
 //! Keeps a broker up to date with the configurations, quotas, credentials and ACLs in ZooKeeper.
 //!
-//! Whoever changes one of these znodes creates a notification znode afterwards. The notification has no data of the
-//! change: it only names the znode to read again.
+//! Whoever changes one of these znodes creates a notification znode afterwards. The notification has no data
+//! of the change: it only names the znode to read again.
 //!
-//! Invariant: the broker sees the versions of a znode in order. ZooKeeper never gives a session an older version after
-//! a newer one. In addition, each task holds the lock `update_lock` from the start of its read until the broker has applied
-//! the result, so results cannot overtake each other.
+//! Invariant: the broker sees the versions of a znode in order. ZooKeeper never gives a session an older
+//! version after a newer one. In addition, each task holds the lock `update_lock` from the start of its read
+//! until the broker has applied the result, so results cannot overtake each other.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -24,18 +24,19 @@ use crate::store::zookeeper::session::reader::Reader;
 use crate::store::zookeeper::session::survey::Survey;
 use crate::store::zookeeper::session::watcher::{Found, Notifications, Target};
 
-/// Passes configuration, quota, credential and ACL znodes from ZooKeeper to the broker. Clones share the same state.
+/// Passes configuration, quota, credential and ACL znodes from ZooKeeper to the broker. Clones share the same
+/// state.
 #[derive(Clone)]
 pub(super) struct Settings {
     observer: Observer,
     update_lock: Arc<tokio::sync::Mutex<()>>,
-    /// The paths of the znodes that were last reported to the broker as existing. Those of topics are left out,
-    /// because their deletion has no notification, and they would stay here forever.
+    /// The paths of the znodes that were last reported to the broker as existing. Those of topics are left
+    /// out, because their deletion has no notification, and they would stay here forever.
     known: Arc<Mutex<BTreeSet<String>>>,
 }
 
-/// The state of following configuration changes on one ZooKeeper client: the watches that are set, and the change
-/// notifications that were already processed.
+/// The state of following configuration changes on one ZooKeeper client: the watches that are set, and the
+/// change notifications that were already processed.
 pub(super) struct Following {
     reader: Reader,
     notifications: Notifications,
@@ -46,8 +47,8 @@ impl Settings {
         Self { observer, update_lock, known: Arc::default() }
     }
 
-    /// Reads everything, and sets the watches on the notifications. Unless `is_startup`, a znode that this broker may not
-    /// read keeps its last value, unless it has ACLs.
+    /// Reads everything, and sets the watches on the notifications. Unless `is_startup`, a znode that this
+    /// broker may not read keeps its last value, unless it has ACLs.
     pub(super) async fn begin(&self, client: Client, is_startup: bool) -> Result<Following, Error> {
         let _guard = self.update_lock.lock().await;
         client.sync().await?;
@@ -57,8 +58,8 @@ impl Settings {
         let (tree, notifications) = reader.survey(Survey::of_settings()).await?;
         let denied = report_denied(&mut reader);
 
-        // Report all znodes that were found. After a reconnect, also report as deleted any znode that existed before
-        // and is missing now.
+        // Report all znodes that were found. After a reconnect, also report as deleted any znode that existed
+        // before and is missing now.
         let is_hidden = |path: &str| denied.iter().any(|root| Path::new(path).starts_with(root));
         let known = self.known.lock().clone();
         let gone = known.into_iter().filter(|path| tree.get(path).is_none() && !is_hidden(path));
@@ -121,19 +122,21 @@ fn named(path: &str, notification: Option<&Znode>) -> Result<Vec<String>, Error>
     }
 }
 
-/// Reads znodes after a ZooKeeper `sync`. Without the `sync`, the read could miss a change that another node has just
-/// made, because this session's server may lag behind.
+/// Reads znodes after a ZooKeeper `sync`. Without the `sync`, the read could miss a change that another node
+/// has just made, because this session's server may lag behind.
 pub(super) async fn read_newest(client: Client, paths: Vec<String>) -> Result<Znodes, Error> {
     client.sync().await?;
 
-    // A broker reads the configuration of each new topic. A ZooKeeper that later lacks the topic would seem to have deleted it.
+    // A broker reads the configuration of each new topic. A ZooKeeper that later lacks the topic would seem
+    // to have deleted it.
     let topics: Vec<_> =
         paths.iter().filter_map(|path| path.strip_prefix("/config/topics/")).map(TopicZnode::path).collect();
     let stats = try_join_all(topics.iter().map(|path| client.exists(path))).await?;
     let newest = topics.iter().zip(stats).max_by_key(|(_, stat)| stat.map(|stat| stat.czxid));
     client.require_children("/brokers/topics", newest.map(|(path, _)| path.as_str())).await?;
 
-    // With the default retention in place of its own, a topic could lose records. So its configuration is never skipped.
+    // With the default retention in place of its own, a topic could lose records. So its configuration is
+    // never skipped.
     if topics.is_empty() {
         read_permitted(&mut Reader::without_watches(client).skipping_denied_settings(), paths).await
     } else {
@@ -153,7 +156,8 @@ async fn read_permitted(reader: &mut Reader, paths: Vec<String>) -> Result<Znode
         .collect())
 }
 
-/// ACLs that this broker may not read count as damaged: they deny access, and are read again until that changes.
+/// ACLs that this broker may not read count as damaged: they deny access, and are read again until that
+/// changes.
 fn denied_acls(denied: &BTreeSet<String>) -> impl Iterator<Item = (String, Option<Znode>)> {
     let emptied = || Some(Znode { version: 1, ..Znode::default() });
     let acls = denied.iter().filter(|path| matches!(ZnodeKind::of(path), ZnodeKind::Acls(_)));

@@ -1,13 +1,14 @@
 //! The registration of a broker: the ephemeral znode `/brokers/ids/N`.
 //!
-//! The znode of a killed process stays until its session expires. A restarted broker replaces it sooner only if two
-//! checks show that the owner is gone: nothing responds at the registered addresses, and the owner does not respond to
-//! a ping through ZooKeeper. The first check alone is not enough. An address such as `localhost` or a container's name
-//! may lead to the new process's machine while the old process still runs elsewhere.
+//! The znode of a killed process stays until its session expires. A restarted broker replaces it sooner only
+//! if two checks show that the owner is gone: nothing responds at the registered addresses, and the owner
+//! does not respond to a ping through ZooKeeper. The first check alone is not enough. An address such as
+//! `localhost` or a container's name may lead to the new process's machine while the old process still runs
+//! elsewhere.
 //!
-//! To ping the owner, the new process rewrites the znode with the same data. A registration normally has an odd
-//! version, so this write makes the version even. A live owner responds with another write, which makes the version odd
-//! again. Apache Kafka brokers ignore these writes, and never respond.
+//! To ping the owner, the new process rewrites the znode with the same data. A registration normally has an
+//! odd version, so this write makes the version even. A live owner responds with another write, which makes
+//! the version odd again. Apache Kafka brokers ignore these writes, and never respond.
 
 use std::time::Duration;
 
@@ -20,10 +21,11 @@ use zookeeper::client::{Client, CreateMode, Error, MultiError, Operation, Stat, 
 
 use crate::liveness::probe::probe_each;
 
-/// How long the owner of a registration has to respond to a ping. A broker that restarts after it was killed always
-/// waits this long, because nobody responds.
+/// How long the owner of a registration has to respond to a ping. A broker that restarts after it was killed
+/// always waits this long, because nobody responds.
 const PING_TIMEOUT: Duration = Duration::from_millis(300);
-/// How long the addresses of a registration have to respond. If they stay silent, its session must expire first.
+/// How long the addresses of a registration have to respond. If they stay silent, its session must expire
+/// first.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// The registration of this process.
@@ -104,9 +106,9 @@ pub(super) async fn check_predecessor(
         return Ok(Err(taken(id, &data)));
     }
 
-    // None of the registered listeners has responded, so ping the registration's owner through ZooKeeper. If the owner
-    // does not respond to the ping either, it is considered dead. The exception is an owner whose listeners all timed
-    // out, because that process may only be hung.
+    // None of the registered listeners has responded, so ping the registration's owner through ZooKeeper. If
+    // the owner does not respond to the ping either, it is considered dead. The exception is an owner whose
+    // listeners all timed out, because that process may only be hung.
     match ping_owner(client, &path, &data, &stat).await {
         Ok(true) => Ok(Err(taken(id, &data))),
         Ok(false) => {
@@ -122,8 +124,8 @@ pub(super) async fn check_predecessor(
 async fn ping_owner(client: &Client, path: &str, data: &[u8], stat: &Stat) -> Result<bool, Error> {
     if !is_ping_pending(stat) {
         match client.set_data(path, data, Some(stat.version)).await {
-            // An Apache Kafka broker may protect its znode with an ACL. Such a broker never responds to pings, so treat
-            // this as no response.
+            // An Apache Kafka broker may protect its znode with an ACL. Such a broker never responds to
+            // pings, so treat this as no response.
             Err(Error::NoAuth(_)) => return Ok(false),
             written => written?,
         };
@@ -131,15 +133,15 @@ async fn ping_owner(client: &Client, path: &str, data: &[u8], stat: &Stat) -> Re
 
     let (_, now, watcher) = client.watch_data(path).await?;
     if is_ping_pending(&now) {
-        // Wait until the znode changes or the time is up. In both cases, the read below shows whether the owner has
-        // responded.
+        // Wait until the znode changes or the time is up. In both cases, the read below shows whether the
+        // owner has responded.
         let _ = timeout(PING_TIMEOUT, watcher.changed()).await;
     }
     Ok(!is_ping_pending(&client.get_data(path).await?.1))
 }
 
-/// Whether the registration's owner has a ping to respond to, which an even znode version indicates. A new registration
-/// has version 1.
+/// Whether the registration's owner has a ping to respond to, which an even znode version indicates. A new
+/// registration has version 1.
 fn is_ping_pending(stat: &Stat) -> bool {
     stat.version % 2 == 0
 }
@@ -154,10 +156,10 @@ fn taken(id: i32, data: &[u8]) -> RegistrationError {
 ///
 /// If a registration with this broker id already exists, there are two cases:
 ///
-/// - It has the epoch `ended`, so its process is known to be dead, and it has the same addresses as this broker. It is
-///   then replaced immediately.
-/// - Otherwise this waits for its session to expire. If that takes more than two session timeouts, and the process is
-///   not known to be dead, the broker id counts as taken.
+/// - It has the epoch `ended`, so its process is known to be dead, and it has the same addresses as this
+///   broker. It is then replaced immediately.
+/// - Otherwise this waits for its session to expire. If that takes more than two session timeouts, and the
+///   process is not known to be dead, the broker id counts as taken.
 pub(super) async fn register(
     client: &Client,
     own: &Registered,
@@ -178,7 +180,8 @@ pub(super) async fn register(
         };
 
         if stat.ephemeral_owner == client.session().id {
-            // This session owns the registration, so an earlier attempt has succeeded, and only its response was lost.
+            // This session owns the registration, so an earlier attempt has succeeded, and only its response
+            // was lost.
             return Ok(stat.czxid);
         }
 
@@ -198,9 +201,9 @@ pub(super) async fn register(
     }
 }
 
-/// Returns the broker epoch of the registration and a watch on its znode, or `None` if this session does not own it. If
-/// another process has pinged the registration to see whether this one is alive, this also responds to the ping. If
-/// the advertised addresses have changed, it writes them.
+/// Returns the broker epoch of the registration and a watch on its znode, or `None` if this session does not
+/// own it. If another process has pinged the registration to see whether this one is alive, this also
+/// responds to the ping. If the advertised addresses have changed, it writes them.
 pub(super) async fn watch_own(client: &Client, own: &Registered) -> Result<Option<(i64, Watcher)>, Error> {
     let id = own.id;
     let path = BrokerZnode::path(id);
@@ -245,8 +248,8 @@ pub(super) async fn replace(client: &Client, own: &Registered) -> Result<i64, Er
         .ok_or(Error::NodeExists)
 }
 
-/// Creates the registration znode, and returns its czxid. Returns `None` if the znode already exists. If `replaced` is
-/// given, the existing znode with that version is deleted in the same multi.
+/// Creates the registration znode, and returns its czxid. Returns `None` if the znode already exists. If
+/// `replaced` is given, the existing znode with that version is deleted in the same multi.
 async fn create(
     client: &Client,
     path: &str,
@@ -255,8 +258,8 @@ async fn create(
 ) -> Result<Option<i64>, Error> {
     let mut multi = Vec::from_iter(replaced.map(|version| Operation::Delete(path, Some(version))));
     multi.push(Operation::Create(path, b"", CreateMode::Ephemeral));
-    // Create the znode empty, and set its data in a second operation. Only SetData returns the znode's stat, which has
-    // the czxid.
+    // Create the znode empty, and set its data in a second operation. Only SetData returns the znode's stat,
+    // which has the czxid.
     multi.push(Operation::SetData(path, data, Some(0)));
     match client.multi(&multi).await {
         Ok(stats) => Ok(Some(stats.first().ok_or(Error::Malformed)?.czxid)),

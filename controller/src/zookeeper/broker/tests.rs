@@ -26,7 +26,8 @@ fn znode(listener: &TcpListener) -> BrokerZnode {
     BrokerZnode { listeners, features: Vec::new(), rack: None, jmx_port: -1, timestamp_ms: 0 }
 }
 
-/// The registered address is unreachable even though its broker is alive, as with `localhost` in two containers.
+/// The registered address is unreachable even though its broker is alive, as with `localhost` in two
+/// containers.
 #[tokio::test]
 async fn registration_is_taken_over_only_from_a_dead_broker() {
     let server = server().await;

@@ -1,5 +1,5 @@
-//! The changes that a broker writes itself in ZooKeeper mode: configurations, quotas, SCRAM credentials and delegation
-//! tokens.
+//! The changes that a broker writes itself in ZooKeeper mode: configurations, quotas, SCRAM credentials and
+//! delegation tokens.
 //!
 //! ```text
 //!   read the znodes ─▶ decide on them ─▶ write them, if nobody has changed them ─▶ the broker observes them
@@ -7,11 +7,12 @@
 //!         └──────────────────────────────────────┘
 //! ```
 //!
-//! The broker always reads the znodes before it decides. Its cached copy may lack another broker's recent change, and
-//! one znode holds all keys of an entity, so a write based on that copy could undo the other change.
+//! The broker always reads the znodes before it decides. Its cached copy may lack another broker's recent
+//! change, and one znode holds all keys of an entity, so a write based on that copy could undo the other
+//! change.
 //!
-//! As in Apache Kafka, each write also checks the version of `/controller`, so that a KRaft controller that takes over
-//! the cluster misses no change.
+//! As in Apache Kafka, each write also checks the version of `/controller`, so that a KRaft controller that
+//! takes over the cluster misses no change.
 
 use std::collections::BTreeMap;
 
@@ -57,11 +58,12 @@ pub(crate) fn paths(request: &Request) -> Vec<String> {
     entities.iter().filter_map(ConfigEntity::path).collect()
 }
 
-/// Reads the znodes at `paths`, calls the decision function on their current state, and writes the resulting changes to
-/// ZooKeeper. Returns the response, and the paths of the affected znodes.
+/// Reads the znodes at `paths`, calls the decision function on their current state, and writes the resulting
+/// changes to ZooKeeper. Returns the response, and the paths of the affected znodes.
 ///
 /// # Errors
-/// ZooKeeper does not respond, there is no controller, or another writer has changed one of the znodes concurrently.
+/// ZooKeeper does not respond, there is no controller, or another writer has changed one of the znodes
+/// concurrently.
 pub(super) async fn change<T>(
     client: &Client,
     mut image: MetadataImage,
@@ -70,8 +72,8 @@ pub(super) async fn change<T>(
 ) -> Result<(T, Vec<String>), WriteError> {
     // Bring the broker's image up to date with the znodes that the request may change.
     let read = configs::read(client.clone(), paths.to_vec()).await?;
-    // Set the metadata version, which the decision needs. The broker's image has none, because control requests do not
-    // carry one.
+    // Set the metadata version, which the decision needs. The broker's image has none, because control
+    // requests do not carry one.
     image.features.finalized_metadata_version = Some(LEVEL);
     let mut delta = MetadataDelta::new(image);
     for (path, znode) in &read {
@@ -83,7 +85,8 @@ pub(super) async fn change<T>(
             {
                 damage::substitute(delta.after(), path, znode)
             }
-            // The keys that the change does not name would fall back to their defaults, such as the retention.
+            // The keys that the change does not name would fall back to their defaults, such as the
+            // retention.
             (Err(error), _) => {
                 tracing::error!(
                     "Refusing to overwrite the znode {path}, which must be corrected first: {error}"
@@ -115,14 +118,16 @@ pub(super) async fn change<T>(
     let mut paths = paths.to_vec();
     for mut multi in multis(&delta) {
         for op in &mut multi {
-            // If the operation writes a delegation token's znode, add its path to the affected paths. The caller could
-            // not list it in advance, because the token's id is known only after the request has been processed.
+            // If the operation writes a delegation token's znode, add its path to the affected paths. The
+            // caller could not list it in advance, because the token's id is known only after the request has
+            // been processed.
             if matches!(ZnodeKind::of(op.path()), ZnodeKind::DelegationToken(_)) {
                 paths.push(op.path().to_owned());
             }
             *op = match std::mem::replace(op, Op::Check { path: controller.clone(), version }) {
-                // The multi contains a check of the version of `/controller_epoch`. A broker does not know the expected
-                // version, so replace that operation with a check of the version of `/controller`.
+                // The multi contains a check of the version of `/controller_epoch`. A broker does not know
+                // the expected version, so replace that operation with a check of the version of
+                // `/controller`.
                 Op::Check { .. } => Op::Check { path: controller.clone(), version },
                 op => conditional(op, &read),
             };
@@ -132,8 +137,8 @@ pub(super) async fn change<T>(
     Ok((response, paths))
 }
 
-/// Refuses to create a topic's missing znode with values that say nothing about its cleanup, such as a reassignment's throttle.
-/// The default retention would then delete records without anybody having chosen it.
+/// Refuses to create a topic's missing znode with values that say nothing about its cleanup, such as a
+/// reassignment's throttle. The default retention would then delete records without anybody having chosen it.
 fn check_missing_topic_configs(delta: &MetadataDelta, read: &[(String, Option<Znode>)]) -> Result<(), Error> {
     for (path, _) in read.iter().filter(|(_, znode)| znode.is_none()) {
         let Some(topic) = path.strip_prefix("/config/topics/") else { continue };

@@ -9,7 +9,8 @@ use protocol::request::{RequestHeader, parse_response_header};
 use protocol::versions::ApiKey;
 use protocol::{Decodable, guard};
 
-/// The paths of the changed ACL znodes. `response` includes its header. `None` if a message cannot be decoded.
+/// The paths of the changed ACL znodes. `response` includes its header. `None` if a message cannot be
+/// decoded.
 pub(super) fn changed(header: &RequestHeader, mut request: Bytes, response: &Bytes) -> Option<Vec<String>> {
     let version = header.api_version;
     let (_, start) = parse_response_header(header.api_key, version, response).ok()?;

@@ -2,11 +2,12 @@
 //!
 //! Invariants:
 //!
-//! - A request is retried until the broker responds. Only then is the next one sent, so the broker sees changes in
-//!   order.
-//! - A rejected LeaderAndIsr request is never retried unchanged. An Apache Kafka broker can fail halfway through the
-//!   request, for example when its ZooKeeper session expires. By then it has recorded the leader epochs, so it would
-//!   ignore every retry. Instead, the controller bumps the leader epochs and sends the partitions again.
+//! - A request is retried until the broker responds. Only then is the next one sent, so the broker sees
+//!   changes in order.
+//! - A rejected LeaderAndIsr request is never retried unchanged. An Apache Kafka broker can fail halfway
+//!   through the request, for example when its ZooKeeper session expires. By then it has recorded the leader
+//!   epochs, so it would ignore every retry. Instead, the controller bumps the leader epochs and sends the
+//!   partitions again.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,8 +27,8 @@ use protocol::messages::{
 use crate::event::Event;
 use crate::store::zookeeper::deletions::Deletions;
 
-/// The backoff after a broker first rejects LeaderAndIsr. It doubles with each rejection, up to [`MAX_DOUBLINGS`]
-/// times.
+/// The backoff after a broker first rejects LeaderAndIsr. It doubles with each rejection, up to
+/// [`MAX_DOUBLINGS`] times.
 const RESEND_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_DOUBLINGS: u32 = 9;
 
@@ -58,8 +59,8 @@ impl ControlResponse {
     }
 }
 
-/// The broker has reported a stale controller epoch or a stale broker epoch, so this queue must not send any more
-/// requests.
+/// The broker has reported a stale controller epoch or a stale broker epoch, so this queue must not send any
+/// more requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Replaced;
 
@@ -95,8 +96,8 @@ pub(crate) struct ControlQueue {
     /// The image that the queued requests were built from.
     image: MetadataImage,
     requests: VecDeque<Arc<ControlRequest>>,
-    /// The state of the StopReplica request for deleted topics. That request is sent last, and is built only after the
-    /// broker has acknowledged all other requests.
+    /// The state of the StopReplica request for deleted topics. That request is sent last, and is built only
+    /// after the broker has acknowledged all other requests.
     deletes: Deletes,
     /// The offset up to which the broker has applied the metadata.
     applied_offset: i64,
@@ -127,7 +128,8 @@ impl ControlQueue {
         }
     }
 
-    /// Queues the requests for a delta. The broker must already have acknowledged all requests for the previous delta.
+    /// Queues the requests for a delta. The broker must already have acknowledged all requests for the
+    /// previous delta.
     pub(crate) fn begin(&mut self, delta: &MetadataDelta) {
         self.image = delta.after().clone();
 
@@ -168,8 +170,8 @@ impl ControlQueue {
         self.requests.front().cloned()
     }
 
-    /// Handles the response to the request from [`ControlQueue::next`]. Returns an event for the controller's loop, if
-    /// one results.
+    /// Handles the response to the request from [`ControlQueue::next`]. Returns an event for the controller's
+    /// loop, if one results.
     pub(crate) fn take(&mut self, response: &ControlResponse) -> Result<Option<Event>, Replaced> {
         match response.error() {
             ErrorCode::STALE_CONTROLLER_EPOCH | ErrorCode::STALE_BROKER_EPOCH => return Err(Replaced),
@@ -195,8 +197,9 @@ impl ControlQueue {
         Ok(None)
     }
 
-    /// Handles a request that the broker has rejected. A LeaderAndIsr request is dropped, and the returned event makes
-    /// the controller bump the leader epochs of its partitions. Any other request stays queued for a retry.
+    /// Handles a request that the broker has rejected. A LeaderAndIsr request is dropped, and the returned
+    /// event makes the controller bump the leader epochs of its partitions. Any other request stays queued
+    /// for a retry.
     fn on_rejected(&mut self) -> Option<Event> {
         let Some(ControlRequest::LeaderAndIsr(request)) = self.requests.front().map(AsRef::as_ref) else {
             return None;
@@ -216,11 +219,11 @@ impl ControlQueue {
         Some(rejected)
     }
 
-    /// The delay before the controller's loop is told about the broker's response. It is zero unless the broker has
-    /// rejected LeaderAndIsr requests.
+    /// The delay before the controller's loop is told about the broker's response. It is zero unless the
+    /// broker has rejected LeaderAndIsr requests.
     ///
-    /// The controller reacts to each rejection by bumping leader epochs, which disrupts the other replicas too. The
-    /// delay therefore grows exponentially while the broker keeps rejecting these requests.
+    /// The controller reacts to each rejection by bumping leader epochs, which disrupts the other replicas
+    /// too. The delay therefore grows exponentially while the broker keeps rejecting these requests.
     pub(crate) fn backoff(&self) -> Duration {
         match self.rejections {
             0 => Duration::ZERO,

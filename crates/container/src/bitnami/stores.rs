@@ -30,8 +30,8 @@ pub(super) fn find(file: &str, read: Read<'_>) -> Option<String> {
     DIRS.iter().map(|dir| format!("{dir}/{file}")).find(|path| exists(path, read))
 }
 
-/// The file that a variable names, or else one with its name in the directories. A missing file keeps its path, so that
-/// only a connection with TLS fails for it.
+/// The file that a variable names, or else one with its name in the directories. A missing file keeps its
+/// path, so that only a connection with TLS fails for it.
 pub(super) fn locate(path: &str, read: Read<'_>) -> String {
     let by_name = || find(path.rsplit('/').next()?, read);
     if exists(path, read) { path.to_owned() } else { by_name().unwrap_or_else(|| path.to_owned()) }

@@ -1,4 +1,5 @@
-//! `cub`, `dub` and `ub` of Confluent's images, as one program. The exit code is 0 if a check holds, and 1 if it does not in time.
+//! `cub`, `dub` and `ub` of Confluent's images, as one program. The exit code is 0 if a check holds, and 1 if
+//! it does not in time.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! A small `curl`: scripts wait for a schema registry with it, and post connectors. The exit codes are those of curl.
+//! A small `curl`: scripts wait for a schema registry with it, and post connectors. The exit codes are those
+//! of curl.
 
 use std::ffi::OsString;
 use std::fs;

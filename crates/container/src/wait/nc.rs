@@ -1,7 +1,7 @@
 //! `nc HOST PORT`: a TCP client. The exit code is 0 if the port accepts the connection.
 //!
-//! The old images have three different programs of this name. Like two of them, this one closes its side at the end of the input,
-//! and then reads until the server closes.
+//! The old images have three different programs of this name. Like two of them, this one closes its side at
+//! the end of the input, and then reads until the server closes.
 
 use std::ffi::OsString;
 use std::io::{self, Read, Write};

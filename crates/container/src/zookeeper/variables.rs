@@ -1,7 +1,9 @@
-//! The variables and directories of the images for ZooKeeper: `confluentinc/cp-zookeeper`, `bitnami/zookeeper`, `zookeeper` and
-//! `wurstmeister/zookeeper`. Their names do not collide, so one table serves all.
+//! The variables and directories of the images for ZooKeeper: `confluentinc/cp-zookeeper`,
+//! `bitnami/zookeeper`, `zookeeper` and `wurstmeister/zookeeper`. Their names do not collide, so one table
+//! serves all.
 //!
-//! A variable that asks for an ensemble or a security feature fails at startup. Any other takes effect or causes a warning.
+//! A variable that asks for an ensemble or a security feature fails at startup. Any other takes effect or
+//! causes a warning.
 
 use std::path::Path;
 
@@ -75,7 +77,8 @@ pub struct Translation {
     pub without_effect: Vec<String>,
 }
 
-/// The variables that somebody has set. Kubernetes and links add others, for each service that is called `zookeeper` or `kafka`.
+/// The variables that somebody has set. Kubernetes and links add others, for each service that is called
+/// `zookeeper` or `kafka`.
 fn own(variables: &Pairs) -> impl Iterator<Item = (&str, &str)> {
     let is_added = |name: &str, value: &str| {
         value.starts_with("tcp://") || ["_SERVICE_", "_TCP", "_ENV_"].iter().any(|part| name.contains(part))
@@ -122,7 +125,8 @@ pub(super) fn is_for_zookeeper(variables: &Pairs, mounts: &[&str]) -> bool {
     !is_broker && (names.iter().any(is_of_zookeeper) || (has_hint && of_kafka().next().is_none()))
 }
 
-/// Makes the properties. With a `zoo.cfg` of the user, only the options of the JVM are added, as in the old images.
+/// Makes the properties. With a `zoo.cfg` of the user, only the options of the JVM are added, as in the old
+/// images.
 pub(super) fn translate(
     variables: &Pairs,
     file: Option<Pairs>,
@@ -175,7 +179,8 @@ fn reject_security_settings(name: &str, value: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The line for the only server in a list. Each image has another separator, and the official one has the port for clients there.
+/// The line for the only server in a list. Each image has another separator, and the official one has the
+/// port for clients there.
 fn only_server(name: &str, list: &str) -> Result<Pairs, String> {
     let servers = list.split([' ', '\n', '\t', ',', ';']).filter(|server| server.matches(':').count() >= 2);
     if servers.count() > 1 || name.ends_with("_FILE") {
@@ -213,8 +218,9 @@ impl Volumes<'_> {
         self.mounts.iter().any(|mount| *mount != "/" && Path::new(dir).starts_with(mount))
     }
 
-    /// The directories of the image whose volume is mounted. The old images declare volumes, so without one the data goes into the
-    /// volume that this image declares: a broker must not keep its data while ZooKeeper loses its own.
+    /// The directories of the image whose volume is mounted. The old images declare volumes, so without one
+    /// the data goes into the volume that this image declares: a broker must not keep its data while
+    /// ZooKeeper loses its own.
     fn dirs(&self, usual: DataDirs) -> (String, String) {
         let of_wurstmeister = self.mounts.iter().filter(|mount| mount.starts_with("/opt/zookeeper-"));
         let of_wurstmeister =

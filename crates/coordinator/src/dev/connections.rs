@@ -1,4 +1,5 @@
-//! The open connections of a `dev` broker. A clock advance uses them to tell running group members from those that are gone.
+//! The open connections of a `dev` broker. A clock advance uses them to tell running group members from those
+//! that are gone.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

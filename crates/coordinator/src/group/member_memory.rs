@@ -40,8 +40,8 @@ const POOLS: [(usize, usize); 3] = [(usize::MAX, 6), (128 << 10, 1), (8 << 10, 1
 /// a factor of 3, for example, an account can take three quarters of the memory that other accounts do not
 /// use.
 ///
-/// The factors apply, in order, per group, per connection, per client id (within a principal and host), per host
-/// (within a principal), and per principal. Accounts that cover more clients have larger factors.
+/// The factors apply, in order, per group, per connection, per client id (within a principal and host), per
+/// host (within a principal), and per principal. Accounts that cover more clients have larger factors.
 const FACTORS: [usize; 5] = [3, 3, 7, 15, 31];
 
 /// Factors in [`FACTORS`] are raised to at least this value when memory is needed for a group's assignment or

@@ -1,5 +1,5 @@
-//! What the groups of the newer protocols have in common: consumer groups (KIP-848), share groups (KIP-932) and streams
-//! groups (KIP-1071).
+//! What the groups of the newer protocols have in common: consumer groups (KIP-848), share groups (KIP-932)
+//! and streams groups (KIP-1071).
 //!
 //! Each type of group is a pure state machine. An event returns the records to write, and the group changes
 //! only when the caller applies those records after appending them to the log.

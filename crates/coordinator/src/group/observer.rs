@@ -1,4 +1,5 @@
-//! The hook through which the control API learns of joins, leaves and rebalances. `minikafka start` has no observer.
+//! The hook through which the control API learns of joins, leaves and rebalances. `minikafka start` has no
+//! observer.
 
 /// A change of a group's membership.
 #[derive(Clone, Copy, Debug)]

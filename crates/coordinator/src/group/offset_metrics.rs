@@ -1,7 +1,7 @@
 //! Selects the committed offsets that get a time series.
 //!
-//! Clients decide how many groups there are, and how long their ids are. So the selection is bounded in both. It consists
-//! of the first groups by id, so that it does not change from one scrape to the next.
+//! Clients decide how many groups there are, and how long their ids are. So the selection is bounded in both.
+//! It consists of the first groups by id, so that it does not change from one scrape to the next.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

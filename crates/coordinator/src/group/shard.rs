@@ -312,7 +312,8 @@ impl Shard {
         }
     }
 
-    /// Applies a record in the log that changes a consumer, share or streams group, or deletes a classic group.
+    /// Applies a record in the log that changes a consumer, share or streams group, or deletes a classic
+    /// group.
     fn apply(&mut self, record: OffsetsRecord) {
         match record {
             OffsetsRecord::Group(key, None) => drop(self.groups.remove(key.group.as_str())),

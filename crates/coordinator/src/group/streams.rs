@@ -9,7 +9,8 @@
 //! the log.
 //!
 //! Invariants:
-//! - At any time, at most one member runs a task. A process has each task at most once, as active or as standby task.
+//! - At any time, at most one member runs a task. A process has each task at most once, as active or as
+//!   standby task.
 //! - No task is assigned until all topics of the topology exist with the right partition counts.
 //! - Epochs never decrease, and the assignment epoch never exceeds the group epoch.
 //! - A heartbeat that changes nothing writes no record.

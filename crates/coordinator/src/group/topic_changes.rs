@@ -66,7 +66,8 @@ impl TopicChanges {
 mod tests {
     use super::*;
 
-    /// It rechecks its topics if one of them changed, or if it is so far behind that it may have missed a change.
+    /// It rechecks its topics if one of them changed, or if it is so far behind that it may have missed a
+    /// change.
     #[test]
     fn group_ignores_changes_to_unrelated_topics() {
         let (mut changes, mut followed) = (TopicChanges::new(), Followed::default());

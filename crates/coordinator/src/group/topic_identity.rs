@@ -8,9 +8,10 @@
 //! only the offsets of those topics. If writing their tombstones fails, it tries again later. OffsetFetch
 //! hides those offsets even before the tombstones are written.
 //!
-//! In KRaft mode, offset records contain the topic id. No record version has both a topic id and a retention time, so a
-//! commit with a retention time writes two records: one with the id, then the one that Apache Kafka would write.
-//! Compaction keeps only the second. ZooKeeper mode uses the format of Apache Kafka 3.9, which has no topic id.
+//! In KRaft mode, offset records contain the topic id. No record version has both a topic id and a retention
+//! time, so a commit with a retention time writes two records: one with the id, then the one that Apache
+//! Kafka would write. Compaction keeps only the second. ZooKeeper mode uses the format of Apache Kafka 3.9,
+//! which has no topic id.
 
 use std::sync::Arc;
 
@@ -34,13 +35,13 @@ pub(super) struct KnownTopics {
 pub(super) enum TopicStatus {
     /// The topic exists, and has this id.
     Exists(Uuid),
-    /// The topic exists, but its id may have changed without a deletion: it was derived from the name, or the topic's
-    /// znode was replaced. Offsets that were stored with a different id are still valid.
+    /// The topic exists, but its id may have changed without a deletion: it was derived from the name, or the
+    /// topic's znode was replaced. Offsets that were stored with a different id are still valid.
     Reidentified(Uuid),
     /// No topic has the name.
     Deleted,
-    /// The topic is missing from metadata that may be incomplete. If an offset has a topic id, this broker has known the
-    /// topic, and has been told of its deletion.
+    /// The topic is missing from metadata that may be incomplete. If an offset has a topic id, this broker
+    /// has known the topic, and has been told of its deletion.
     Missing,
     /// There is no metadata yet, or the topic has vanished from it without a deletion.
     Unknown,

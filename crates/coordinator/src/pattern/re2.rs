@@ -278,8 +278,8 @@ impl<'a> Translation<'a> {
         copies
     }
 
-    /// Consumes and returns up to `longest` bytes, for as long as `predicate` accepts them. `predicate` must accept
-    /// only ASCII bytes.
+    /// Consumes and returns up to `longest` bytes, for as long as `predicate` accepts them. `predicate` must
+    /// accept only ASCII bytes.
     fn take(&mut self, longest: usize, predicate: impl Fn(u8) -> bool) -> &'a str {
         let length = self.rest.bytes().take(longest).take_while(|byte| predicate(*byte)).count();
         let (taken, rest) = self.rest.split_at(length);

@@ -1,7 +1,8 @@
 //! The shards of one coordinator: locks, timers, parked requests, and the leadership of the partitions.
 //!
-//! A request takes effect during the method call, and the returned [`ResponseFuture`] only waits for the response. The
-//! requests of one connection therefore take effect in order, and dropping a reply cancels nothing.
+//! A request takes effect during the method call, and the returned [`ResponseFuture`] only waits for the
+//! response. The requests of one connection therefore take effect in order, and dropping a reply cancels
+//! nothing.
 //!
 //! Each shard has one mutex. It is held for a whole request or timer, including the append, but never across
 //! an await.
@@ -304,7 +305,8 @@ impl<S: Shard> Coordinator<S> {
         Some(Load::new(number, partition, S::new(&self.shared)))
     }
 
-    /// Whether the result of a load is still needed. This broker may have lost the leadership since the load began.
+    /// Whether the result of a load is still needed. This broker may have lost the leadership since the load
+    /// began.
     pub fn is_current(&self, load: &Load<S>) -> bool {
         let Some(cell) = self.cell(load.partition) else { return false };
 
@@ -393,7 +395,8 @@ impl<S: Shard> Coordinator<S> {
         }
     }
 
-    /// Topics were deleted. Each shard drops them as soon as its lock is free. This method never waits for a lock.
+    /// Topics were deleted. Each shard drops them as soon as its lock is free. This method never waits for a
+    /// lock.
     pub fn topics_deleted(&self, delta: &MetadataDelta) {
         let deleted = delta.changes.topics_deleted.iter();
         let (ids, names) = deleted.map(|(id, topic)| (*id, Arc::from(topic.0.name.as_str()))).unzip();

@@ -126,7 +126,8 @@ pub struct Init {
     pub timeout_ms: i32,
     /// The client's current producer id and epoch, if it is recovering from an error (KIP-360).
     pub expected: Option<Producer>,
-    /// A newly allocated producer id. Set when the request is retried after `Answer::NeedsProducerId`.
+    /// A newly allocated producer id. Set when the request is retried after
+    /// `TransactionResponse::NeedsProducerId`.
     pub fresh_id: Option<i64>,
 }
 
@@ -139,7 +140,8 @@ pub struct End {
     pub outcome: Outcome,
     /// The transaction version that the client uses.
     pub version: TransactionVersion,
-    /// A newly allocated producer id. Set when the request is retried after `Answer::NeedsProducerId`.
+    /// A newly allocated producer id. Set when the request is retried after
+    /// `TransactionResponse::NeedsProducerId`.
     pub fresh_id: Option<i64>,
 }
 

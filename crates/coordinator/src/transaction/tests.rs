@@ -1,5 +1,5 @@
-//! Tests of the shard with a log in memory: Kafka's records, the rules of both versions, random histories with crashes, and
-//! a disk that is slow.
+//! Tests of the shard with a log in memory: Kafka's records, the rules of both versions, random histories
+//! with crashes, and a disk that is slow.
 
 mod histories;
 mod markers;

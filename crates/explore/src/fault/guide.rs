@@ -1,4 +1,5 @@
-//! What the report says about each kind of fault: the usual fix, and what a test must do for the fault to be tried.
+//! What the report says about each kind of fault: the usual fix, and what a test must do for the fault to be
+//! tried.
 
 use std::collections::BTreeSet;
 

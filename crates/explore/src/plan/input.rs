@@ -64,12 +64,14 @@ impl Output<'_> {
         subject_patterns(self.baseline, "TxnOffsetCommit").into_iter().find(|pattern| matches(pattern, group))
     }
 
-    /// A group that, in both runs, has committed all its input before the last record of this topic is produced.
+    /// A group that, in both runs, has committed all its input before the last record of this topic is
+    /// produced.
     pub(super) fn early_group(&self) -> Option<String> {
         self.group_that(Self::follows_commit)
     }
 
-    /// A group that, in both runs, commits another topic, which was fetched before the first record of this one is produced.
+    /// A group that, in both runs, commits another topic, which was fetched before the first record of this
+    /// one is produced.
     fn feeding_group(&self) -> Option<String> {
         self.group_that(Self::follows_fetch)
     }

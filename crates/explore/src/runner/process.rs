@@ -80,7 +80,8 @@ impl Process {
         text(&output)
     }
 
-    /// Reaps the adopted descendants that have exited, and returns those that it found, whether running or not.
+    /// Reaps the adopted descendants that have exited, and returns those that it found, whether running or
+    /// not.
     pub(super) fn reap(&self, signal: Option<Signal>) -> Vec<Pid> {
         let mut adopted = children();
         adopted.retain(|pid| *pid != Pid::from_child(&self.child) && !self.unrelated.contains(pid));
@@ -106,7 +107,8 @@ impl Drop for Process {
                 break;
             }
         }
-        // The kits' clusters are outside the group. They delete their data and exit when their test process is gone.
+        // The kits' clusters are outside the group. They delete their data and exit when their test process
+        // is gone.
         for signal in [None, Some(Signal::TERM), Some(Signal::KILL)] {
             if wait_until(EXIT_TIMEOUT, || self.reap(signal).is_empty()) {
                 break;

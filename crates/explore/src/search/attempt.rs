@@ -23,7 +23,8 @@ pub(super) enum Step {
     Confirm,
 }
 
-/// A fault without a verdict. The methods take in the result of a run, and return the verdict once there is one.
+/// A fault without a verdict. The methods take in the result of a run, and return the verdict once there is
+/// one.
 pub(super) struct Attempt {
     pub(super) fault: Fault,
     pub(super) step: Step,

@@ -1,6 +1,7 @@
 //! Decides what became of a record that a fault has rejected.
 //!
-//! Any application may fail when a record is rejected. It is a bug only if the application carries on without the record.
+//! Any application may fail when a record is rejected. It is a bug only if the application carries on without
+//! the record.
 
 use std::collections::BTreeSet;
 
@@ -12,14 +13,15 @@ use crate::errors::{NewOutput, mentions_rejection};
 use crate::fault::{Fault, Kind};
 use crate::outcome::Outcome;
 
-/// A consumer that still fetches this long after the fault has not stopped because of it. A test that waits for the record
-/// takes longer.
+/// A consumer that still fetches this long after the fault has not stopped because of it. A test that waits
+/// for the record takes longer.
 const STAYING_MS: i64 = 2500;
 
 pub(super) enum Rejection {
     /// The application told its caller, or put the record aside, or will read its input again.
     Handled,
-    /// The application carried on, with or without the record, so the test's result counts as at any other fault.
+    /// The application carried on, with or without the record, so the test's result counts as at any other
+    /// fault.
     CarriedOn,
     /// The record is lost, but there is this doubt that the application is to blame.
     Doubtful(&'static str),
@@ -39,7 +41,8 @@ pub(super) struct Rejected<'a> {
 
 impl Rejected<'_> {
     pub(super) fn judge(&self, output: &NewOutput<'_>) -> Rejection {
-        // The other faults are tried only where the input is known, and raising the error does not bring a skipped input back.
+        // The other faults are tried only where the input is known, and raising the error does not bring a
+        // skipped input back.
         let is_any_record = matches!(self.fault.kind, Kind::RecordRejected | Kind::ProducerFenced);
         let has_raised = self.test.failure.as_deref().is_some_and(mentions_rejection);
         if self.effects.has_dead_letters || is_any_record && has_raised {
@@ -122,8 +125,8 @@ impl Rejected<'_> {
         self.baseline.iter().all(|usual| records(&self.test.observations) >= records(usual))
     }
 
-    /// Whether a consumer of the topic starts after the fault, or keeps waiting. It may belong to the test, or else the
-    /// rejected producer may.
+    /// Whether a consumer of the topic starts after the fault, or keeps waiting. It may belong to the test,
+    /// or else the rejected producer may.
     fn is_awaited_by_consumer(&self) -> bool {
         let (mut readers, mut has_fired) = (BTreeSet::new(), false);
         let starts = requests(&self.test.observations).any(|request| {

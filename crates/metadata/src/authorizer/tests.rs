@@ -98,7 +98,8 @@ fn only_super_users_are_allowed_until_the_acls_are_loaded() {
     assert!(may("root") && !may("ann"));
 }
 
-/// Prints the time of a decision: `cargo test --release -p minikafka-metadata -- --ignored --nocapture decision`.
+/// Prints the time of a decision: `cargo test --release -p minikafka-metadata -- --ignored --nocapture
+/// decision`.
 #[test]
 #[ignore = "a measurement"]
 #[expect(clippy::disallowed_methods, reason = "it measures")]

@@ -61,8 +61,8 @@ pub fn topic(overrides: &dyn Overrides, layers: &Layers<'_>, only: Option<&[&str
     }
     append_unknown(&mut entries, overrides, only, |name| layers.fixed.topic_key(name).is_some());
 
-    // The metadata log of a Kafka 3 controller can have keys that Kafka 4 has removed. They stay in the log for
-    // Kafka 3 brokers, but are not listed (KAFKA-19851).
+    // The metadata log of a Kafka 3 controller can have keys that Kafka 4 has removed. They stay in the log
+    // for Kafka 3 brokers, but are not listed (KAFKA-19851).
     entries.retain(|entry| entry.kind.is_some() || zookeeper_topic_keys().all(|key| key.name != entry.name));
     entries
 }

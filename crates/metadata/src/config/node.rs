@@ -407,8 +407,9 @@ impl NodeConfig {
     }
 }
 
-/// The advertised address of each controller listener. If the first one has no host and is not in `advertised.listeners`,
-/// it gets the address by which `controller.quorum.voters` knows this node (KAFKA-20380).
+/// The advertised address of each controller listener. If the first one has no host and is not in
+/// `advertised.listeners`, it gets the address by which `controller.quorum.voters` knows this node
+/// (KAFKA-20380).
 fn controller_endpoints(
     names: &[String],
     listeners: &[Endpoint],
@@ -426,8 +427,9 @@ fn controller_endpoints(
     names.iter().filter_map(|name| find(advertised, name).or_else(|| inherit(name))).collect()
 }
 
-/// This node's entry among the static voters, unless it tells other nodes nothing. A voter never connects to itself, so
-/// its own file may call it `localhost`. That counts only if there are other voters, and they are on this machine too.
+/// This node's entry among the static voters, unless it tells other nodes nothing. A voter never connects to
+/// itself, so its own file may call it `localhost`. That counts only if there are other voters, and they are
+/// on this machine too.
 fn advertisable_voter(voters: &[Voter], node_id: i32) -> Option<&Voter> {
     let voter = voters.iter().find(|voter| voter.id == node_id)?;
     let ip = |voter: &Voter| voter.host.parse::<IpAddr>().ok();

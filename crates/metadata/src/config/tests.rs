@@ -11,7 +11,8 @@ use super::zookeeper::{ControlledShutdown, ZooKeeperConfig};
 use super::*;
 
 const GOLDEN: &str = include_str!("../../testdata/describe-configs-4.4.0.json");
-/// The keys of a running Kafka 3.9.2 that 4.1.2 does not have: name, type, default, and whether it is read-only.
+/// The keys of a running Kafka 3.9.2 that 4.1.2 does not have: name, type, default, and whether it is
+/// read-only.
 const KEYS_OF_3_9: &str = include_str!("../../testdata/zookeeper-keys-3.9.2.json");
 
 /// A topic of a running Kafka 3.9.2 in ZooKeeper mode.

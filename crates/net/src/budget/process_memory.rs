@@ -1,7 +1,7 @@
 //! The memory of the whole process, for decisions about the few things that can take much of it.
 //!
-//! What is in use is measured, not estimated, so work is delayed or refused only if it really does not fit. Where it cannot
-//! be measured, only the limit counts.
+//! What is in use is measured, not estimated, so work is delayed or refused only if it really does not fit.
+//! Where it cannot be measured, only the limit counts.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -9,13 +9,16 @@ use parking_lot::Mutex;
 
 use crate::platform;
 
-/// A buffer is large if it exceeds both this size and [`LARGE_PART`] of the limit. Smaller ones are never measured.
+/// A buffer is large if it exceeds both this size and [`LARGE_PART`] of the limit. Smaller ones are never
+/// measured.
 const LARGE_BYTES: usize = 8 << 20;
 const LARGE_PART: usize = 32;
-/// This part of the limit, up to [`MAX_MARGIN_BYTES`], is left for the program's code, the kernel and ordinary requests.
+/// This part of the limit, up to [`MAX_MARGIN_BYTES`], is left for the program's code, the kernel and
+/// ordinary requests.
 const MARGIN_PART: usize = 8;
 const MAX_MARGIN_BYTES: usize = 16 << 20;
-/// What the kernel charges to the container for an accepted socket. It is not part of the process's own memory.
+/// What the kernel charges to the container for an accepted socket. It is not part of the process's own
+/// memory.
 const SOCKET_BYTES: usize = 2 << 10;
 
 /// The bytes of all [`MemoryClaim`]s.
@@ -23,7 +26,8 @@ static CLAIMED: AtomicUsize = AtomicUsize::new(0);
 /// The number of [`CountedSocket`]s.
 static SOCKETS: AtomicUsize = AtomicUsize::new(0);
 
-/// Held from a measurement until the memory has been taken, so that two buffers do not count on the same bytes.
+/// Held from a measurement until the memory has been taken, so that two buffers do not count on the same
+/// bytes.
 static TAKING: Mutex<()> = Mutex::new(());
 
 /// The memory that this process may use. By default, it is unlimited.
@@ -45,7 +49,8 @@ impl ProcessMemory {
         Self { limit_bytes, margin_bytes: (limit_bytes / MARGIN_PART).min(MAX_MARGIN_BYTES) }
     }
 
-    /// The same memory with a smaller margin, so that a follower can copy any batch that an equal leader has accepted.
+    /// The same memory with a smaller margin, so that a follower can copy any batch that an equal leader has
+    /// accepted.
     #[must_use]
     pub fn for_replication(self) -> Self {
         Self { margin_bytes: self.margin_bytes / 4, ..self }
@@ -56,8 +61,8 @@ impl ProcessMemory {
         self.limit_bytes
     }
 
-    /// The limit, or half of `ulimit -d` or `ulimit -v` if that is less. Those also count memory that is reserved but unused,
-    /// and can change at any time.
+    /// The limit, or half of `ulimit -d` or `ulimit -v` if that is less. Those also count memory that is
+    /// reserved but unused, and can change at any time.
     pub fn allocatable_bytes(self) -> usize {
         platform::address_space_limit().map_or(self.limit_bytes, |limit| self.limit_bytes.min(limit / 2))
     }
@@ -93,7 +98,8 @@ impl ProcessMemory {
         bytes > LARGE_BYTES && bytes > self.limit_bytes / LARGE_PART || bytes > self.usable_bytes()
     }
 
-    /// Calls `allocate` if this many bytes are free. It must write to what it allocates, or that is not measured as in use.
+    /// Calls `allocate` if this many bytes are free. It must write to what it allocates, or that is not
+    /// measured as in use.
     pub(crate) fn take<T>(self, bytes: usize, allocate: impl FnOnce() -> T) -> Option<T> {
         let _taking = TAKING.lock();
         (bytes <= self.free_bytes()).then(allocate)

@@ -57,7 +57,8 @@ impl Connector {
         let mut guard = self.slot.lock().await;
         guard.take_if(|slot| slot.host != host || slot.port != port);
 
-        // A setup may have ended while nobody was waiting. Its error is old, and says nothing about the peer now.
+        // A setup may have ended while nobody was waiting. Its error is old, and says nothing about the peer
+        // now.
         if let Some(Slot { stage: Stage::Opening(setup), .. }) = &*guard
             && setup.is_finished()
         {

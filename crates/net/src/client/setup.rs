@@ -1,7 +1,7 @@
 //! Sets up an outgoing connection: DNS, TCP, TLS, SASL and ApiVersions.
 //!
-//! Each step has the whole setup timeout. So a silent peer is given up as soon as that has passed, while a distant one
-//! may take as many round trips as its security needs.
+//! Each step has the whole setup timeout. So a silent peer is given up as soon as that has passed, while a
+//! distant one may take as many round trips as its security needs.
 
 use std::io;
 use std::net::SocketAddr;
@@ -40,8 +40,8 @@ impl Connection {
         Self::open_any(host, port, addresses, limits).await
     }
 
-    /// An address may accept a connection without serving it, as a hung process or a proxy without a backend does.
-    /// The name's other addresses are tried then.
+    /// An address may accept a connection without serving it, as a hung process or a proxy without a backend
+    /// does. The name's other addresses are tried then.
     async fn open_any(
         host: &str,
         port: u16,

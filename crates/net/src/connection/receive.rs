@@ -1,7 +1,8 @@
 //! Reads from the socket into a buffer that grows as far as the memory allows.
 //!
-//! A large request first needs its turn in the [budget](crate::budget), and then enough free memory in the process. If that
-//! does not become free, the batches of a Produce request that do not fit are discarded, and the broker responds with errors for them.
+//! A large request first needs its turn in the [budget](crate::budget), and then enough free memory in the
+//! process. If that does not become free, the batches of a Produce request that do not fit are discarded, and
+//! the broker responds with errors for them.
 
 use std::io;
 use std::pin::Pin;
@@ -62,7 +63,8 @@ impl<S: Service> Connection<S> {
         } else if self.read.memory() < OWN_BYTES {
             self.read.grow(OWN_BYTES)?;
         } else if self.read.is_discarding() {
-            // The frame's size still includes batches that will be discarded, so the buffer grows in small steps.
+            // The frame's size still includes batches that will be discarded, so the buffer grows in small
+            // steps.
             let new_size = self.read.memory() + BUFFER_BYTES;
             let memory = self.bounds.limits.memory;
             match memory.is_large(new_size) {
@@ -88,7 +90,8 @@ impl<S: Service> Connection<S> {
         Ok(true)
     }
 
-    /// Grows the buffer if the rest of the frame fits in the process's memory. The periodic check retries a wait.
+    /// Grows the buffer if the rest of the frame fits in the process's memory. The periodic check retries a
+    /// wait.
     #[cold]
     fn grow_large(&mut self, frame: usize) -> io::Result<bool> {
         let memory = self.bounds.limits.memory;

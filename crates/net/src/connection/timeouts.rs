@@ -65,8 +65,8 @@ impl Timeouts {
         self.limit / 30
     }
 
-    /// Returns how long a large request waits for free memory in the process. The allocator returns freed memory in that time,
-    /// and the client is still waiting for the response.
+    /// Returns how long a large request waits for free memory in the process. The allocator returns freed
+    /// memory in that time, and the client is still waiting for the response.
     pub(super) fn memory_wait(&self) -> Duration {
         self.limit / 3
     }
@@ -142,7 +142,8 @@ fn keep_to_schedule(
 mod tests {
     use super::*;
 
-    /// After how many milliseconds a connection ends whose peer sends so many bytes in each of them. `None`: not in two minutes.
+    /// After how many milliseconds a connection ends whose peer sends so many bytes in each of them. `None`:
+    /// not in two minutes.
     fn end_ms(missing: Missing, bytes: usize, held: impl Fn(u64) -> Option<Held>) -> Option<u64> {
         let (start, mut timeouts) = (Instant::now(), Timeouts::new(Duration::from_secs(30)));
         (0..120_000).find(|ms| {

@@ -1,9 +1,11 @@
 //! Makes room for a new connection when the process is short of file descriptors or memory.
 //!
-//! Nobody has configured these limits, so idle clients must not use them up and keep out replicas or tools. The connection
-//! that has been idle longest is closed instead. Clients expect that from `connections.max.idle.ms`, and reconnect.
+//! Nobody has configured these limits, so idle clients must not use them up and keep out replicas or tools.
+//! The connection that has been idle longest is closed instead. Clients expect that from
+//! `connections.max.idle.ms`, and reconnect.
 //!
-//! Invariant: a connection with an unanswered request is not idle, so a waiting fetch or JoinGroup is never closed.
+//! Invariant: a connection with an unanswered request is not idle, so a waiting fetch or JoinGroup is never
+//! closed.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -52,7 +54,8 @@ impl Shortage {
 }
 
 impl Activity {
-    /// A connection counts as idle until its first request, so that one which never authenticates can be replaced too.
+    /// A connection counts as idle until its first request, so that one which never authenticates can be
+    /// replaced too.
     pub(super) fn new(now_ms: u64) -> Self {
         Self { last_active_ms: now_ms.into(), is_idle: true.into() }
     }
@@ -89,7 +92,8 @@ impl State {
 }
 
 impl ConnectionQuotas {
-    /// Closes the longest idle connection among those that share what is short. Returns false if none is idle.
+    /// Closes the longest idle connection among those that share what is short. Returns false if none is
+    /// idle.
     pub(super) fn close_longest_idle(self: &Arc<Self>, shortage: Shortage) -> bool {
         let mut sharing = vec![self.clone()];
         if shortage == Shortage::SharedFiles {

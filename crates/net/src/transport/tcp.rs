@@ -1,7 +1,7 @@
 //! Opens TCP connections. Nodes, tools, the registry and the client library all connect through this module.
 //!
-//! A host that is off does not refuse a connection, so the attempts for the addresses of a name overlap, and the
-//! first that succeeds wins (RFC 8305). The caller sets the timeout.
+//! A host that is off does not refuse a connection, so the attempts for the addresses of a name overlap, and
+//! the first that succeeds wins (RFC 8305). The caller sets the timeout.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,8 +17,8 @@ use crate::dns::resolve;
 
 /// How long an attempt is pending before the next address is tried as well.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
-/// How long all addresses are silent before the name is resolved and tried again. The host may have returned under
-/// a new address, and the kernel retransmits a lost SYN with growing pauses.
+/// How long all addresses are silent before the name is resolved and tried again. The host may have returned
+/// under a new address, and the kernel retransmits a lost SYN with growing pauses.
 const NEXT_LOOKUP_DELAY: Duration = Duration::from_secs(2);
 
 /// Connects to any address of a host.

@@ -135,7 +135,8 @@ impl Mover<'_> {
             }
         }
 
-        // A copy that is already in sync grows with every write, but that brings its move no nearer to the end.
+        // A copy that is already in sync grows with every write, but that brings its move no nearer to the
+        // end.
         let present = self.describe(running.iter()).await?;
         sizes.retain(|(name, id), _| present.get(name).is_some_and(|partition| !partition.isr.contains(id)));
         self.watchdog.observe(sizes, now);
@@ -197,7 +198,8 @@ impl Mover<'_> {
         Ok(batch)
     }
 
-    /// A broker that does not have the replica yet responds with an error, but remembers the directory (KIP-113).
+    /// A broker that does not have the replica yet responds with an error, but remembers the directory
+    /// (KIP-113).
     async fn choose_dirs(&self, step: &Move) -> Result<()> {
         const REMEMBERED: [ErrorCode; 3] = [
             ErrorCode::REPLICA_NOT_AVAILABLE,
@@ -267,7 +269,8 @@ fn sizes(measured: &Measured) -> ReplicaSizes {
 
 /// The moves whose copies do not fit after the earlier ones.
 ///
-/// The plan has already allowed for disks that may be shared. A move is stopped only by what its own directory reports.
+/// The plan has already allowed for disks that may be shared. A move is stopped only by what its own
+/// directory reports.
 fn shortages<'a>(
     moves: impl Iterator<Item = &'a Move>,
     measured: &Measured,

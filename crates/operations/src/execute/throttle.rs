@@ -1,7 +1,8 @@
 //! Sets and removes replication throttles.
 //!
 //! Invariant: a rate that the operator has set for a broker is never changed. To tell the two apart after an
-//! interruption, each of our rates is set and removed together with a marker: the same name, prefixed with [`TEMPORARY`].
+//! interruption, each of our rates is set and removed together with a marker: the same name, prefixed with
+//! [`TEMPORARY`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,7 +100,8 @@ pub(super) async fn check_permission(admin: &Admin, moves: &[Move]) -> std::resu
     }
 }
 
-/// Removes our rates, and the lists of individual replicas of the goal's topics. No reassignment may be running.
+/// Removes our rates, and the lists of individual replicas of the goal's topics. No reassignment may be
+/// running.
 pub(super) async fn clear(admin: &Admin, snapshot: &Snapshot, goal: &Goal) -> Result<()> {
     // A run also throttles the reassignments of other topics that it waits for.
     let has_throttled = snapshot.brokers.values().any(Broker::has_temporary_throttle);

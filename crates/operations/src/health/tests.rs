@@ -1,4 +1,5 @@
-//! The rules of the health check. `tests/tests/cluster/health.rs` checks the verdicts on stopping a node, by stopping it.
+//! The rules of the health check. `tests/tests/cluster/health.rs` checks the verdicts on stopping a node, by
+//! stopping it.
 
 use client::Reassignment;
 

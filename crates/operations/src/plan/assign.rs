@@ -5,14 +5,16 @@
 //!          rack rule              a new replica costs 1               fair share       fair share
 //! ```
 //!
-//! The fractional shares form a valid flow, so there is always a whole-numbered one within the rounded shares.
+//! The fractional shares form a valid flow, so there is always a whole-numbered one within the rounded
+//! shares.
 
 use std::collections::BTreeMap;
 
 use super::flow::{Network, Node};
 use super::shares::{self, RackShare, rounded};
 
-/// Even leaders cannot always be reached by reordering. The totals matter most, then each topic, then few changes.
+/// Even leaders cannot always be reached by reordering. The totals matter most, then each topic, then few
+/// changes.
 const UNEVEN_TOPIC_PENALTY: i32 = 1 << 8;
 const UNEVEN_TOTAL_PENALTY: i32 = 1 << 16;
 
@@ -41,7 +43,8 @@ fn add_to_total(network: &mut Network, tally: &Tally, total: &mut Tally) {
     total.share += tally.share;
 }
 
-/// Moves the replicas onto the brokers of `racks`. If there is a choice, earlier partitions move, to earlier brokers.
+/// Moves the replicas onto the brokers of `racks`. If there is a choice, earlier partitions move, to earlier
+/// brokers.
 pub(super) fn spread_replicas(racks: &[Vec<i32>], topics: &mut [Vec<Placement>]) -> Option<()> {
     let brokers = racks.concat();
     let sizes: Vec<usize> = racks.iter().map(Vec::len).collect();
@@ -94,7 +97,8 @@ fn replaced(old: &[i32], chosen: &[i32]) -> Vec<i32> {
     replicas
 }
 
-/// Reorders the replicas, which are all on `brokers`, so that each is the preferred leader of as many partitions.
+/// Reorders the replicas, which are all on `brokers`, so that each is the preferred leader of as many
+/// partitions.
 pub(super) fn spread_leaders(brokers: &[i32], topics: &mut [Vec<Placement>]) -> Option<()> {
     let positions: BTreeMap<i32, usize> = brokers.iter().copied().zip(0..).collect();
     let mut network = Network::default();

@@ -1,8 +1,8 @@
 //! Repairs a flow through a network at the lowest cost, with the primal-dual method for minimum-cost flows.
 //!
-//! Each edge starts with its present flow, forced into its allowed range. That leaves some nodes with a surplus and
-//! others with a deficit, which are settled along the cheapest paths. The time grows with the number of distinct path
-//! costs, so costs should have only a few values.
+//! Each edge starts with its present flow, forced into its allowed range. That leaves some nodes with a
+//! surplus and others with a deficit, which are settled along the cheapest paths. The time grows with the
+//! number of distinct path costs, so costs should have only a few values.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};

@@ -1,4 +1,5 @@
-//! Defines an even cluster: every broker has its fair share of each topic, and of all replicas, rounded up or down.
+//! Defines an even cluster: every broker has its fair share of each topic, and of all replicas, rounded up or
+//! down.
 //!
 //! The shares do not depend on the present assignment, so a second plan has the same goal as the first.
 

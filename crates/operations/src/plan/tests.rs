@@ -22,7 +22,8 @@ fn draining(ids: &[i32]) -> Goal {
     Goal { drained: ids.iter().copied().collect(), ..Goal::default() }
 }
 
-/// A cluster with random racks and replicas, and a goal that may drain broker 1 or change the replication factor.
+/// A cluster with random racks and replicas, and a goal that may drain broker 1 or change the replication
+/// factor.
 fn clusters(brokers: usize, topics: usize, partitions: usize) -> impl Strategy<Value = (Snapshot, Goal)> {
     (4..=brokers).prop_flat_map(move |brokers| {
         let racks =
@@ -59,7 +60,8 @@ fn is_spread(snapshot: &Snapshot, replicas: &[i32]) -> bool {
     others.all(|other| replicas.iter().all(|id| in_rack(id) <= in_rack(other) + 1))
 }
 
-/// The fewest copies for any assignment that is as even as possible, by an exhaustive search that knows nothing of shares.
+/// The fewest copies for any assignment that is as even as possible, by an exhaustive search that knows
+/// nothing of shares.
 fn fewest_copies(snapshot: &Snapshot, goal: &Goal) -> usize {
     type Options = BTreeMap<Vec<usize>, usize>;
     fn combined(first: Options, second: Options) -> Options {

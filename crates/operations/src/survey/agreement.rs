@@ -65,7 +65,8 @@ impl View {
     }
 }
 
-/// The broker to compare the others with: a `trusted` one if there is any, and preferably one that most agree with.
+/// The broker to compare the others with: a `trusted` one if there is any, and preferably one that most agree
+/// with.
 pub(super) fn choose_reference(views: &BTreeMap<i32, View>, trusted: &BTreeSet<i32>) -> Option<i32> {
     let has_trusted = views.keys().any(|id| trusted.contains(id));
     let mut candidates = views.keys().copied().filter(|id| !has_trusted || trusted.contains(id));

@@ -134,7 +134,8 @@ async fn open(admin: &Admin, node: &Node, listed: &BTreeMap<i32, Node>) -> Resul
 impl Contacts {
     /// Checks that the brokers can reach the controller, and if `tries_peers`, also each other and ZooKeeper.
     async fn check_connections(&mut self, tries_peers: bool) {
-        // In KRaft mode every broker forwards to the controller. In ZooKeeper mode the controller is one of the brokers.
+        // In KRaft mode every broker forwards to the controller. In ZooKeeper mode the controller is one of
+        // the brokers.
         let named: BTreeSet<i32> =
             self.responding.values().filter_map(|contact| contact.cluster.controller).collect();
         let checks = self.responding.iter_mut().map(|(id, contact)| async {

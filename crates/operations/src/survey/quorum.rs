@@ -11,8 +11,8 @@ use crate::snapshot::Quorum;
 pub(crate) const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Watches the quorum until every voter has caught up twice more. A voter that has only just stopped looks healthy, and
-/// its last fetch may still be waiting in the leader.
+/// Watches the quorum until every voter has caught up twice more. A voter that has only just stopped looks
+/// healthy, and its last fetch may still be waiting in the leader.
 pub(super) async fn read_quorum(admin: &Admin, watches: bool) -> Result<Quorum> {
     let mut latest = admin.describe_quorum().await?;
     let (start, deadline) = (leader_time(&latest), Instant::now() + 2 * FETCH_TIMEOUT);

@@ -10,7 +10,8 @@ use crate::remote::Remote;
 use crate::source::{GroupState, Source};
 use crate::timeline::Event;
 
-/// Records are only counted in this many offsets. They must be read for that, since markers and gaps take offsets too.
+/// Records are only counted in this many offsets. They must be read for that, since markers and gaps take
+/// offsets too.
 const MAX_COUNTED_OFFSETS: i64 = 10_000;
 
 #[derive(Serialize)]

@@ -27,7 +27,8 @@ impl Reader {
         Ok(Self { consumer, ranges })
     }
 
-    /// Hands over records until all ranges are read, or the time is up. Some may have come after the end of their range.
+    /// Hands over records until all ranges are read, or the time is up. Some may have come after the end of
+    /// their range.
     pub(crate) async fn read(&mut self, mut take: impl FnMut(Vec<Received>)) -> client::Result<()> {
         let began = Instant::now();
         while began.elapsed() < READ_TIMEOUT && !self.ranges.keys().all(|partition| self.has_read(partition))

@@ -13,13 +13,15 @@ use super::reader::Reader;
 
 /// The number of records that a first look shows.
 const INITIAL_RECORDS: usize = 25;
-/// The offsets that it reads of each partition. All of the newest records may lie in one, each followed by a marker.
+/// The offsets that it reads of each partition. All of the newest records may lie in one, each followed by a
+/// marker.
 const INITIAL_OFFSETS: i64 = 2 * INITIAL_RECORDS as i64;
 /// An answer is full with this many records. A visitor who is further behind goes on with the newest ones.
 const MAX_RECORDS: usize = 500;
 /// How long a browser waits for new records at most.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(20);
-/// How often it checks meanwhile. A waiting request keeps no consumer, which would hold connections and buffers.
+/// How often it checks meanwhile. A waiting request keeps no consumer, which would hold connections and
+/// buffers.
 const LONG_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Longer texts are cut off. The headers of a record share this limit.
 const TEXT_BYTES: usize = 4096;
@@ -43,8 +45,8 @@ struct RecordView {
     headers: Vec<(String, Option<String>)>,
 }
 
-/// Reads a topic. Without `from`, returns its newest records at once. With the offsets of an earlier answer, waits for new
-/// records for a while.
+/// Reads a topic. Without `from`, returns its newest records at once. With the offsets of an earlier answer,
+/// waits for new records for a while.
 pub(crate) async fn look(
     client: &Client,
     permits: &Semaphore,
@@ -116,7 +118,8 @@ async fn ranges(client: &Client, topic: &str) -> client::Result<Ranges> {
     Ok(ranges.collect())
 }
 
-/// Where a look begins in each partition: where the visitor is, or at the newest records if that is far behind or nowhere.
+/// Where a look begins in each partition: where the visitor is, or at the newest records if that is far
+/// behind or nowhere.
 fn beginnings(ranges: &Ranges, from: &BTreeMap<i32, i64>) -> BTreeMap<i32, i64> {
     let known = |partition: &i32, range: &Range<i64>| {
         from.get(partition).copied().filter(|at| (range.start..=range.end).contains(at))

@@ -93,7 +93,8 @@ impl RemoteLog {
 
 impl ReadLog for RemoteLog {
     fn read(&self, offset: i64, max_bytes: usize) -> Option<Piece> {
-        // Only a fetch with read_committed lists the aborted transactions, but it ends at the last stable offset.
+        // Only a fetch with read_committed lists the aborted transactions, but it ends at the last stable
+        // offset.
         let fetched =
             self.fetch(offset, max_bytes, true).and_then(|decided| match decided.records.as_deref() {
                 None | Some([]) => Ok(piece(self.fetch(offset, max_bytes, false)?, RecordFate::Open)),

@@ -1,4 +1,5 @@
-//! Counts the records of all topics. Offsets are no count: transaction markers take some, and compaction leaves gaps.
+//! Counts the records of all topics. Offsets are no count: transaction markers take some, and compaction
+//! leaves gaps.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

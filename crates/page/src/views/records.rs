@@ -1,10 +1,11 @@
 //! Finds a page of records in all partitions of a topic.
 //!
-//! A cursor has one offset for each partition, so a walk by cursors shows each record once. First the partitions are merged
-//! by the timestamps of their records. Only the records of the page are then read for their content.
+//! A cursor has one offset for each partition, so a walk by cursors shows each record once. First the
+//! partitions are merged by the timestamps of their records. Only the records of the page are then read for
+//! their content.
 //!
-//! Each partition first reads ahead only its share of the page, and more as its records are chosen. So the cost of a page
-//! grows with the sum of its records and the partitions, not with their product.
+//! Each partition first reads ahead only its share of the page, and more as its records are chosen. So the
+//! cost of a page grows with the sum of its records and the partitions, not with their product.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -170,7 +171,8 @@ impl Search {
     /// Chooses the records of the page. Returns them in the order of the page, and whether a limit has ended it early.
     fn merge(&self, readers: &mut [Reader]) -> (Vec<(i32, i64)>, bool) {
         let (mut order, mut shown, mut work, mut has_moved) = (Vec::new(), 0, 0, false);
-        // The next record of each reader in page order, and the readers whose next record is not yet among them.
+        // The next record of each reader in page order, and the readers whose next record is not yet among
+        // them.
         let (mut heads, mut pending) = (BTreeSet::new(), VecDeque::from_iter(0..readers.len()));
         while order.len() < self.limit && shown < PAGE_BYTES {
             // Partitions take turns, so that a search goes equally far in all.

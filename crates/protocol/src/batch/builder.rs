@@ -238,7 +238,8 @@ impl BatchBuilder {
     }
 }
 
-/// Whether readers would reject a batch for its compression ratio. Such a batch gets LZ4 instead, which never reaches that ratio.
+/// Whether readers would reject a batch for its compression ratio. Such a batch gets LZ4 instead, which never
+/// reaches that ratio.
 fn looks_like_a_bomb(uncompressed_bytes: usize, batch: &[u8]) -> bool {
     uncompressed_bytes > max_decompressed(batch.len() - HEADER_SIZE, LOG_RATIO)
 }

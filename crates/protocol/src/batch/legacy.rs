@@ -171,8 +171,8 @@ mod tests {
     use super::super::{RawBatch, verify_crc};
     use super::*;
 
-    /// Written by Apache Kafka 3.9.2: five records each in format 0 and 1, plain and with gzip, snappy and lz4. Then
-    /// a wrapper with the time of its append, gaps and a tombstone, and one more plain message.
+    /// Written by Apache Kafka 3.9.2: five records each in format 0 and 1, plain and with gzip, snappy and
+    /// lz4. Then a wrapper with the time of its append, gaps and a tombstone, and one more plain message.
     const LOG: &[u8] = include_bytes!("../../testdata/old-formats.log");
     const START: i64 = 1_500_000_000_000;
 

@@ -1,4 +1,5 @@
-//! Reads the records of a compressed batch while decompressing it. Their contents are skipped, or passed on in parts.
+//! Reads the records of a compressed batch while decompressing it. Their contents are skipped, or passed on
+//! in parts.
 //!
 //! Only one chunk (a *piece*) of decompressed bytes is in memory at a time, however large the records are.
 //! The checks are the same as in [`super::Records`].
@@ -23,10 +24,12 @@ pub trait RecordSink {
     /// Receives a record that lies within one piece.
     fn whole(&mut self, record: &RecordRef<'_>);
 
-    /// Begins any other record. `rest_bytes` is the size that it claims for everything after its offset delta.
+    /// Begins any other record. `rest_bytes` is the size that it claims for everything after its offset
+    /// delta.
     fn begin(&mut self, timestamp_delta: i64, offset_delta: i32, rest_bytes: usize);
 
-    /// Receives the next of those bytes. `is_key` says whether they belong to the key, not counting its length.
+    /// Receives the next of those bytes. `is_key` says whether they belong to the key, not counting its
+    /// length.
     fn part(&mut self, bytes: &[u8], is_key: bool);
 }
 

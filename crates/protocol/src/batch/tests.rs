@@ -1,4 +1,5 @@
-//! Tests of batches: reading, changing and building them, with bytes from Apache Kafka and with damaged bytes.
+//! Tests of batches: reading, changing and building them, with bytes from Apache Kafka and with damaged
+//! bytes.
 
 use bytes::BytesMut;
 use proptest::collection::vec;

@@ -80,7 +80,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Checks the trailer of a member. Continues if another member follows, and ignores all other bytes after it.
+    /// Checks the trailer of a member. Continues if another member follows, and ignores all other bytes after
+    /// it.
     fn end(&mut self, input: &mut &[u8], tools: &mut Decompressor) -> Result<(), DecompressError> {
         let (trailer, rest) = input.split_first_chunk::<8>().ok_or(TRUNCATED)?;
         let [a, b, c, d, e, f, g, h] = *trailer;

@@ -1,6 +1,7 @@
 //! LZ4 frames, in the form that Kafka's `Lz4BlockInputStream` and `Lz4BlockOutputStream` use (KIP-57).
 //!
-//! Blocks are decoded by liblz4, as in the Java client and librdkafka. Other decoders accept blocks that those consumers reject.
+//! Blocks are decoded by liblz4, as in the Java client and librdkafka. Other decoders accept blocks that
+//! those consumers reject.
 
 use bytes::{BufMut, BytesMut};
 use lz4::block::{self, CompressionMode};
@@ -57,7 +58,8 @@ impl Reader {
             };
             let word = take_u32(input)?;
             if word & !STORED == 0 {
-                // As in Kafka, the content checksum must be there but is not verified. The CRC of the batch covers the bytes.
+                // As in Kafka, the content checksum must be there but is not verified. The CRC of the batch
+                // covers the bytes.
                 if frame.content_checksum {
                     take_u32(input)?;
                 }
@@ -138,7 +140,8 @@ fn descriptor_size(flags: u8) -> usize {
     if flags & CONTENT_SIZE == 0 { 2 } else { 10 }
 }
 
-/// A copy of a frame whose descriptor has the right checksum. In message format 0, Kafka wrote a wrong one, and reads any.
+/// A copy of a frame whose descriptor has the right checksum. In message format 0, Kafka wrote a wrong one,
+/// and reads any.
 pub(crate) fn with_right_lz4_checksum(frame: &[u8]) -> Vec<u8> {
     let mut frame = frame.to_vec();
     if let Some(rest) = frame.get_mut(size_of_val(&MAGIC)..)
@@ -150,7 +153,8 @@ pub(crate) fn with_right_lz4_checksum(frame: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// Gives a frame of [`compress`] the checksum that readers of message format 0 expect. It covers the magic too.
+/// Gives a frame of [`compress`] the checksum that readers of message format 0 expect. It covers the magic
+/// too.
 pub(crate) fn set_old_lz4_checksum(frame: &mut [u8]) {
     if let Some((covered, [checksum, ..])) = frame.split_at_mut_checked(size_of_val(&MAGIC) + WRITTEN.len()) {
         *checksum = descriptor_checksum(covered);

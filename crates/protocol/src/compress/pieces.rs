@@ -46,7 +46,8 @@ enum Format {
 }
 
 impl Pieces<'_> {
-    /// Limits the decompressed bytes that are in memory at once. Only a snappy block and a zstd window can be large.
+    /// Limits the decompressed bytes that are in memory at once. Only a snappy block and a zstd window can be
+    /// large.
     #[must_use]
     pub fn within_memory(mut self, bytes: usize) -> Self {
         self.memory_bytes = bytes;

@@ -1,7 +1,7 @@
 //! Snappy: xerial framing (`SnappyOutputStream` of snappy-java), or one raw block.
 //!
-//! A xerial frame has a magic, a version and the oldest compatible version (both a big-endian 1), then blocks with
-//! their lengths. If the length of a block is the start of the magic, another frame begins there.
+//! A xerial frame has a magic, a version and the oldest compatible version (both a big-endian 1), then blocks
+//! with their lengths. If the length of a block is the start of the magic, another frame begins there.
 
 use bytes::{BufMut, BytesMut};
 

@@ -1,6 +1,7 @@
 //! Keeps contexts and buffers for reuse.
 //!
-//! They are not thread-local, because blocking work passes through hundreds of threads, and each would keep megabytes.
+//! They are not thread-local, because blocking work passes through hundreds of threads, and each would keep
+//! megabytes.
 
 use std::sync::{Mutex, PoisonError};
 

@@ -92,7 +92,8 @@ fn lz4_frames_and_raw_snappy_from_other_encoders_are_decoded() {
     assert_eq!(decompress(Codec::Snappy, &raw, LIMIT).unwrap(), input);
 }
 
-/// A frame with one block: the literal `a`, matches of these lengths that repeat it, and then `literals` more.
+/// A frame with one block: the literal `a`, matches of these lengths that repeat it, and then `literals`
+/// more.
 fn lz4_ending_with(matches: &[usize], literals: usize) -> Vec<u8> {
     let mut block = Vec::new();
     for (index, length) in matches.iter().map(|length| length - 4).enumerate() {

@@ -18,7 +18,8 @@ const HIGHEST_FRUGAL_LEVEL: i32 = 10;
 /// For those levels, the window and each table are limited to 2^22 entries, which take 36 MiB together.
 const TABLE_LOG: u32 = 22;
 
-/// A frame without a content size begins with its magic number, its descriptor and its window size (RFC 8878).
+/// A frame without a content size begins with its magic number, its descriptor and its window size (RFC
+/// 8878).
 const SHORT_HEADER_BYTES: usize = 6;
 const DESCRIPTOR_AT: usize = 4;
 /// The descriptor's bits for a content size of [`CONTENT_SIZE_BYTES`].

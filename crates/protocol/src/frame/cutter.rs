@@ -1,7 +1,7 @@
 //! Cuts the records out of a Produce request that does not fit in memory, while it arrives.
 //!
-//! What remains is a valid request for the same partitions, so the broker can respond with an error that the producer
-//! understands. A closed connection would only make the producer send the request again.
+//! What remains is a valid request for the same partitions, so the broker can respond with an error that the
+//! producer understands. A closed connection would only make the producer send the request again.
 
 use bytes::BytesMut;
 
@@ -16,7 +16,8 @@ pub const POSTPONED_RECORDS: &[u8; 9] = b"postponed";
 
 /// However little memory is free, batches stay in the request until they add up to this size.
 const MIN_RETAINED_BYTES: usize = 2 * 1024 * 1024;
-/// The most bytes that a step examines. Each call repeats an incomplete step, so this bounds the work for a malformed request.
+/// The most bytes that a step examines. Each call repeats an incomplete step, so this bounds the work for a
+/// malformed request.
 const STEP_BYTES: usize = 128 * 1024;
 const SIZE_FIELD: usize = 4;
 
@@ -56,8 +57,8 @@ enum Part {
 }
 
 impl RecordCutter {
-    /// A cutter for the frame that begins with these bytes, including its size field. `None` unless it is a Produce request.
-    /// It keeps batches while they add up to at most `max_record_bytes`.
+    /// A cutter for the frame that begins with these bytes, including its size field. `None` unless it is a
+    /// Produce request. It keeps batches while they add up to at most `max_record_bytes`.
     pub fn of(frame: &[u8], max_record_bytes: usize) -> Option<Self> {
         let mut fields = Reader::new(frame);
         let left = usize::try_from(fields.i32().ok()?).ok()?;
@@ -81,10 +82,11 @@ impl RecordCutter {
         self.left == 0
     }
 
-    /// Cuts the records out of `bytes` in place, lowers the size field to match, and returns how many bytes remain.
+    /// Cuts the records out of `bytes` in place, lowers the size field to match, and returns how many bytes
+    /// remain.
     ///
-    /// `bytes` is what remained after the last call, followed by what has arrived since. That may include later requests.
-    /// A malformed request is left as it is from the malformed part on.
+    /// `bytes` is what remained after the last call, followed by what has arrived since. That may include
+    /// later requests. A malformed request is left as it is from the malformed part on.
     pub fn cut(&mut self, bytes: &mut [u8]) -> usize {
         let mut from = self.done;
         while self.left > 0 {
@@ -121,8 +123,8 @@ impl RecordCutter {
         self.done + bytes.len() - from
     }
 
-    /// Reads the next part, and decides about its bytes. If they are replaced, returns their number and the replacement.
-    /// Changes nothing if the part is incomplete.
+    /// Reads the next part, and decides about its bytes. If they are replaced, returns their number and the
+    /// replacement. Changes nothing if the part is incomplete.
     fn read_part(&mut self, bytes: &[u8]) -> Result<Option<(usize, BytesMut)>, DecodeError> {
         let (mut fields, form) = (Reader::new(bytes), self.form);
         let count =
@@ -166,7 +168,8 @@ impl RecordCutter {
         Ok(None)
     }
 
-    /// Decides about the `size` bytes of records for a partition. `read` is the size of the fields before them.
+    /// Decides about the `size` bytes of records for a partition. `read` is the size of the fields before
+    /// them.
     fn read_records(
         &mut self,
         index: i32,

@@ -20,7 +20,8 @@ thread_local! {
     static ALLOCATED: Cell<usize> = const { Cell::new(0) };
 }
 
-// SAFETY: every call goes unchanged to the system's allocator. The counting only touches an integer of the thread.
+// SAFETY: every call goes unchanged to the system's allocator. The counting only touches an integer of the
+// thread.
 #[allow(unsafe_code)]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: alloc::Layout) -> *mut u8 {
@@ -37,7 +38,8 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static COUNTING: Counting = Counting;
 
-/// The result of decoding: the number of remaining bytes and the request encoded again, and the allocated bytes.
+/// The result of decoding: the number of remaining bytes and the request encoded again, and the allocated
+/// bytes.
 struct Decoded {
     result: Option<(usize, BytesMut)>,
     allocated: usize,

@@ -1,9 +1,9 @@
-//! The records of `__consumer_offsets`: committed offsets, classic groups, and the groups of KIP-848 (consumer),
-//! KIP-932 (share) and KIP-1071 (streams).
+//! The records of `__consumer_offsets`: committed offsets, classic groups, and the groups of KIP-848
+//! (consumer), KIP-932 (share) and KIP-1071 (streams).
 //!
-//! A key has its type (an i16) and its fields, never in the flexible encoding. A value has its version and its
-//! fields. A record without a value deletes the entry of its key. Readers skip unknown types, as Apache Kafka does,
-//! so that the records of a newer broker do no harm.
+//! A key has its type (an i16) and its fields, never in the flexible encoding. A value has its version and
+//! its fields. A record without a value deletes the entry of its key. Readers skip unknown types, as Apache
+//! Kafka does, so that the records of a newer broker do no harm.
 
 use bytes::{BufMut, BytesMut};
 
@@ -15,7 +15,8 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 macro_rules! offsets_records {
     ($($kind:literal $(| $old:literal)? => $name:ident($key:ident, $value:ident),)+) => {
-        /// A record of `__consumer_offsets`: a key and its value. The value `None` deletes the entry of the key.
+        /// A record of `__consumer_offsets`: a key and its value. The value `None` deletes the entry of the
+        /// key.
         #[derive(Debug, Clone, PartialEq)]
         pub enum OffsetsRecord {
             $(
@@ -86,7 +87,8 @@ macro_rules! offsets_records {
                 }
             }
 
-            /// The fields of the value as JSON, in the version in which it was written. `None`: there is no value.
+            /// The fields of the value as JSON, in the version in which it was written. `None`: there is no
+            /// value.
             pub fn value_to_json(&self, version: i16) -> Option<String> {
                 match self {
                     $(Self::$name(_, value) => value.as_ref().map(|value| value.to_json(version)),)+
@@ -130,8 +132,8 @@ offsets_records! {
 }
 
 impl OffsetsRecord {
-    /// The version in which Apache Kafka 4.1 writes the value: 1 for an offset with its own retention time, 4 for
-    /// other offsets, 3 for classic groups, 0 for the rest.
+    /// The version in which Apache Kafka 4.1 writes the value: 1 for an offset with its own retention time, 4
+    /// for other offsets, 3 for classic groups, 0 for the rest.
     pub fn value_version(&self) -> i16 {
         match self {
             Self::OffsetCommit(_, Some(value)) if value.expire_timestamp != -1 => 1,

@@ -1,7 +1,7 @@
 //! The records of `__share_group_state`: how far each share group is in each partition (KIP-932).
 //!
-//! A snapshot has the whole state of a partition. Updates have what has changed since the last snapshot. A key has its
-//! type, the group and the partition. A snapshot without a value deletes the state.
+//! A snapshot has the whole state of a partition. Updates have what has changed since the last snapshot. A
+//! key has its type, the group and the partition. A snapshot without a value deletes the state.
 
 use bytes::{BufMut, BytesMut};
 

@@ -1,7 +1,8 @@
 //! The records of `__transaction_state`: the state of each transactional id.
 //!
-//! A key has its type (an i16, always 0) and the transactional id. A value has its version and its fields: version 0,
-//! or the flexible version 1 from `transaction.version` 1 on. A record without a value deletes the id.
+//! A key has its type (an i16, always 0) and the transactional id. A value has its version and its fields:
+//! version 0, or the flexible version 1 from `transaction.version` 1 on. A record without a value deletes the
+//! id.
 
 use bytes::{BufMut, BytesMut};
 
@@ -11,7 +12,8 @@ use crate::wire::{DecodeError, EncodeError, Reader};
 /// The type of all keys.
 const KIND: i16 = 0;
 
-/// Reads the transactional id from the key of a record. `None` if the type is unknown. Readers skip such records.
+/// Reads the transactional id from the key of a record. `None` if the type is unknown. Readers skip such
+/// records.
 pub fn decode_key(key: &[u8]) -> Result<Option<String>, DecodeError> {
     let mut key = Reader::new(key);
     match key.i16()? {

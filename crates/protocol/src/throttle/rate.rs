@@ -1,6 +1,7 @@
 //! Measures a rate like Kafka's `Rate`. It decides the throttle times of all quotas for clients.
 //!
-//! The rate is an average over all samples but one. So a client that was idle may use the allowance of that time at once.
+//! The rate is an average over all samples but one. So a client that was idle may use the allowance of that
+//! time at once.
 
 /// The time that a rate is an average of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +65,8 @@ impl Rate {
         Self { window, samples: Vec::new(), current: 0 }
     }
 
-    /// Counts a value. Returns how long the client must wait, so that its rate comes down to `limit` for each second.
+    /// Counts a value. Returns how long the client must wait, so that its rate comes down to `limit` for each
+    /// second.
     pub fn record(&mut self, now_ms: u64, value: f64, limit: f64) -> u64 {
         let sample = self.sample(now_ms);
         sample.sum += value;

@@ -1,4 +1,5 @@
-//! Both sides of BeginQuorumEpoch and EndQuorumEpoch, with which a leader announces its election and its resignation.
+//! Both sides of BeginQuorumEpoch and EndQuorumEpoch, with which a leader announces its election and its
+//! resignation.
 
 use super::Node;
 use super::Role;
@@ -22,7 +23,8 @@ impl<L: Log> Node<L> {
             return self.epoch_response(listener, ErrorCode::NONE, error);
         }
 
-        // Accept the leader even if the request was addressed to another replica key, but report the mismatch.
+        // Accept the leader even if the request was addressed to another replica key, but report the
+        // mismatch.
         self.learn_leader(request.leader_epoch, Some(request.leader_id), request.leader_endpoints);
         let error = match request.voter {
             Some(voter) if !self.is_own_key(&voter) => ErrorCode::INVALID_VOTER_KEY,
@@ -80,8 +82,9 @@ impl<L: Log> Node<L> {
         QuorumEpochResponse { top_level_error, error, leader: self.current_leader(listener) }
     }
 
-    /// How long this node waits before it starts an election after the leader has resigned. The first preferred
-    /// candidate does not wait. For the others, the backoff grows exponentially with their rank, up to the maximum.
+    /// How long this node waits before it starts an election after the leader has resigned. The first
+    /// preferred candidate does not wait. For the others, the backoff grows exponentially with their rank, up
+    /// to the maximum.
     fn succession_backoff_ms(&self, preferred: &[ReplicaKey]) -> i64 {
         let max = self.config.election_backoff_max_ms;
         match preferred.iter().position(|key| self.is_own_key(key)) {

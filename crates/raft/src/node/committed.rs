@@ -1,14 +1,16 @@
 //! Verifies that the leader has the records that this node knows to be committed.
 //!
-//! Raft guarantees this within one quorum. However, new voters that form a majority by themselves start a second quorum
-//! with the same cluster id. Its epochs and offsets start from 0 again, so they cannot tell the two logs apart. Therefore:
+//! Raft guarantees this within one quorum. However, new voters that form a majority by themselves start a
+//! second quorum with the same cluster id. Its epochs and offsets start from 0 again, so they cannot tell the
+//! two logs apart. Therefore:
 //!
-//! - The node infers a committed offset from the log itself, which also works after a restart. A leader appends data only
-//!   after the first batch of its epoch is committed, and everything that a sole voter writes is committed.
+//! - The node infers a committed offset from the log itself, which also works after a restart. A leader
+//!   appends data only after the first batch of its epoch is committed, and everything that a sole voter
+//!   writes is committed.
 //! - No leader may truncate the log below that offset, or replace it with a snapshot that ends below it.
-//! - The first Fetch of each epoch requests a batch that this node already has, and the bytes must match. The request has
-//!   no replica id, so the leader does not count it as an acknowledgement. Its last fetched epoch is the leader's own, so
-//!   the leader returns whatever it has at that offset.
+//! - The first Fetch of each epoch requests a batch that this node already has, and the bytes must match. The
+//!   request has no replica id, so the leader does not count it as an acknowledgement. Its last fetched epoch
+//!   is the leader's own, so the leader returns whatever it has at that offset.
 //!
 //! If one of these checks fails, the node stops with a fault and leaves its log unchanged.
 
@@ -82,7 +84,8 @@ impl<L: Log> Node<L> {
             return None;
         }
 
-        // Use the last committed batch. A read error is ignored here, and surfaces where the records are needed.
+        // Use the last committed batch. A read error is ignored here, and surfaces where the records are
+        // needed.
         let last = self.log.read((end - 1).max(self.log.log_start_offset()), 1).ok()?;
         let last = first_batch(&last)?;
 
@@ -119,7 +122,8 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Fails if the node that served a Fetch claims to lead an epoch for which this node knows a different leader.
+    /// Fails if the node that served a Fetch claims to lead an epoch for which this node knows a different
+    /// leader.
     pub(super) fn check_one_leader(&self, response: &FetchResponse) -> Result<(), Fault> {
         let is_served = !response.error.is_error() && response.leader.epoch == self.epoch;
         match (self.leader_id(), response.leader.id) {
@@ -143,8 +147,9 @@ mod tests {
 
     use super::*;
 
-    /// Builds a log with one batch per word. The digit is the epoch, and the letter is the content. `L` starts an epoch
-    /// with three voters, `A` starts one with a sole voter, and `S` is followed by a snapshot.
+    /// Builds a log with one batch per word. The digit is the epoch, and the letter is the content. `L`
+    /// starts an epoch with three voters, `A` starts one with a sole voter, and `S` is followed by a
+    /// snapshot.
     fn log(description: &str) -> MemoryLog {
         let mut log = MemoryLog::default();
         for (offset, word) in (0..).zip(description.split(' ')) {
@@ -166,7 +171,8 @@ mod tests {
         log
     }
 
-    /// Starts a node with the log `own`, and lets it follow a leader. Returns the offset in its fault, if it fails.
+    /// Starts a node with the log `own`, and lets it follow a leader. Returns the offset in its fault, if it
+    /// fails.
     fn follow(own: &str, leaders: &str) -> Option<i64> {
         let state = QuorumState { leader_epoch: 8, ..QuorumState::default() };
         let (mut leader, _) = Node::start(sole_config(), log(leaders), Some(state), 0).unwrap();

@@ -1,4 +1,5 @@
-//! Tracks the requests in flight to other nodes. There is at most one per peer, with a timeout and a retry backoff.
+//! Tracks the requests in flight to other nodes. There is at most one per peer, with a timeout and a retry
+//! backoff.
 
 use std::collections::BTreeMap;
 
@@ -70,7 +71,8 @@ impl Connections {
         self.next_id
     }
 
-    /// Removes and returns the request that a response belongs to, or `None` if that request is not in flight.
+    /// Removes and returns the request that a response belongs to, or `None` if that request is not in
+    /// flight.
     pub(super) fn finish(&mut self, id: u64) -> Option<(Peer, Sent)> {
         self.peers.iter_mut().find_map(|(peer, connection)| {
             let request = connection.in_flight.take_if(|request| request.id == id)?;

@@ -64,16 +64,16 @@ impl<L: Log> Node<L> {
             let bytes = self.log.read(offset, READ_BYTES)?;
             let next = self.apply_batches(&bytes)?;
 
-            // A read that makes no progress before the log end means that the log is corrupt. Fail instead of looping
-            // forever.
+            // A read that makes no progress before the log end means that the log is corrupt. Fail instead of
+            // looping forever.
             let next = next.filter(|next| *next > offset);
             offset = next.ok_or(batch::BatchError::Gap { expected: offset, found: offset })?;
         }
         Ok(())
     }
 
-    /// Applies the control records in `bytes`. Returns the offset after the last batch, or `None` if there is no
-    /// complete batch.
+    /// Applies the control records in `bytes`. Returns the offset after the last batch, or `None` if there is
+    /// no complete batch.
     pub(super) fn apply_batches(&mut self, bytes: &[u8]) -> Result<Option<i64>, Fault> {
         let mut next = None;
         for batch in batch::batches(bytes) {

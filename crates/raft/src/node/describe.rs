@@ -34,8 +34,8 @@ pub struct ReplicaDescription {
 }
 
 impl<L: Log> Node<L> {
-    /// The high watermark that a replica reported in its last Fetch, or `i64::MAX` if its Fetch version lacks the
-    /// field. `None` if it has not fetched in this epoch, or if this node is not the leader.
+    /// The high watermark that a replica reported in its last Fetch, or `i64::MAX` if its Fetch version lacks
+    /// the field. `None` if it has not fetched in this epoch, or if this node is not the leader.
     pub fn high_watermark_known_to(&self, id: i32) -> Option<i64> {
         let Role::Leader(leader) = &self.role else { return None };
         let known = leader.replicas.iter().filter(|(key, _)| key.id == id);

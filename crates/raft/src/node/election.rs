@@ -34,8 +34,8 @@ impl<L: Log> Node<L> {
 
     /// Decides whether to grant a vote or pre-vote, and records a granted vote.
     fn decide_vote(&mut self, request: &VoteRequest) -> Result<bool, ErrorCode> {
-        // A candidate has incremented its epoch, so its last record must be from an earlier one. In a pre-vote, the
-        // epochs may be equal.
+        // A candidate has incremented its epoch, so its last record must be from an earlier one. In a
+        // pre-vote, the epochs may be equal.
         let impossible_epoch = if request.pre_vote {
             request.last_epoch > request.epoch
         } else {
@@ -166,8 +166,8 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
-    /// If a candidate cannot win, schedules the next attempt after a random backoff instead of waiting for the election
-    /// timeout. The backoff doubles with each consecutive loss.
+    /// If a candidate cannot win, schedules the next attempt after a random backoff instead of waiting for
+    /// the election timeout. The backoff doubles with each consecutive loss.
     fn back_off_if_lost(&mut self) {
         let Role::Candidate(election) = &mut self.role else { return };
         if !election.has_lost() {
@@ -180,7 +180,8 @@ impl<L: Log> Node<L> {
         self.lost_elections += 1;
     }
 
-    /// Voters older than Kafka 4.0 do not support pre-votes, so this skips the pre-vote and starts the election.
+    /// Voters older than Kafka 4.0 do not support pre-votes, so this skips the pre-vote and starts the
+    /// election.
     pub(super) fn vote_unsupported(&mut self, pre_vote: bool) -> Result<bool, Fault> {
         if pre_vote && matches!(self.role, Role::Prospective(_)) {
             self.become_candidate()?;

@@ -1,5 +1,5 @@
-//! The leader's side of Fetch. It validates the request and compares the logs, then responds with records, a diverging
-//! epoch or a snapshot id, or delays the response.
+//! The leader's side of Fetch. It validates the request and compares the logs, then responds with records, a
+//! diverging epoch or a snapshot id, or delays the response.
 
 use bytes::Bytes;
 
@@ -31,8 +31,8 @@ enum Position {
     NeedsSnapshot(OffsetAndEpoch),
 }
 
-/// Whether `response` has a higher high watermark than the replica knows. Always false if its Fetch version does not
-/// report one.
+/// Whether `response` has a higher high watermark than the replica knows. Always false if its Fetch version
+/// does not report one.
 fn has_new_high_watermark(request: &FetchRequest, response: &FetchResponse) -> bool {
     request.high_watermark != i64::MAX && response.high_watermark > request.high_watermark
 }
@@ -97,8 +97,8 @@ impl<L: Log> Node<L> {
             }
         }
 
-        // Recording the replica's progress may commit this leader's removal from the voters, so check the leadership
-        // again.
+        // Recording the replica's progress may commit this leader's removal from the voters, so check the
+        // leadership again.
         self.record_fetch(request.replica, Some(request))?;
         if let Err(error) = self.leader_only(epoch) {
             return Ok(Some(self.empty_fetch_response(listener, error)));

@@ -64,8 +64,8 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
-    /// Keeps waiting for a response that is still arriving. A follower that receives records from its leader is
-    /// in contact with it, however long the transfer takes.
+    /// Keeps waiting for a response that is still arriving. A follower that receives records from its leader
+    /// is in contact with it, however long the transfer takes.
     pub(super) fn handle_receiving(&mut self, id: u64) {
         let deadline = self.now_ms + self.config.request_timeout_ms;
         let Some((peer, sent)) = self.connections.extend(id, deadline) else { return };
@@ -78,8 +78,8 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Schedules an early election, because the leader's process has ended. A false alarm is harmless, because
-    /// the other voters reject the pre-vote while they still hear from the leader.
+    /// Schedules an early election, because the leader's process has ended. A false alarm is harmless,
+    /// because the other voters reject the pre-vote while they still hear from the leader.
     fn leader_refuses_connections(&mut self, peer: Peer, sent: Sent) {
         let Role::Follower(follower) = &mut self.role else { return };
         if !sent.is_fetch() || peer != Peer::Node(follower.leader.id) || follower.is_leader_gone {
@@ -127,9 +127,9 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Handles the fields that all responses have: the error, the epoch and the leader. Returns `None` if the caller
-    /// should process the rest of the response. Otherwise, returns whether the peer may be sent its next request
-    /// without a backoff.
+    /// Handles the fields that all responses have: the error, the epoch and the leader. Returns `None` if the
+    /// caller should process the rest of the response. Otherwise, returns whether the peer may be sent its
+    /// next request without a backoff.
     pub(super) fn handle_common(&mut self, error: ErrorCode, leader: &CurrentLeader) -> Option<bool> {
         // The peer is behind, so its response says nothing useful.
         if leader.epoch < self.epoch || error == ErrorCode::UNKNOWN_LEADER_EPOCH {
@@ -216,7 +216,8 @@ impl<L: Log> Node<L> {
             return Ok(true);
         }
 
-        // Append the records. If they were corrupted in transit or on the leader's disk, retry after a backoff.
+        // Append the records. If they were corrupted in transit or on the leader's disk, retry after a
+        // backoff.
         let epochs = self.epoch_before(offset)..=self.epoch;
         let Ok(length) = check_fetched(&response.records, offset, epochs) else {
             return Ok(false);
@@ -244,8 +245,8 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
-    /// Removes the records that the leader does not have. `diverging` is the end of the last epoch that the two logs
-    /// may share, according to the leader.
+    /// Removes the records that the leader does not have. `diverging` is the end of the last epoch that the
+    /// two logs may share, according to the leader.
     fn truncate_after(&mut self, diverging: OffsetAndEpoch) -> Result<bool, Fault> {
         let log_start = self.log.log_start_offset();
 

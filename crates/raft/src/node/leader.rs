@@ -1,8 +1,8 @@
 //! The leader's state and duties: replica progress, the high watermark, check quorum and appends.
 //!
-//! Invariants: the leader's own log end offset counts towards a majority only after a flush. The leader's high
-//! watermark is always above the start of its epoch, because only committing a record of the current epoch proves that
-//! earlier records are committed.
+//! Invariants: the leader's own log end offset counts towards a majority only after a flush. The leader's
+//! high watermark is always above the start of its epoch, because only committing a record of the current
+//! epoch proves that earlier records are committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,8 +43,8 @@ pub(super) struct Leader {
     pub(super) waiting: Vec<WaitingFetch>,
     /// The voter change in progress, if any.
     pub(super) change: Option<PendingChange>,
-    /// What each voter reported about itself with UpdateRaftVoter. Only used at `kraft.version` 0, which has no voter
-    /// records.
+    /// What each voter reported about itself with UpdateRaftVoter. Only used at `kraft.version` 0, which has
+    /// no voter records.
     pub(super) reported_voters: BTreeMap<i32, Voter>,
     /// The voters that have reported another address than the stored one.
     pub(super) moved_voters: BTreeMap<i32, MovedVoter>,
@@ -59,8 +59,8 @@ pub(super) struct Progress {
     pub(super) leader_end_offset: i64,
     /// When the replica was last fully caught up, or -1 if never.
     pub(super) last_caught_up_ms: i64,
-    /// The high watermark that the replica reported in its last Fetch, or `i64::MAX` if its Fetch version lacks the
-    /// field.
+    /// The high watermark that the replica reported in its last Fetch, or `i64::MAX` if its Fetch version
+    /// lacks the field.
     pub(super) high_watermark: i64,
 }
 
@@ -77,8 +77,8 @@ impl Leader {
 }
 
 impl<L: Log> Node<L> {
-    /// Starts the epoch after winning the election. The first batch is in the log before any other node hears of the
-    /// new leader.
+    /// Starts the epoch after winning the election. The first batch is in the log before any other node hears
+    /// of the new leader.
     pub(super) fn become_leader(&mut self) -> Result<(), Fault> {
         let Role::Candidate(election) = &self.role else { return Ok(()) };
         let granting: Vec<i32> =
@@ -110,8 +110,9 @@ impl<L: Log> Node<L> {
         self.leader_log_grew()
     }
 
-    /// The `kraft.version` and voters records that a new leader must write, if any. They are needed if the voter set
-    /// exists only in the bootstrap snapshot, which is not replicated, or if this node's entry is outdated.
+    /// The `kraft.version` and voters records that a new leader must write, if any. They are needed if the
+    /// voter set exists only in the bootstrap snapshot, which is not replicated, or if this node's entry is
+    /// outdated.
     fn membership_at_election(&self) -> Vec<ControlRecord> {
         let level = self.kraft_version();
         let own = self.config.replica_key();
@@ -207,8 +208,8 @@ impl<L: Log> Node<L> {
         let check_quorum_ms = self.check_quorum_ms();
         let Role::Leader(leader) = &mut self.role else { return Ok(()) };
 
-        // Reset the check quorum timer once a majority has fetched. The leader counts itself, unless it has been
-        // removed from the voters.
+        // Reset the check quorum timer once a majority has fetched. The leader counts itself, unless it has
+        // been removed from the voters.
         if voter.is_some() {
             leader.fetched_voters.insert(replica.id);
             let needed = voters / 2 + usize::from(!own_is_voter);
@@ -260,8 +261,8 @@ impl<L: Log> Node<L> {
         offsets.sort_unstable_by(|a, b| b.cmp(a));
         let Some(&offset) = offsets.get(offsets.len() / 2) else { return Ok(()) };
 
-        // A record of an earlier epoch can still be overwritten even if a majority has it (Raft paper, section 5.4.2).
-        // It is committed only together with a record of this epoch.
+        // A record of an earlier epoch can still be overwritten even if a majority has it (Raft paper,
+        // section 5.4.2). It is committed only together with a record of this epoch.
         let is_of_epoch = offset > leader.epoch_start_offset;
         if !is_of_epoch || leader.high_watermark.is_some_and(|old| old >= offset) {
             return Ok(());

@@ -1,6 +1,8 @@
-//! Changes to the voter set (KIP-853). Only one change is in progress at a time, and it adds or removes a single voter.
+//! Changes to the voter set (KIP-853). Only one change is in progress at a time, and it adds or removes a
+//! single voter.
 //!
-//! Requests are rejected for the same reasons, in the same order and with the same messages as in Apache Kafka.
+//! Requests are rejected for the same reasons, in the same order and with the same messages as in Apache
+//! Kafka.
 
 use super::Node;
 use super::Role;
@@ -36,8 +38,8 @@ enum Change {
 
 #[derive(Debug)]
 enum Stage {
-    /// The leader is asking the new voter which levels of `kraft.version` it supports, and gives up at `response_deadline`. No
-    /// other change can start in the meantime.
+    /// The leader is asking the new voter which levels of `kraft.version` it supports, and gives up at
+    /// `response_deadline`. No other change can start in the meantime.
     CheckingVersion { request: AddVoterRequest, response_deadline: i64 },
     /// The voters record is in the log at `offset`, and waits to be committed.
     Committing { offset: i64 },
@@ -148,7 +150,8 @@ impl<L: Log> Node<L> {
             ));
         }
 
-        // Until this leader has committed a record, an uncommitted change by an earlier leader could still take effect.
+        // Until this leader has committed a record, an uncommitted change by an earlier leader could still
+        // take effect.
         let Some(high_watermark) = leader.high_watermark else {
             return Err(timed_out(
                 "Request timed out waiting for leader to establish HWM and fence previous voter changes",
@@ -199,8 +202,8 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Continues an addition once the new voter has reported its `kraft.version` range. `range` is `None` if it does
-    /// not support the request.
+    /// Continues an addition once the new voter has reported its `kraft.version` range. `range` is `None` if
+    /// it does not support the request.
     pub(super) fn handle_versions(&mut self, sent: Sent, range: Option<(i16, i16)>) -> Result<bool, Fault> {
         let Role::Leader(leader) = &mut self.role else { return Ok(true) };
         let Some(pending) = leader.change.take_if(|change| change.is_waiting_for(sent)) else {
@@ -285,8 +288,8 @@ impl<L: Log> Node<L> {
         Ok(ErrorCode::NONE)
     }
 
-    /// Appends a new voter set to the log. `pending` is the id, kind and deadline of a request that waits for the
-    /// commit.
+    /// Appends a new voter set to the log. `pending` is the id, kind and deadline of a request that waits for
+    /// the commit.
     fn append_voters(&mut self, voters: VoterSet, pending: Option<(u64, Change, i64)>) -> Result<(), Fault> {
         let offset = self.append_control(&[control::voters(&voters)])?;
 
@@ -302,8 +305,8 @@ impl<L: Log> Node<L> {
         self.leader_log_grew()
     }
 
-    /// Called after the high watermark has advanced. Responds to a committed change, and resigns if this node was
-    /// removed.
+    /// Called after the high watermark has advanced. Responds to a committed change, and resigns if this node
+    /// was removed.
     pub(super) fn finish_change(&mut self) -> Result<(), Fault> {
         let own = self.config.replica_key();
         let Role::Leader(leader) = &mut self.role else { return Ok(()) };

@@ -1,31 +1,33 @@
-//! Newcomers are voters that do not have the quorum's log, because they are starting for the first time or their disk
-//! was replaced.
+//! Newcomers are voters that do not have the quorum's log, because they are starting for the first time or
+//! their disk was replaced.
 //!
-//! The two cases look the same, but a voter with a new disk has forgotten what it acknowledged, so its vote could elect
-//! a leader that lacks committed records. Until a newcomer has fetched all committed records, it therefore takes part
-//! in elections as if its log were empty:
-//! - It votes for other newcomers. They can win only if a majority of the voters are newcomers, as at the quorum's
-//!   first startup.
-//! - It votes for a candidate with a log only if it knows of so many newcomers that the remaining voters cannot form a
-//!   majority. More disks have then been lost than the quorum can tolerate, and the best remaining log should win.
-//! - It abandons its own election if a voter that may have a log rejects it, so a surviving log beats empty ones.
+//! The two cases look the same, but a voter with a new disk has forgotten what it acknowledged, so its vote
+//! could elect a leader that lacks committed records. Until a newcomer has fetched all committed records, it
+//! therefore takes part in elections as if its log were empty:
+//! - It votes for other newcomers. They can win only if a majority of the voters are newcomers, as at the
+//!   quorum's first startup.
+//! - It votes for a candidate with a log only if it knows of so many newcomers that the remaining voters
+//!   cannot form a majority. More disks have then been lost than the quorum can tolerate, and the best
+//!   remaining log should win.
+//! - It abandons its own election if a voter that may have a log rejects it, so a surviving log beats empty
+//!   ones.
 //!
-//! Invariant: a newcomer's acknowledgement never commits a record. A leader only commits records of its own epoch that
-//! are above its high watermark. A replica with such a record has everything that was committed before it, and so has
-//! stopped being a newcomer.
+//! Invariant: a newcomer's acknowledgement never commits a record. A leader only commits records of its own
+//! epoch that are above its high watermark. A replica with such a record has everything that was committed
+//! before it, and so has stopped being a newcomer.
 //!
-//! This only applies to `kraft.version` 0. From level 1 on, voters have directory ids, and a node with a new disk is not
-//! a voter. The rule assumes that replacing a disk takes longer than the check quorum timeout (1.5 times the fetch
-//! timeout).
+//! This only applies to `kraft.version` 0. From level 1 on, voters have directory ids, and a node with a new
+//! disk is not a voter. The rule assumes that replacing a disk takes longer than the check quorum timeout
+//! (1.5 times the fetch timeout).
 //!
-//! Apache Kafka has no such rule: an empty static voter can help to elect a controller that lacks committed records,
-//! and in a mixed quorum its voters still can. The rule makes no difference at the first startup, or with one or two
-//! voters. The newcomer state is stored in `quorum-state`, so it survives a restart.
+//! Apache Kafka has no such rule: an empty static voter can help to elect a controller that lacks committed
+//! records, and in a mixed quorum its voters still can. The rule makes no difference at the first startup, or
+//! with one or two voters. The newcomer state is stored in `quorum-state`, so it survives a restart.
 //!
-//! The rule costs availability. While one of three controllers is a newcomer, an election needs both of the others.
-//! This normally lasts only until the newcomer has fetched the log. If another controller is down during that time, the
-//! quorum waits for it and logs why. If that controller's disk is lost as well, start it with an empty one: the two
-//! newcomers then vote for the remaining log.
+//! The rule costs availability. While one of three controllers is a newcomer, an election needs both of the
+//! others. This normally lasts only until the newcomer has fetched the log. If another controller is down
+//! during that time, the quorum waits for it and logs why. If that controller's disk is lost as well, start
+//! it with an empty one: the two newcomers then vote for the remaining log.
 
 use std::collections::BTreeSet;
 

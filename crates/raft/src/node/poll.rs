@@ -123,8 +123,8 @@ impl<L: Log> Node<L> {
             }
         };
 
-        // Everything that was due has been done. A deadline that is still in the past is waiting for some other event,
-        // and must not cause a busy loop.
+        // Everything that was due has been done. A deadline that is still in the past is waiting for some
+        // other event, and must not cause a busy loop.
         if deadline <= self.now_ms { i64::MAX } else { deadline }
     }
 
@@ -196,7 +196,8 @@ impl<L: Log> Node<L> {
             high_watermark: self.high_watermark.unwrap_or(-1),
         };
 
-        // The first Fetch of an epoch only reads one batch, to compare the two logs. See the `committed` module.
+        // The first Fetch of an epoch only reads one batch, to compare the two logs. See the `committed`
+        // module.
         if let Some(offset) = self.offset_to_compare() {
             request.replica = ReplicaKey { id: -1, directory_id: None };
             request.max_wait_ms = 0;
@@ -214,8 +215,8 @@ impl<L: Log> Node<L> {
             return;
         }
 
-        // Include the known leader if it is not a bootstrap server. Otherwise, an observer could keep asking who the
-        // leader is and never fetch from it.
+        // Include the known leader if it is not a bootstrap server. Otherwise, an observer could keep asking
+        // who the leader is and never fetch from it.
         let servers = self.bootstrap_addresses();
         let leader = self.leader_id().filter(|_| matches!(self.role, Role::Follower(_))).map(Peer::Node);
         let leader =
@@ -262,7 +263,8 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// The addresses to ask for the leader: the configured bootstrap servers, or else the voters. Excludes this node.
+    /// The addresses to ask for the leader: the configured bootstrap servers, or else the voters. Excludes
+    /// this node.
     fn bootstrap_addresses(&self) -> Vec<Address> {
         let own = self.config.listeners.iter().find(|endpoint| endpoint.name == self.config.listener_name);
         let own = own.map(|endpoint| endpoint.address());

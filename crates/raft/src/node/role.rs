@@ -7,7 +7,8 @@ use crate::snapshot::SnapshotCheck;
 
 #[derive(Debug)]
 pub(super) struct Unattached {
-    /// Set if the leader is known but its endpoint is not. After a resignation, this may be the node's own id.
+    /// Set if the leader is known but its endpoint is not. After a resignation, this may be the node's own
+    /// id.
     pub(super) leader_id: Option<i32>,
     pub(super) election_deadline: i64,
 }
@@ -15,8 +16,8 @@ pub(super) struct Unattached {
 /// The election state of a prospective node (pre-vote, before the epoch is incremented) or a candidate.
 #[derive(Debug)]
 pub(super) struct Election {
-    /// For a prospective node, the leader of the current epoch. The node follows it again if the pre-vote fails. The
-    /// endpoints are empty if they are unknown, or if this node was the leader.
+    /// For a prospective node, the leader of the current epoch. The node follows it again if the pre-vote
+    /// fails. The endpoints are empty if they are unknown, or if this node was the leader.
     pub(super) leader: Option<LeaderAddress>,
     /// Each voter's response so far. The set of voters is fixed when the election starts.
     pub(super) votes: BTreeMap<i32, Option<bool>>,
@@ -67,8 +68,8 @@ pub(super) struct LeaderAddress {
 pub(super) struct Follower {
     pub(super) leader: LeaderAddress,
     pub(super) fetch_deadline: i64,
-    /// Whether a Fetch from this leader has succeeded. After that, pre-votes are rejected until the leader resigns,
-    /// times out or is gone.
+    /// Whether a Fetch from this leader has succeeded. After that, pre-votes are rejected until the leader
+    /// resigns, times out or is gone.
     pub(super) has_fetched: bool,
     /// Whether the leader's address has refused a connection since the last successful Fetch.
     pub(super) is_leader_gone: bool,

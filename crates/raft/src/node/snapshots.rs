@@ -79,14 +79,14 @@ impl<L: Log> Node<L> {
             return Ok(true);
         };
         if response.error != ErrorCode::NONE {
-            // The leader has deleted this snapshot, or rejects the position. The next Fetch will say which snapshot to
-            // download.
+            // The leader has deleted this snapshot, or rejects the position. The next Fetch will say which
+            // snapshot to download.
             follower.download = None;
             return Ok(false);
         }
 
-        // Abandon the download if this is not the requested chunk, or if it was corrupted in transit or on the leader's
-        // disk.
+        // Abandon the download if this is not the requested chunk, or if it was corrupted in transit or on
+        // the leader's disk.
         let is_expected = response.snapshot_id == id
             && u64::try_from(response.position) == Ok(position)
             && download.position == position
@@ -117,7 +117,8 @@ impl<L: Log> Node<L> {
         Ok(true)
     }
 
-    /// Deletes the oldest snapshot, and the log up to the next one, for as long as the retention limits are exceeded.
+    /// Deletes the oldest snapshot, and the log up to the next one, for as long as the retention limits are
+    /// exceeded.
     pub(super) fn clean_log(&mut self) -> Result<(), Fault> {
         loop {
             let snapshots = self.log.snapshots();

@@ -44,8 +44,8 @@ impl<L: Log> Node<L> {
             return self.win_if_possible();
         }
 
-        // A former leader comes back as resigned, a candidate resumes its election, and any other node follows the last
-        // known leader.
+        // A former leader comes back as resigned, a candidate resumes its election, and any other node
+        // follows the last known leader.
         if state.leader_id == Some(own.id) {
             // Resign even if this node is not a voter any more, so that it can never vote in an epoch that it
             // led.
@@ -71,11 +71,13 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Becomes unattached, after learning of a higher epoch without a reachable leader, or after losing a pre-vote.
+    /// Becomes unattached, after learning of a higher epoch without a reachable leader, or after losing a
+    /// pre-vote.
     pub(super) fn become_unattached(&mut self, epoch: i32, leader_id: Option<i32>) {
         assert!(epoch >= self.epoch, "epoch {epoch} after {}", self.epoch);
 
-        // Keep a running election timer, so that repeated epoch bumps cannot postpone this node's election forever.
+        // Keep a running election timer, so that repeated epoch bumps cannot postpone this node's election
+        // forever.
         let election_deadline = match &self.role {
             _ if !self.is_voter() => i64::MAX,
             Role::Unattached(state) if state.election_deadline != i64::MAX => state.election_deadline,
@@ -85,7 +87,8 @@ impl<L: Log> Node<L> {
             _ => self.random_election_deadline(),
         };
 
-        // If the timer has already expired, restart it. Otherwise the same election would start again immediately.
+        // If the timer has already expired, restart it. Otherwise the same election would start again
+        // immediately.
         let election_deadline = if election_deadline <= self.now_ms {
             self.random_election_deadline()
         } else {
@@ -188,9 +191,10 @@ impl<L: Log> Node<L> {
         self.persist();
     }
 
-    /// In a static quorum, `controller.quorum.voters` says where this node reaches a voter, as it does for elections and
-    /// for Kafka's brokers. Copies of a sample file often advertise the same address for every controller. The
-    /// advertised address stays as the second choice, because the list is outdated if a controller has moved.
+    /// In a static quorum, `controller.quorum.voters` says where this node reaches a voter, as it does for
+    /// elections and for Kafka's brokers. Copies of a sample file often advertise the same address for every
+    /// controller. The advertised address stays as the second choice, because the list is outdated if a
+    /// controller has moved.
     fn with_static_endpoint(&self, id: i32, mut advertised: Vec<Endpoint>) -> Vec<Endpoint> {
         let voter = self.voters().get(id).filter(|_| self.kraft_version() == 0);
         for listed in voter.into_iter().flat_map(|voter| &voter.endpoints).filter(|listed| listed.port != 0) {
@@ -200,7 +204,8 @@ impl<L: Log> Node<L> {
         advertised
     }
 
-    /// Called when a Fetch has failed. Switches to the leader's other address, unless the current one has worked.
+    /// Called when a Fetch has failed. Switches to the leader's other address, unless the current one has
+    /// worked.
     pub(super) fn try_other_leader_address(&mut self) {
         let Role::Follower(Follower { leader, has_fetched: false, .. }) = &mut self.role else { return };
         let first = leader.endpoints.iter().position(|endpoint| endpoint.name == self.config.listener_name);
@@ -216,8 +221,8 @@ impl<L: Log> Node<L> {
             return;
         }
 
-        // After a restart with an empty disk, a node may be told about its own former leadership. It cannot follow
-        // itself.
+        // After a restart with an empty disk, a node may be told about its own former leadership. It cannot
+        // follow itself.
         let leader_id = leader_id.filter(|id| *id != self.config.node_id);
         let endpoints = match leader_id {
             Some(id) if endpoints.is_empty() => {
@@ -232,7 +237,8 @@ impl<L: Log> Node<L> {
             return;
         }
 
-        // Follow the leader if its endpoints are known. Otherwise, just remember the epoch and the leader's id.
+        // Follow the leader if its endpoints are known. Otherwise, just remember the epoch and the leader's
+        // id.
         match leader_id {
             Some(id) if epoch > self.epoch || (epoch == self.epoch && self.lacks_leader()) => {
                 if !endpoints.is_empty() {

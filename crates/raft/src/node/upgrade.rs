@@ -1,7 +1,8 @@
 //! The upgrade from static to dynamic voters: `kraft.version` 0 to 1 (KIP-853).
 //!
-//! The first voters record needs the directory ids of all voters. Static voters send theirs with UpdateRaftVoter in
-//! each epoch, as in Apache Kafka 4.1. Kafka 3.9 does not, so such voters must be updated before the upgrade.
+//! The first voters record needs the directory ids of all voters. Static voters send theirs with
+//! UpdateRaftVoter in each epoch, as in Apache Kafka 4.1. Kafka 3.9 does not, so such voters must be updated
+//! before the upgrade.
 
 use super::Role;
 use super::{Node, SUPPORTED_KRAFT_VERSIONS};
@@ -39,8 +40,8 @@ impl<L: Log> Node<L> {
         self.leader_log_grew()
     }
 
-    /// Validates an upgrade. Returns the voter set to write with the new level, or `None` if that level is already
-    /// active.
+    /// Validates an upgrade. Returns the voter set to write with the new level, or `None` if that level is
+    /// already active.
     fn validate_upgrade(&self, epoch: i32, level: i16) -> Result<Option<VoterSet>, UpgradeError> {
         let Role::Leader(leader) = &self.role else { return Err(UpgradeError::Fenced) };
         if epoch != self.epoch {

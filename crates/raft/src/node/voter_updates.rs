@@ -1,8 +1,9 @@
-//! Both sides of UpdateRaftVoter (KIP-853), with which a voter tells the leader its listeners and supported versions.
+//! Both sides of UpdateRaftVoter (KIP-853), with which a voter tells the leader its listeners and supported
+//! versions.
 //!
-//! The leader stores a follower's new address only after the follower has responded there (KAFKA-20661). Elections use
-//! the stored addresses, and only a leader can change them, so wrong ones can prevent their own correction. As in Kafka,
-//! a new leader stores its own address unchecked.
+//! The leader stores a follower's new address only after the follower has responded there (KAFKA-20661).
+//! Elections use the stored addresses, and only a leader can change them, so wrong ones can prevent their own
+//! correction. As in Kafka, a new leader stores its own address unchecked.
 
 use std::collections::btree_map::Entry;
 
@@ -33,7 +34,8 @@ impl<L: Log> Node<L> {
         request: UpdateVoterRequest,
     ) -> Result<(), Fault> {
         let error = match self.validate_update(request) {
-            // At level 0 there are no voter records, so the leader only keeps the entry in memory for a later upgrade.
+            // At level 0 there are no voter records, so the leader only keeps the entry in memory for a later
+            // upgrade.
             Ok(Some(voter)) if self.kraft_version() == 0 => {
                 self.record_reported_voter(voter);
                 ErrorCode::NONE
@@ -42,7 +44,8 @@ impl<L: Log> Node<L> {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.moved_voters.insert(voter.key.id, MovedVoter { voter, is_sent: false });
                 }
-                // The voter cannot fetch while it waits for this response. It asks again if its entry stays outdated.
+                // The voter cannot fetch while it waits for this response. It asks again if its entry stays
+                // outdated.
                 ErrorCode::REQUEST_TIMED_OUT
             }
             Ok(Some(voter)) => self.replace_voter(voter)?,
@@ -94,8 +97,8 @@ impl<L: Log> Node<L> {
         stored != self.quorum_address(voter)
     }
 
-    /// Sends BeginQuorumEpoch to each new address. That request names the voter, so another node at the address,
-    /// such as this one at `localhost`, rejects it.
+    /// Sends BeginQuorumEpoch to each new address. That request names the voter, so another node at the
+    /// address, such as this one at `localhost`, rejects it.
     pub(super) fn send_address_checks(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
         let due = leader.moved_voters.values().filter(|moved| !moved.is_sent);
@@ -135,8 +138,8 @@ impl<L: Log> Node<L> {
         Ok(true)
     }
 
-    /// When this voter must send UpdateRaftVoter to the leader, or `i64::MAX` if its entry is up to date. At level 0
-    /// there are no voter records, so it sends the request once per epoch.
+    /// When this voter must send UpdateRaftVoter to the leader, or `i64::MAX` if its entry is up to date. At
+    /// level 0 there are no voter records, so it sends the request once per epoch.
     pub(super) fn update_voter_deadline(&self, follower: &Follower) -> i64 {
         let own = self.config.replica_key();
         let differs = match self.kraft_version() {

@@ -1,4 +1,5 @@
-//! What a leader derives from fetches: the high watermark, each replica's progress, and whether it still has a quorum.
+//! What a leader derives from fetches: the high watermark, each replica's progress, and whether it still has
+//! a quorum.
 
 use bytes::Bytes;
 
@@ -102,7 +103,8 @@ fn replica_was_last_caught_up_when_the_leaders_log_ended_at_its_fetch_offset() {
     assert_eq!(last_caught_up_after_fetch(driver, LOG_END), -1);
     assert_eq!(last_caught_up_after_fetch(driver, ELECTED_END), start_ms + 30);
 
-    // The log grows, and the replica stays one record behind. It then has what the leader had at its previous fetch.
+    // The log grows, and the replica stays one record behind. It then has what the leader had at its previous
+    // fetch.
     append_one_record(driver);
     assert_eq!(last_caught_up_after_fetch(driver, ELECTED_END), start_ms + 30);
     append_one_record(driver);

@@ -6,7 +6,8 @@ use crate::record::Level;
 use crate::schema::Parsed;
 use crate::state::Version;
 
-/// Returns a message for each direction in which the newest incompatible version fails. `earlier` starts with the newest.
+/// Returns a message for each direction in which the newest incompatible version fails. `earlier` starts with
+/// the newest.
 pub(super) fn incompatibilities<'a>(
     call: &Call<'_>,
     new: &Parsed,

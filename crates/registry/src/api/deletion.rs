@@ -1,4 +1,5 @@
-//! Deletes subjects and versions. A soft deletion hides a version and keeps its id. Only then can it be deleted permanently.
+//! Deletes subjects and versions. A soft deletion hides a version and keeps its id. Only then can it be
+//! deleted permanently.
 
 use super::call::{Call, Reply, Result, reply_after};
 use crate::error::Code;
@@ -63,7 +64,8 @@ pub(super) fn version(call: &Call<'_>) -> Result<Reply> {
     reply_after(records, &version.number)
 }
 
-/// A soft-deleted schema can still be read by its id, so it prevents the permanent deletion of what it refers to.
+/// A soft-deleted schema can still be read by its id, so it prevents the permanent deletion of what it refers
+/// to.
 fn require_unreferenced(call: &Call<'_>, version: &Version, stays: impl Fn(&Version) -> bool) -> Result<()> {
     let mut referrers = call.state.referrers(version).filter(|referrer| stays(referrer));
     match referrers.find(|referrer| !referrer.is_deleted || call.flag("permanent")) {

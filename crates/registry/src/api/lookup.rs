@@ -16,8 +16,8 @@ pub(super) fn identical<'a>(call: &Call<'a>, content: &Content) -> Result<Vec<&'
     Ok(versions)
 }
 
-/// The newest wanted version with this content, or else with another spelling of it. So each id that was issued for a spelling
-/// stays the answer to that spelling.
+/// The newest wanted version with this content, or else with another spelling of it. So each id that was
+/// issued for a spelling stays the answer to that spelling.
 pub(super) fn find<'a>(
     call: &Call<'a>,
     content: &Content,

@@ -33,7 +33,8 @@ pub(super) struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    /// All fields, with the schema in the `format` that the request asks for. After a reset, a schema may be in no version.
+    /// All fields, with the schema in the `format` that the request asks for. After a reset, a schema may be
+    /// in no version.
     pub(super) fn new(call: &Call<'_>, schema: &'a Schema, version: Option<&'a Version>) -> Result<Self> {
         let converted = match (call.text("format"), schema.content.format) {
             ("", Format::Protobuf) if call.is_get => with_map_fields(&schema.content.text, call.budget),

@@ -24,7 +24,8 @@ impl Users {
         Self([(name.to_owned(), (Password::Plain(password.into()), Vec::new()))].into())
     }
 
-    /// Reads entries of the form `name: password,role,...`. Also returns the users whose passwords cannot be used.
+    /// Reads entries of the form `name: password,role,...`. Also returns the users whose passwords cannot be
+    /// used.
     pub(crate) fn from_entries(entries: BTreeMap<String, String>) -> (Self, Vec<String>) {
         let (mut users, mut unusable) = (Self::default(), Vec::new());
         for (name, entry) in entries {
@@ -74,7 +75,8 @@ impl Password {
     }
 }
 
-/// Each byte is a number of four digits in base 36, mixed with another byte of the password. `U` marks an unmixed one.
+/// Each byte is a number of four digits in base 36, mixed with another byte of the password. `U` marks an
+/// unmixed one.
 fn deobfuscated(mut rest: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     while !rest.is_empty() {

@@ -1,8 +1,8 @@
 //! Undoes a write that reached the topic after the state that it was decided on had changed.
 //!
-//! The replay skips such a write, but compaction would keep it in place of the earlier records with the same keys. So whoever
-//! reads it stores the current values of those keys again. Until the next write, it is in the active segment, which is never
-//! compacted.
+//! The replay skips such a write, but compaction would keep it in place of the earlier records with the same
+//! keys. So whoever reads it stores the current values of those keys again. Until the next write, it is in
+//! the active segment, which is never compacted.
 
 use super::{State, decode};
 use crate::record::{HIGHEST_ID_SUBJECT, Key, ModeValue, Record, SchemaValue, deletion_up_to};
@@ -15,8 +15,8 @@ impl State {
     pub(crate) fn skip(&mut self, key_bytes: &[u8], value: Option<&[u8]>) {
         let Ok(key) = decode::<Key>(key_bytes) else { return };
 
-        // Its id may also be that of an acknowledged schema. That id must stay taken, and must keep its meaning in a copy of the
-        // topic, where nothing is skipped.
+        // Its id may also be that of an acknowledged schema. That id must stay taken, and must keep its
+        // meaning in a copy of the topic, where nothing is skipped.
         if let Some(Ok(SchemaValue { id, .. })) = value.map(decode) {
             self.ids.highest = self.ids.highest.max(id);
             let owner = self.uses(id).next().map(|version| version.key());

@@ -89,7 +89,8 @@ impl<'a> Tokenizer<'a> {
         }
     }
 
-    /// Skips the comment that follows a slash. Unless it is a `/* */` comment, it runs to the end of the line, even after a single slash.
+    /// Skips the comment that follows a slash. Unless it is a `/* */` comment, it runs to the end of the
+    /// line, even after a single slash.
     fn skip_comment(&mut self) {
         if self.rest.next_if_eq(&'*').is_some() {
             let mut before = ' ';

@@ -35,7 +35,8 @@ impl Assertion<'_> {
             .map_err(|error| format!("the template is not JSON: {error}"))?;
         let section = |name: &str| template[name].as_object().cloned().unwrap_or_default();
 
-        // Later values override earlier ones. The template can therefore replace the configured claims, but not the algorithm, the times or the id.
+        // Later values override earlier ones. The template can therefore replace the configured claims, but
+        // not the algorithm, the times or the id.
         let mut header = section("header");
         header.extend([("alg".to_owned(), self.algorithm.into()), ("typ".to_owned(), "JWT".into())]);
         let mut payload: Map<String, Value> =

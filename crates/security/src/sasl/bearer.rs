@@ -4,7 +4,8 @@
 //!   n,,^A auth=Bearer TOKEN ^A ^A        ^A is the byte 1
 //! ```
 //!
-//! A token is either signed or unsecured, with the same claims in both cases. Anyone can create an unsecured token, so those are only suitable for tests.
+//! A token is either signed or unsecured, with the same claims in both cases. Anyone can create an unsecured
+//! token, so those are only suitable for tests.
 
 mod signed;
 
@@ -56,7 +57,8 @@ fn split_scope(text: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-/// A rejected token. The client first receives `status` as a challenge, and must acknowledge it with one byte before the exchange fails.
+/// A rejected token. The client first receives `status` as a challenge, and must acknowledge it with one byte
+/// before the exchange fails.
 #[derive(Debug)]
 pub(super) struct BadToken {
     /// The JSON error for the client.
@@ -65,7 +67,8 @@ pub(super) struct BadToken {
     pub(super) reason: String,
 }
 
-/// Validates the client's message. The outer error fails the exchange at once. A [`BadToken`] takes one more round trip.
+/// Validates the client's message. The outer error fails the exchange at once. A [`BadToken`] takes one more
+/// round trip.
 pub(super) fn check(
     rules: &BearerRules,
     message: &[u8],
@@ -108,7 +111,8 @@ fn parse(message: &[u8]) -> Option<(&str, &str)> {
     kind.eq_ignore_ascii_case("bearer").then_some((authorization_id, token.trim()))
 }
 
-/// Validates a token, and returns its user name, scope and expiry time. The error says why the token is invalid.
+/// Validates a token, and returns its user name, scope and expiry time. The error says why the token is
+/// invalid.
 fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<String>, i64), String> {
     // A JWT has the form `header.claims.signature`. An unsecured one has an empty signature.
     let mut parts = token.split('.');
@@ -118,7 +122,8 @@ fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<St
         return Err("it is not a JSON Web Token".to_owned());
     };
 
-    // Verify the signature before trusting the claims. The listener's configuration decides whether one is required, so a token cannot opt out with `"alg": "none"`.
+    // Verify the signature before trusting the claims. The listener's configuration decides whether one is
+    // required, so a token cannot opt out with `"alg": "none"`.
     match &rules.signed {
         Some(signed) => signed.check(token, signature, &header, &claims)?,
         None if signature.is_empty() && header["alg"] == "none" => {}
@@ -139,7 +144,8 @@ fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<St
     Ok((user.to_owned(), scope, expires_ms))
 }
 
-/// Checks that `now_ms` is within the token's validity period, allowing for clock skew, and returns the expiry time.
+/// Checks that `now_ms` is within the token's validity period, allowing for clock skew, and returns the
+/// expiry time.
 fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64, String> {
     let time = |claim: &str| {
         time_ms(claims, claim).ok_or_else(|| format!("its claim {claim} does not contain a timestamp"))
@@ -149,7 +155,8 @@ fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64,
         return Err(format!("it expired {} s ago", now_ms.saturating_sub(expires_ms) / 1000));
     }
 
-    // A signed token must have `iat`, but that time may be in the future: only `nbf` delays its validity. An unsecured token is valid from `iat`.
+    // A signed token must have `iat`, but that time may be in the future: only `nbf` delays its validity. An
+    // unsecured token is valid from `iat`.
     let begin = if rules.signed.is_some() { time("iat").map(|_| "nbf")? } else { "iat" };
     if !claims[begin].is_null() && time(begin)? > now_ms.saturating_add(rules.clock_skew_ms) {
         return Err(format!("it is not valid yet: its claim {begin} is in the future"));

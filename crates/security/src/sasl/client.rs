@@ -85,14 +85,16 @@ impl ClientLogin {
             } else if name == "unsecuredLoginLifetimeSeconds" {
                 seconds = value.parse().map_err(|_| format!("{name} must be a number"))?;
             } else if name.starts_with("unsecuredLogin") {
-                // Reject only unknown `unsecuredLogin` options. Other options are legitimate, because a node uses one login module as both client and server, and Java also accepts `debug`.
+                // Reject only unknown `unsecuredLogin` options. Other options are legitimate, because a node
+                // uses one login module as both client and server, and Java also accepts `debug`.
                 return Err(format!(
                     "the option {name} of the OAUTHBEARER login module is not supported yet"
                 ));
             }
         }
 
-        // The `sub` claim names the user. Without it, the user has probably meant to configure a token endpoint.
+        // The `sub` claim names the user. Without it, the user has probably meant to configure a token
+        // endpoint.
         if !claims.contains_key("sub") {
             return Err("OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url, or for tests the option \
                         unsecuredLoginStringClaim_sub"
@@ -101,12 +103,14 @@ impl ClientLogin {
         Ok(Secret::Unsecured { claims, seconds })
     }
 
-    /// Creates a login with a token from an identity provider. `extensions` are sent to the server with the token.
+    /// Creates a login with a token from an identity provider. `extensions` are sent to the server with the
+    /// token.
     pub fn with_token(token: String, extensions: Vec<(String, String)>) -> Self {
         Self { mechanism: Mechanism::OauthBearer, secret: Secret::Token { token, extensions } }
     }
 
-    /// The user name. `None` for a delegation token or an issued token, because the server determines its owner.
+    /// The user name. `None` for a delegation token or an issued token, because the server determines its
+    /// owner.
     pub fn user(&self) -> Option<&str> {
         match &self.secret {
             Secret::Password { user, is_token: false, .. } => Some(user),
@@ -115,7 +119,8 @@ impl ClientLogin {
         }
     }
 
-    /// Returns this login with the password as Java reads it from a UTF-8 properties file, which it decodes as ISO 8859-1. `None` if there is no password or it is ASCII.
+    /// Returns this login with the password as Java reads it from a UTF-8 properties file, which it decodes
+    /// as ISO 8859-1. `None` if there is no password or it is ASCII.
     pub fn with_java_password(&self) -> Option<Self> {
         let mut login = self.clone();
         match &mut login.secret {
@@ -132,7 +137,8 @@ impl ClientLogin {
         self.mechanism
     }
 
-    /// Begins an exchange, and also returns its first message. `nonce` must be unpredictable, printable, and free of commas.
+    /// Begins an exchange, and also returns its first message. `nonce` must be unpredictable, printable, and
+    /// free of commas.
     pub fn begin(&self, nonce: &str, now_ms: i64) -> (ClientExchange<'_>, Vec<u8>) {
         match (&self.secret, self.mechanism) {
             (Secret::Password { user, password, is_token }, Mechanism::Scram(mechanism)) => {
@@ -158,18 +164,21 @@ impl ClientLogin {
     }
 }
 
-/// The expiry time of a token, in milliseconds since 1970. `None` if the token is not a JWT with an `exp` claim.
+/// The expiry time of a token, in milliseconds since 1970. `None` if the token is not a JWT with an `exp`
+/// claim.
 pub fn token_end_ms(token: &str) -> Option<i64> {
     bearer::end_ms(token)
 }
 
-/// Parses the response of a token endpoint. Returns the token, and its lifetime in milliseconds if the response specifies one.
+/// Parses the response of a token endpoint. Returns the token, and its lifetime in milliseconds if the
+/// response specifies one.
 pub fn parse_token_response(response: &[u8]) -> Option<(String, Option<i64>)> {
     let response: serde_json::Value = serde_json::from_slice(response).ok()?;
     let field = |name: &str| response[name].as_str().map(str::trim).filter(|token| !token.is_empty());
     let token = field("access_token").or_else(|| field("id_token"))?;
 
-    // Reject spaces and control characters, because they act as separators in the SASL message that carries the token.
+    // Reject spaces and control characters, because they act as separators in the SASL message that carries
+    // the token.
     let is_token = token.bytes().all(|byte| byte.is_ascii_graphic());
     is_token.then(|| (token.to_owned(), response["expires_in"].as_i64().map(|s| s.saturating_mul(1000))))
 }
@@ -193,7 +202,8 @@ impl ClientExchange<'_> {
         match &mut self.0 {
             Progress::Scram(exchange, password) => exchange.respond(password, message),
             Progress::Sent if message.is_empty() => Ok(None),
-            // The server has rejected the token, and the message is the reason. Acknowledge it with one byte. The server then repeats the reason as an error.
+            // The server has rejected the token, and the message is the reason. Acknowledge it with one byte.
+            // The server then repeats the reason as an error.
             Progress::Sent => Ok(Some(vec![1])),
         }
     }

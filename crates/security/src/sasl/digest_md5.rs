@@ -1,4 +1,5 @@
-//! The client side of DIGEST-MD5 (RFC 2831), which ZooKeeper uses for password authentication. Kafka's listeners do not offer it.
+//! The client side of DIGEST-MD5 (RFC 2831), which ZooKeeper uses for password authentication. Kafka's
+//! listeners do not offer it.
 //!
 //! ```text
 //!   server: realm, nonce ─▶ client: name, proof of the password ─▶ server: its own proof
@@ -30,14 +31,15 @@ pub struct Response {
 }
 
 impl Credentials {
-    /// Responds to the server's first message. `uri` identifies the server as `SERVICE/HOST`. `client_nonce` must be random.
-    /// Returns `None` if the message is not a DIGEST-MD5 challenge.
+    /// Responds to the server's first message. `uri` identifies the server as `SERVICE/HOST`. `client_nonce`
+    /// must be random. Returns `None` if the message is not a DIGEST-MD5 challenge.
     pub fn respond(&self, challenge: &[u8], uri: &str, client_nonce: &[u8]) -> Option<Response> {
         let directives = directives(str::from_utf8(challenge).ok()?)?;
         let (realm, nonce) = (directives.get("realm").map_or("", String::as_str), directives.get("nonce")?);
         let client_nonce = hex(client_nonce);
 
-        // Both sides derive their proofs from the same session key. The client's proof includes the method `AUTHENTICATE`, and the server's has an empty method.
+        // Both sides derive their proofs from the same session key. The client's proof includes the method
+        // `AUTHENTICATE`, and the server's has an empty method.
         let secret = Md5::digest([self.user.as_str(), realm, &self.password].map(hashed_form).join(&b':'));
         let session_key = hex_md5(&[&secret[..], format!(":{nonce}:{client_nonce}").as_bytes()].concat());
         let proof = |method: &str| {

@@ -20,7 +20,8 @@ impl fmt::Debug for PlainUsers {
 }
 
 impl PlainUsers {
-    /// Reads the `user_NAME="password"` options of the login modules. If several modules define a user, the first one takes precedence.
+    /// Reads the `user_NAME="password"` options of the login modules. If several modules define a user, the
+    /// first one takes precedence.
     pub fn of(entries: &[JaasEntry]) -> Self {
         let options = entries.iter().rev().flat_map(|entry| &entry.options);
         let users = options.filter_map(|(name, password)| Some((name.strip_prefix("user_")?, password)));
@@ -45,9 +46,9 @@ pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, AuthFai
         return reject("Authentication failed: password not specified");
     }
 
-    // Accept the password in a second encoding too. Java and earlier minikafka releases decode a UTF-8 properties file as
-    // ISO 8859-1, so such a client sends that form even if its file has the same password. The user name must match exactly,
-    // because ACLs refer to it.
+    // Accept the password in a second encoding too. Java and earlier minikafka releases decode a UTF-8
+    // properties file as ISO 8859-1, so such a client sends that form even if its file has the same password.
+    // The user name must match exactly, because ACLs refer to it.
     let is_sent = |form: &str| form.as_bytes().ct_eq(password.as_bytes());
     let expected = users.0.get(user);
     let is_right =

@@ -1,10 +1,13 @@
-//! SCRAM (RFC 5802) without channel binding, for clients and servers. Kafka differs from the standard in these ways:
+//! SCRAM (RFC 5802) without channel binding, for clients and servers. Kafka differs from the standard in
+//! these ways:
 //!
 //! - A client that supports channel binding (flag `y`) is rejected.
 //! - The server does not compare `c=` with the header of the first message, although the signature covers it.
-//! - librdkafka before 2.6.1 prefixes the combined nonce with a second copy of its own nonce. Kafka 3.9 accepts that, and so does this server.
+//! - librdkafka before 2.6.1 prefixes the combined nonce with a second copy of its own nonce. Kafka 3.9
+//!   accepts that, and so does this server.
 //! - An unknown user is rejected right after the first message.
-//! - With the extension `tokenauth=true`, the user name is the id of a delegation token, and the password is its HMAC.
+//! - With the extension `tokenauth=true`, the user name is the id of a delegation token, and the password is
+//!   its HMAC.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,10 +17,12 @@ use subtle::ConstantTimeEq;
 
 use super::{AuthFailure, Proof, Reply, other_authorization_id};
 
-/// The highest iteration count that the client accepts from a server. Higher counts are never needed, and would occupy this process for seconds.
+/// The highest iteration count that the client accepts from a server. Higher counts are never needed, and
+/// would occupy this process for seconds.
 const MAX_ITERATIONS: i32 = 1_000_000;
 
-/// The maximum size of a client's first message. The server stores several copies of its parts before the client has authenticated.
+/// The maximum size of a client's first message. The server stores several copies of its parts before the
+/// client has authenticated.
 const MAX_CLIENT_FIRST_BYTES: usize = 1024;
 
 /// The extension that marks a login with a delegation token.
@@ -42,7 +47,8 @@ impl<'a> ClientFirst<'a> {
             named => unescaped(named.strip_prefix("a=")?)?,
         };
 
-        // The attributes have a fixed order: the reserved `m`, which is ignored, then the user, the nonce and any extensions.
+        // The attributes have a fixed order: the reserved `m`, which is ignored, then the user, the nonce and
+        // any extensions.
         let mut parts = bare.split(',').peekable();
         parts.next_if(|part| part.starts_with("m="));
         let user = unescaped(parts.next()?.strip_prefix("n=")?)?;
@@ -64,7 +70,8 @@ fn extension(part: &str) -> Option<(&str, &str)> {
     (is_name && !value.is_empty()).then_some((name, value))
 }
 
-/// Decodes a user name, in which `=2C` stands for a comma and `=3D` for an equals sign. The name must be ASCII and not empty.
+/// Decodes a user name, in which `=2C` stands for a comma and `=3D` for an equals sign. The name must be
+/// ASCII and not empty.
 fn unescaped(name: &str) -> Option<String> {
     let mut parts = name.split('=');
     let mut text = parts.next()?.to_owned();
@@ -94,7 +101,8 @@ pub(super) struct ServerExchange {
     /// The combined nonce: the client's, followed by the server's.
     nonce: String,
     client_nonce: String,
-    /// The first messages of the client and the server. The signatures cover them, followed by the client's final message.
+    /// The first messages of the client and the server. The signatures cover them, followed by the client's
+    /// final message.
     signed: String,
 }
 
@@ -106,8 +114,9 @@ impl std::fmt::Debug for ServerExchange {
 }
 
 impl ServerExchange {
-    /// Responds to the client's first message. `find` is called with the user name, and whether that name is the id of a
-    /// delegation token. It returns the stored credential, and the identity that the client gets on success.
+    /// Responds to the client's first message. `find` is called with the user name, and whether that name is
+    /// the id of a delegation token. It returns the stored credential, and the identity that the client gets
+    /// on success.
     pub(super) fn begin<C: AsRef<UserScramCredentialRecord>>(
         mechanism: ScramMechanism,
         message: &[u8],
@@ -128,7 +137,8 @@ impl ServerExchange {
             return Err(AuthFailure::LogOnly("the stored credential has too few iterations"));
         }
 
-        // Send the salt and the iteration count, which the client needs to derive its keys. Keep the state for `finish`.
+        // Send the salt and the iteration count, which the client needs to derive its keys. Keep the state
+        // for `finish`.
         let nonce = format!("{}{server_nonce}", first.nonce);
         let response =
             format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
@@ -158,7 +168,8 @@ impl ServerExchange {
             return Err(AuthFailure::LogOnly("wrong nonce"));
         }
 
-        // The proof is the client key XOR the client's signature. Recover the client key, whose hash must be the stored key.
+        // The proof is the client key XOR the client's signature. Recover the client key, whose hash must be
+        // the stored key.
         let signed = format!("{},{unsigned}", self.signed);
         let signature = self.mechanism.hmac(&self.stored_key, signed.as_bytes());
         let client_key = xor(&proof, &signature);
@@ -183,7 +194,8 @@ pub(super) struct ClientExchange {
     mechanism: ScramMechanism,
     nonce: String,
     bare: String,
-    /// The final message that the server must send to prove that it has the user's credential. `None` until the client has sent its proof.
+    /// The final message that the server must send to prove that it has the user's credential. `None` until
+    /// the client has sent its proof.
     expected: Option<String>,
 }
 
@@ -215,7 +227,8 @@ impl ClientExchange {
             };
         }
 
-        // Otherwise it is the server's first message. Its nonce must extend the client's. A low iteration count is rejected, because it would make the password easier to guess from the proof.
+        // Otherwise it is the server's first message. Its nonce must extend the client's. A low iteration
+        // count is rejected, because it would make the password easier to guess from the proof.
         let parsed = || {
             let mut parts = text.split(',');
             let nonce = parts.next()?.strip_prefix("r=").filter(|nonce| nonce.starts_with(&self.nonce))?;

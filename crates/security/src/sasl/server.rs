@@ -1,4 +1,5 @@
-//! The server side of SASL authentication: which requests an unauthenticated client may send, and their responses.
+//! The server side of SASL authentication: which requests an unauthenticated client may send, and their
+//! responses.
 //!
 //! ```text
 //!   First ──ApiVersions──▶ Versions          (after an error response, the state stays First)
@@ -10,7 +11,8 @@
 //!
 //! Invariants:
 //! - Only these three requests are served before the exchange is complete.
-//! - An unknown user gets the same error message as a wrong password. With SCRAM, however, the error comes one round trip earlier.
+//! - An unknown user gets the same error message as a wrong password. With SCRAM, however, the error comes
+//!   one round trip earlier.
 //! - No step follows one that has rejected the client.
 
 use std::sync::Arc;
@@ -76,7 +78,8 @@ pub trait Credentials: Send + Sync {
     /// The SCRAM credential of a user.
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<Arc<UserScramCredentialRecord>>;
 
-    /// The delegation token with this id, and the SCRAM credential for logging in with it. The default implementation has no tokens.
+    /// The delegation token with this id, and the SCRAM credential for logging in with it. The default
+    /// implementation has no tokens.
     fn token(&self, _mechanism: ScramMechanism, _id: &str) -> Option<TokenLogin> {
         None
     }
@@ -101,8 +104,8 @@ pub enum Step {
     Respond(Bytes),
     /// Send this response. The client is now authenticated.
     LoggedIn(Bytes, Session),
-    /// Wait for `connection.failed.authentication.delay.ms`, send the response if there is one, and close the connection.
-    /// The string is the reason for the log.
+    /// Wait for `connection.failed.authentication.delay.ms`, send the response if there is one, and close the
+    /// connection. The string is the reason for the log.
     Rejected(Option<Bytes>, String),
     /// Close the connection at once. The string is the reason for the log.
     Closed(String),
@@ -150,7 +153,8 @@ enum State {
 struct Exchange {
     /// The index of the chosen mechanism in [`SaslRules::offers`].
     offer: usize,
-    /// Whether the client sends raw SASL messages without a Kafka header, as it does after SaslHandshake version 0.
+    /// Whether the client sends raw SASL messages without a Kafka header, as it does after SaslHandshake
+    /// version 0.
     is_bare: bool,
     progress: Progress,
 }
@@ -159,7 +163,8 @@ struct Exchange {
 enum Progress {
     Begun,
     Scram(scram::ServerExchange),
-    /// The server has sent a challenge that says why the token was rejected. The client's next message gets the same text as an error.
+    /// The server has sent a challenge that says why the token was rejected. The client's next message gets
+    /// the same text as an error.
     BadToken(BadToken),
 }
 
@@ -169,8 +174,9 @@ impl Login {
         Self { rules, state: State::First, before: None }
     }
 
-    /// Begins a re-authentication, after a SaslHandshake on an authenticated connection. Returns `None` if the session never
-    /// expires, or if the previous re-authentication was too recent. The request is then invalid in this state.
+    /// Begins a re-authentication, after a SaslHandshake on an authenticated connection. Returns `None` if
+    /// the session never expires, or if the previous re-authentication was too recent. The request is then
+    /// invalid in this state.
     pub fn again(rules: &Arc<SaslRules>, session: &mut Session, now_ms: i64) -> Option<Self> {
         let is_too_early =
             session.again_ms.is_some_and(|before| now_ms - before < MIN_REAUTHENTICATION_INTERVAL_MS);
@@ -214,7 +220,8 @@ impl Login {
         };
         let body = &frame[header.body_start..];
 
-        // Before the handshake, any other request suggests a client that is not configured for SASL, so the connection is closed. After the handshake, it counts as a failed authentication.
+        // Before the handshake, any other request suggests a client that is not configured for SASL, so the
+        // connection is closed. After the handshake, it counts as a failed authentication.
         match (&self.state, header.api_key) {
             (State::First, ApiKey::API_VERSIONS) if self.before.is_none() => Step::ServeApiVersions,
             (State::First | State::Versions, ApiKey::SASL_HANDSHAKE) => self.handshake(&header, body),
@@ -250,11 +257,13 @@ impl Login {
             .with_mechanisms(names.map(StrBytes::from_static_str).collect());
         let response = encoded(header, &response);
         let Some(offer) = found else {
-            // Truncate the name for the log, because it comes from an unauthenticated client. Valid names have at most 20 characters (RFC 4422).
+            // Truncate the name for the log, because it comes from an unauthenticated client. Valid names
+            // have at most 20 characters (RFC 4422).
             return Step::Rejected(response, format!("Unsupported SASL mechanism {requested:.20}"));
         };
 
-        // A re-authentication must keep the mechanism. If it does not, the handshake succeeds and the next request fails.
+        // A re-authentication must keep the mechanism. If it does not, the handshake succeeds and the next
+        // request fails.
         let is_other = self.before.as_ref().is_some_and(|before| before.mechanism.name() != requested);
         self.state = match is_other {
             true => State::OtherMechanism,
@@ -278,7 +287,8 @@ impl Login {
             Ok(Outcome::More(bytes)) => encoded(header, &response.with_auth_bytes(bytes.into()))
                 .map_or_else(close_unencodable, Step::Respond),
             Ok(Outcome::LoggedIn(bytes, session)) => {
-                // From version 1, the response says when to re-authenticate. A lifetime of 0 means that the session never expires.
+                // From version 1, the response says when to re-authenticate. A lifetime of 0 means that the
+                // session never expires.
                 let lifetime = session.ends_ms.map_or(0, |ends| (ends - context.now_ms).max(0));
                 let response = response.with_auth_bytes(bytes.into());
                 let response = match header.api_version {
@@ -298,7 +308,8 @@ impl Login {
         }
     }
 
-    /// Handles a SASL message without a Kafka header. This format cannot carry an error, so a rejected client gets no response.
+    /// Handles a SASL message without a Kafka header. This format cannot carry an error, so a rejected client
+    /// gets no response.
     fn bare_token(&mut self, token: &[u8], context: &LoginContext<'_>) -> Step {
         match self.message(token, context) {
             Ok(Outcome::More(bytes)) => Step::Respond(bytes.into()),
@@ -320,14 +331,16 @@ impl Login {
                 Ok(Outcome::LoggedIn(bytes, session))
             }
             Err(AuthFailure::Public(client_message)) => {
-                // For a rejected token, the log gets the detailed reason instead of the status that the client sees.
+                // For a rejected token, the log gets the detailed reason instead of the status that the
+                // client sees.
                 Err(Rejection {
                     log_message: self.rejection_reason().unwrap_or_else(|| client_message.clone()),
                     client_message,
                 })
             }
             Err(AuthFailure::LogOnly(reason)) => {
-                // Send a generic message, which does not reveal whether the user name or the password was wrong.
+                // Send a generic message, which does not reveal whether the user name or the password was
+                // wrong.
                 let when = if self.before.is_some() { "re-authentication" } else { "authentication" };
                 let client_message = format!(
                     "Authentication failed during {when} due to invalid credentials with SASL mechanism {mechanism}"
@@ -358,7 +371,8 @@ impl Login {
             )));
         }
 
-        // A re-authentication keeps the name, but the latest login decides whether the client counts as authenticated by a delegation token.
+        // A re-authentication keeps the name, but the latest login decides whether the client counts as
+        // authenticated by a delegation token.
         let principal =
             Arc::new(Principal { token_authenticated: proof.is_token, ..Principal::user(proof.user) });
         Ok(Session { principal, ends_ms, mechanism, again_ms })
@@ -399,7 +413,8 @@ impl Exchange {
             // Otherwise this is the client's first message.
             (ServerMechanism::Plain(users), _) => plain::check(users, message),
             (ServerMechanism::Scram(mechanism), _) => {
-                // A client with a delegation token authenticates as the token's owner, until the token expires.
+                // A client with a delegation token authenticates as the token's owner, until the token
+                // expires.
                 let find = |name: &str, is_token| match is_token {
                     false => Some((context.credentials.scram(*mechanism, name)?, Proof::of(name))),
                     true => {
@@ -428,8 +443,8 @@ impl Exchange {
     }
 }
 
-/// Builds the ILLEGAL_SASL_STATE response to a request that is invalid in the current state. Only the requests that
-/// clients are known to send in this situation get a response.
+/// Builds the ILLEGAL_SASL_STATE response to a request that is invalid in the current state. Only the
+/// requests that clients are known to send in this situation get a response.
 fn illegal_state(header: &HeaderView) -> Option<Bytes> {
     let error = ErrorCode::ILLEGAL_SASL_STATE;
     match header.api_key {
@@ -447,8 +462,8 @@ fn illegal_state(header: &HeaderView) -> Option<Bytes> {
     }
 }
 
-/// Builds the ILLEGAL_SASL_STATE response to an unexpected SaslHandshake or SaslAuthenticate on a connection that is already
-/// in use. `None` if the response cannot be encoded.
+/// Builds the ILLEGAL_SASL_STATE response to an unexpected SaslHandshake or SaslAuthenticate on a connection
+/// that is already in use. `None` if the response cannot be encoded.
 pub fn illegal_state_response(header: &HeaderView) -> Option<Bytes> {
     if header.api_key != ApiKey::SASL_AUTHENTICATE {
         return illegal_state(header);

@@ -6,7 +6,8 @@
 //!   MD5 with triple DES       stores of the type JCEKS
 //! ```
 //!
-//! These ciphers are weak. They are used only to decrypt the operator's own files, and never to encrypt anything.
+//! These ciphers are weak. They are used only to decrypt the operator's own files, and never to encrypt
+//! anything.
 
 use std::num::NonZeroU32;
 
@@ -27,7 +28,8 @@ const MD5_TRIPLE_DES: &str = "1.3.6.1.4.1.42.2.19.1";
 /// The same limit as in the PKCS12 library. Without it, a corrupt iteration count could take hours.
 const MAX_ITERATIONS: u32 = 1_000_000;
 
-/// A triple DES key and the initialization vector. Triple DES with three equal keys is the same as single DES.
+/// A triple DES key and the initialization vector. Triple DES with three equal keys is the same as single
+/// DES.
 type Secret = (Vec<u8>, Vec<u8>);
 
 /// Decrypts a PKCS#8 `EncryptedPrivateKeyInfo`. Returns `None` if it does not use one of the schemes above.
@@ -54,7 +56,8 @@ pub(super) fn decrypted(key: &[u8], password: &str) -> Option<Result<Vec<u8>, St
         _ => return None,
     };
 
-    // The ciphertext has no integrity check, so a wrong password shows only in a result that is not a valid key.
+    // The ciphertext has no integrity check, so a wrong password shows only in a result that is not a valid
+    // key.
     let key = decrypt_cbc(&key, &iv, bytes.content).filter(|key| PrivateKey::from_der(key).is_ok());
     Some(key.ok_or(StoreError::Password))
 }

@@ -1,11 +1,13 @@
-//! Sun's JKS format, which was keytool's default before Java 9. JCEKS has the same layout, but encrypts keys with a different cipher.
+//! Sun's JKS format, which was keytool's default before Java 9. JCEKS has the same layout, but encrypts keys
+//! with a different cipher.
 //!
 //! ```text
 //!   magic, version 2, count, entries, SHA-1 over the password, a fixed text and everything before
 //!   entry: 1, alias, date, encrypted key, chain        or: 2, alias, date, certificate
 //! ```
 //!
-//! JKS encrypts a key by XORing it with a stream of SHA-1 hashes. Each hash covers the password and the previous hash.
+//! JKS encrypts a key by XORing it with a stream of SHA-1 hashes. Each hash covers the password and the
+//! previous hash.
 
 use protocol::wire::{DecodeError, Reader};
 use rustls_pki_types::CertificateDer;
@@ -25,7 +27,8 @@ impl From<DecodeError> for StoreError {
 }
 
 pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
-    // The file ends with a digest that depends on the password. Without a password, the integrity check is skipped.
+    // The file ends with a digest that depends on the password. Without a password, the integrity check is
+    // skipped.
     let (signed, digest) =
         store.split_last_chunk::<DIGEST_BYTES>().ok_or(StoreError::from(DecodeError::Truncated))?;
     if let Some(password) = passwords.store {
@@ -47,7 +50,8 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
         let _alias = short(&mut input)?;
         let _created = input.array::<8>()?;
         match kind {
-            // A private key with its chain. Only the key's own certificate is trusted. A failure to decrypt the key is stored instead of returned, because a truststore does not need the key.
+            // A private key with its chain. Only the key's own certificate is trusted. A failure to decrypt
+            // the key is stored instead of returned, because a truststore does not need the key.
             1 => {
                 let encrypted = long(&mut input)?;
                 let chain = u32::from_be_bytes(input.array()?);

@@ -1,4 +1,5 @@
-//! Tests with one key and its certificate, as each tool writes them. `testdata/origins/make.sh` makes the files.
+//! Tests with one key and its certificate, as each tool writes them. `testdata/origins/make.sh` makes the
+//! files.
 
 use text::as_saved;
 

@@ -8,7 +8,8 @@ use super::{Kind, StoreError, kind_of, pkcs8, pkcs12, single_der};
 use crate::der::DerReader;
 
 pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, StoreError> {
-    // Java also accepts OpenSSL's other labels for certificates, and ignores any data after the certificate in such a section.
+    // Java also accepts OpenSSL's other labels for certificates, and ignores any data after the certificate
+    // in such a section.
     let text = normalize(bytes)?.replace(" TRUSTED CERTIFICATE-", " CERTIFICATE-");
     let text = text.replace(" X509 CERTIFICATE-", " CERTIFICATE-");
     let first =
@@ -42,8 +43,8 @@ pub(crate) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'
 
 /// Puts each BEGIN and END marker on a line of its own, as the PEM library requires.
 ///
-/// Kafka accepts any whitespace there. A value that is continued with backslashes in a properties file arrives as a single
-/// line, and an environment variable may contain a literal `\n` for each line break.
+/// Kafka accepts any whitespace there. A value that is continued with backslashes in a properties file
+/// arrives as a single line, and an environment variable may contain a literal `\n` for each line break.
 fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
     const DASHES: &str = "-----";
     let text = match kind_of(bytes) {
@@ -68,7 +69,8 @@ fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
     Ok(tidy)
 }
 
-/// Decodes the first `ENCRYPTED PRIVATE KEY` section. The PEM library does not know this label, so the section is relabelled as a certificate, which has the same encoding.
+/// Decodes the first `ENCRYPTED PRIVATE KEY` section. The PEM library does not know this label, so the
+/// section is relabelled as a certificate, which has the same encoding.
 fn encrypted_key(text: &str) -> Result<Option<CertificateDer<'static>>, StoreError> {
     let Some((_, section)) = text.split_once("-----BEGIN ENCRYPTED PRIVATE KEY-----") else {
         return Ok(None);

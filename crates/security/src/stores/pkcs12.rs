@@ -4,8 +4,9 @@
 //!   store: version, safes, MAC     safe: bags, plain or encrypted     bag: type, key or certificate, attributes
 //! ```
 //!
-//! The PKCS12 library reads only DER files with a single password. Java also accepts a key with its own password, a truststore
-//! without a password, and BER lengths. Such a file is split up here, and each piece is wrapped in a minimal PKCS12 file that the library can read.
+//! The PKCS12 library reads only DER files with a single password. Java also accepts a key with its own
+//! password, a truststore without a password, and BER lengths. Such a file is split up here, and each piece
+//! is wrapped in a minimal PKCS12 file that the library can read.
 
 use p12_keystore::error::Error;
 use p12_keystore::{CertificateBag, Pkcs12Archive};
@@ -61,7 +62,8 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
     }
 
     let chains: Vec<_> = bags.keys.iter().map(|key| chain(&bags, key)).collect();
-    // A key's issuers are stored so that they can be presented to peers. They are trusted only if they are marked as such.
+    // A key's issuers are stored so that they can be presented to peers. They are trusted only if they are
+    // marked as such.
     let is_issuer = |der: &[u8]| chains.iter().any(|chain| chain.iter().skip(1).any(|one| **one == *der));
     let trusted = bags.certificates.iter().filter(|bag| bag.trusted || !is_issuer(bag.cert.as_der()));
     let certificates = trusted.map(|bag| owned(bag.cert.as_der())).collect();
@@ -89,7 +91,8 @@ fn damaged() -> StoreError {
     StoreError::Malformed("the PKCS12 file is corrupt, or was copied as text".to_owned())
 }
 
-/// Reads a store one safe at a time. As in Java, if no password is given, the MAC is not verified and encrypted safes are skipped.
+/// Reads a store one safe at a time. As in Java, if no password is given, the MAC is not verified and
+/// encrypted safes are skipped.
 fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreError> {
     let store = from_ber(store).ok_or_else(damaged)?;
     let parts = inside(&store);
@@ -99,7 +102,8 @@ fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreE
         verify(safes, check.whole, password)?;
     }
 
-    // An unencrypted safe is read bag by bag, because its keys may have their own password. An encrypted safe is passed to the library as a whole.
+    // An unencrypted safe is read bag by bag, because its keys may have their own password. An encrypted safe
+    // is passed to the library as a whole.
     let mut bags = Bags::default();
     for safe in inside(&from_ber(safes).ok_or_else(damaged)?) {
         match (octets(safe.whole), passwords.store) {
@@ -123,7 +127,8 @@ fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreE
     }
 }
 
-/// Verifies the MAC without decrypting anything. The library checks the MAC before the content type, so this passes it an unsupported content type. An error about that type means that the MAC is valid.
+/// Verifies the MAC without decrypting anything. The library checks the MAC before the content type, so this
+/// passes it an unsupported content type. An error about that type means that the MAC is valid.
 fn verify(safes: &[u8], check: &[u8], password: &str) -> Result<(), StoreError> {
     let store = put(SEQUENCE, &[VERSION_3, &content_of(SIGNED_DATA, safes), check].concat());
     match Pkcs12Archive::from_pkcs12(&store, password) {
@@ -199,13 +204,15 @@ fn store_of_bag(bag: &[u8]) -> Vec<u8> {
     store_of(&content_of(DATA, &put(SEQUENCE, bag)))
 }
 
-/// Builds a key's certificate chain: its own certificate, then that certificate's issuer, and so on. As in Java, a key needs no id if it is the only key.
+/// Builds a key's certificate chain: its own certificate, then that certificate's issuer, and so on. As in
+/// Java, a key needs no id if it is the only key.
 fn chain(bags: &Bags, key: &KeyBag) -> Vec<CertificateDer<'static>> {
     let all = &bags.certificates;
     let named = all.iter().find(|bag| key.id.is_some() && bag.local_key_id == key.id);
     let mut next = named.or_else(|| all.iter().find(|bag| bags.keys.len() == 1 && !bag.trusted));
 
-    // Follow the issuers. Skipping the certificates that are already in the chain ends the loop at a self-signed root.
+    // Follow the issuers. Skipping the certificates that are already in the chain ends the loop at a
+    // self-signed root.
     let mut chain: Vec<CertificateDer<'static>> = Vec::new();
     while let Some(bag) = next {
         chain.push(owned(bag.cert.as_der()));

@@ -1,6 +1,7 @@
 //! Waits for a state of the cluster, by checking it again after each change.
 //!
-//! Brokers report changes to their metadata, logs and coordinators. The cluster reports requests, node states and faults.
+//! Brokers report changes to their metadata, logs and coordinators. The cluster reports requests, node states
+//! and faults.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use super::Cluster;
 /// The bounds of the pause between two checks.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The polling interval for changes that are not reported, such as a stalled disk that responds again, or an elected controller that becomes active.
+/// The polling interval for changes that are not reported, such as a stalled disk that responds again, or an
+/// elected controller that becomes active.
 const UNREPORTED_CHANGE_DELAY: Duration = Duration::from_millis(100);
 
 impl Cluster {
@@ -30,7 +32,8 @@ impl Cluster {
     }
 }
 
-/// A subscription to changes. Check the state, call [`Changes::next`], and repeat. No change after the creation of the subscription is missed.
+/// A subscription to changes. Check the state, call [`Changes::next`], and repeat. No change after the
+/// creation of the subscription is missed.
 pub(super) struct Changes<'a> {
     cluster: &'a Cluster,
     listener: ChangeListener,
@@ -47,7 +50,8 @@ impl<'a> Changes<'a> {
         Self { cluster, listener, coming, check_began: now, deadline: now + timeout }
     }
 
-    /// Waits until the state should be checked again. Returns true one last time at the deadline, and false after it.
+    /// Waits until the state should be checked again. Returns true one last time at the deadline, and false
+    /// after it.
     pub(super) async fn next(&mut self) -> bool {
         self.next_by(self.deadline).await
     }
@@ -63,7 +67,8 @@ impl<'a> Changes<'a> {
             return false;
         }
 
-        // Under load, changes arrive constantly. Pause for three times as long as the last check took, so that checks use at most a quarter of the time.
+        // Under load, changes arrive constantly. Pause for three times as long as the last check took, so
+        // that checks use at most a quarter of the time.
         let earliest = now + (3 * (now - self.check_began)).clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL);
         let [of_brokers, of_cluster] = &mut self.coming;
         tokio::select! {

@@ -1,9 +1,11 @@
 //! The simulated clock, which ages existing data and can suspend the timeouts of group members.
 //!
-//! Heartbeats and timestamps are unaffected, because clients keep their own clocks. Ages are kept in memory, and are lost
-//! when the process exits unless they were saved in a snapshot.
+//! Heartbeats and timestamps are unaffected, because clients keep their own clocks. Ages are kept in memory,
+//! and are lost when the process exits unless they were saved in a snapshot.
 //!
-//! One timeout can start another: a group's offsets begin to age once its last member has timed out, and a transactional id begins to age once its transaction is aborted. An advance therefore moves in steps, and pauses wherever a session or a transaction times out.
+//! One timeout can start another: a group's offsets begin to age once its last member has timed out, and a
+//! transactional id begins to age once its transaction is aborted. An advance therefore moves in steps, and
+//! pauses wherever a session or a transaction times out.
 
 mod compact;
 
@@ -191,12 +193,14 @@ impl Cluster {
             return Err(Problem::conflict(detail));
         }
 
-        // An advance by zero finishes the work of the previous advance, so it keeps that advance's `producers` option unless it asks for expiry.
+        // An advance by zero finishes the work of the previous advance, so it keeps that advance's
+        // `producers` option unless it asks for expiry.
         if by_ms > 0 || producers == IdleProducers::Expire {
             clock.expire_producers(producers == IdleProducers::Expire);
         }
 
-        // Ignore job timeouts until the end, so that the clock still advances by the full amount. The final jobs then report what is stuck.
+        // Ignore job timeouts until the end, so that the clock still advances by the full amount. The final
+        // jobs then report what is stuck.
         let _ = self.run_age_jobs(&[AgeJob::Prepare(by.min(RECONNECT_TIMEOUT))], &report, deadline).await;
         let mut passed_ms = 0;
         while passed_ms < by_ms {
@@ -205,7 +209,8 @@ impl Cluster {
             let timeout_ms = report.lock().timeouts_ms.drain(..).min().filter(|_| done.is_ok());
             let step_ms = next_step_ms(passed_ms, by_ms, timeout_ms);
 
-            // Hold the cluster's lock, so that no node restarts while the step records the ages of its replicas.
+            // Hold the cluster's lock, so that no node restarts while the step records the ages of its
+            // replicas.
             let (clock, limit) = (clock.clone(), deadline.max(Instant::now() + CATCH_UP_TIMEOUT));
             let _nodes = timeout_at(limit, self.lifecycle_lock.lock()).await.map_err(|_| {
                 Problem::conflict(format!(
@@ -237,7 +242,8 @@ impl Cluster {
     /// Runs the jobs that a node may have missed while it was down or frozen. Otherwise they would run only at their next regular interval.
     pub(super) async fn catch_up_with_clock(&self) {
         if self.clock.of_brokers.advanced().0 > 0 {
-            // Wait for leaders first, because only a leader knows which records are committed and may be deleted.
+            // Wait for leaders first, because only a leader knows which records are committed and may be
+            // deleted.
             let is_up = |node: &i32| self.slot(*node).is_ok_and(|slot| slot.state() == NodeState::Running);
             let has_leaders = |image: &MetadataImage| {
                 let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
@@ -258,7 +264,8 @@ impl Cluster {
     /// Runs the jobs in order. All running brokers finish one job before the next one begins.
     async fn run_age_jobs(&self, jobs: &[AgeJob], report: &Report, deadline: Instant) -> Result<(), Problem> {
         for &job in jobs {
-            // Only one broker changes the delegation tokens. Prefer the one on the controller's node, which cannot be disconnected from the controller.
+            // Only one broker changes the delegation tokens. Prefer the one on the controller's node, which
+            // cannot be disconnected from the controller.
             let slots = match self.controller().filter(|_| job == AgeJob::Tokens) {
                 Some(slot) => std::slice::from_ref(slot),
                 None => &self.slots,

@@ -1,7 +1,8 @@
 //! Simulates full, slow and failing disks.
 //!
-//! A fault affects all of a node's log directories, but never its metadata log. The broker encounters it at its next read
-//! or write and handles it like a real disk error. A failed directory recovers only after a restart.
+//! A fault affects all of a node's log directories, but never its metadata log. The broker encounters it at
+//! its next read or write and handles it like a real disk error. A failed directory recovers only after a
+//! restart.
 
 use std::sync::Arc;
 
@@ -74,7 +75,8 @@ impl Cluster {
             if !faults.is_healthy() {
                 // The lock is still held, so the fault is recorded before any write can encounter it.
                 self.links.network.record_fault();
-                // If this node is the only controller, keep it alive when its log directories fail. Otherwise the other nodes could not fail over as they do for any other disk.
+                // If this node is the only controller, keep it alive when its log directories fail. Otherwise
+                // the other nodes could not fail over as they do for any other disk.
                 faults.spares_node = self.is_only_controller_of_others(node);
             }
             before
@@ -87,14 +89,16 @@ impl Cluster {
             return Ok(disk);
         }
 
-        // A failed log directory recovers only after a restart. The broker can also give up on a disk that is too slow, which `has_injected_error` does not show because no error was injected.
+        // A failed log directory recovers only after a restart. The broker can also give up on a disk that is
+        // too slow, which `has_injected_error` does not show because no error was injected.
         let is_damaged = before.has_injected_error
             || match slot.running() {
                 Some(running) => running.broker.has_offline_dir(),
                 None => !before.latency.is_zero(),
             };
         if is_damaged && matches!(slot.state(), NodeState::Running | NodeState::Failed) {
-            // Stopping is rejected if the node has already failed. Any other error also makes the start fail, which reports it.
+            // Stopping is rejected if the node has already failed. Any other error also makes the start fail,
+            // which reports it.
             let _ = self.set_state(node, NodeState::Stopped).await;
             self.set_state(node, NodeState::Running).await?;
         }

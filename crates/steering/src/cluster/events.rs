@@ -1,7 +1,8 @@
-//! Human-readable cluster events: metadata changes, node states, group membership, rules and other control API calls.
+//! Human-readable cluster events: metadata changes, node states, group membership, rules and other control
+//! API calls.
 //!
-//! Every node eventually applies each metadata change. The change is reported once, as the difference from the last
-//! reported image.
+//! Every node eventually applies each metadata change. The change is reported once, as the difference from
+//! the last reported image.
 
 mod membership;
 mod subscriptions;
@@ -182,7 +183,8 @@ impl Cluster {
             return;
         }
 
-        // If this delta does not start at the last reported image, compute the difference from that image instead, so that no change is skipped or reported twice.
+        // If this delta does not start at the last reported image, compute the difference from that image
+        // instead, so that no change is skipped or reported twice.
         let is_contiguous = |(reporter, image): &(i32, MetadataImage)| {
             offset(image) == offset(delta.before()) && (*reporter == node || !self.setup.has_zookeeper)
         };

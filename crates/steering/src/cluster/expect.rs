@@ -1,7 +1,7 @@
 //! Waits until the cluster reaches an expected state, or reports its actual state.
 //!
-//! Invariants: all conditions must be true in the same check. An unknown value, such as the end offset of a partition
-//! without a leader, satisfies no condition. Conditions are rechecked only after a change.
+//! Invariants: all conditions must be true in the same check. An unknown value, such as the end offset of a
+//! partition without a leader, satisfies no condition. Conditions are rechecked only after a change.
 
 mod expectation;
 mod explain;
@@ -80,7 +80,8 @@ impl Cluster {
         let mut may_extend = expect.within.is_some_and(|within| !within.0.is_zero());
         while !check.failed.is_empty() {
             if !changes.next().await {
-                // If `minikafka explore` has injected a fault, extend the wait once, so that the application can recover.
+                // If `minikafka explore` has injected a fault, extend the wait once, so that the application
+                // can recover.
                 if let Some(extra) = self.recovery_time().filter(|_| may_extend) {
                     (changes, may_extend) = (Changes::within(self, extra), false);
                     continue;
@@ -245,7 +246,8 @@ impl Cluster {
         if let Some(name) = &expectation.topic {
             let topic = topic_in(&*self.newest_metadata()?, name)?;
             expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
-            // Consumers that use `assign()` are known only by their commits. If the group reads this topic, also count the selected partitions without a commit, because the test has named them.
+            // Consumers that use `assign()` are known only by their commits. If the group reads this topic,
+            // also count the selected partitions without a commit, because the test has named them.
             let is_left_out = |index: &&i32| {
                 reads_topic
                     && expectation.partition.is_none_or(|one| one == **index)
@@ -273,7 +275,8 @@ impl Cluster {
             lag: total(group.offsets.iter().map(|offset| offset.lag.filter(|lag| *lag >= 0))),
             unknown_lag: group.offsets.iter().find_map(why_lag_is_unknown),
             not_reading,
-            // No commits count as 0, except in a share group, whose offsets are stored on other nodes that may be unavailable.
+            // No commits count as 0, except in a share group, whose offsets are stored on other nodes that
+            // may be unavailable.
             committed: committed.or((group.kind != "share").then_some(0)),
             ..Found::default()
         })

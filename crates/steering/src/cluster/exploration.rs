@@ -1,6 +1,8 @@
-//! The cluster's part in `minikafka explore`: it adds the planned rule when a test begins, and logs what the test did.
+//! The cluster's part in `minikafka explore`: it adds the planned rule when a test begins, and logs what the
+//! test did.
 //!
-//! Invariant: this module has no effect unless the environment variable [`VARIABLE`] names the directory of an exploration.
+//! Invariant: this module has no effect unless the environment variable [`VARIABLE`] names the directory of
+//! an exploration.
 
 #[doc(hidden)]
 pub mod exchange;
@@ -121,7 +123,8 @@ impl Exploration {
     fn open(dir: &Path) -> io::Result<Self> {
         let plan = serde_json::from_slice(&fs::read(dir.join(PLAN_FILE))?)?;
 
-        // One process can run several clusters, so take the first unused number. The lock shows that the cluster is running.
+        // One process can run several clusters, so take the first unused number. The lock shows that the
+        // cluster is running.
         let mut number = 0;
         let log = loop {
             match File::create_new(dir.join(format!("{}-{number}.{LOG_EXTENSION}", std::process::id()))) {
@@ -177,7 +180,8 @@ impl Exploration {
                     &if passed { Event::Passed } else { Event::Failed(message.unwrap_or_default()) },
                 );
             }
-            // Two tests overlap. A subtest, or a second handle with the same name, is part of the running test and does not count.
+            // Two tests overlap. A subtest, or a second handle with the same name, is part of the running
+            // test and does not count.
             (Some(test), None) if !format!("{name}/").starts_with(&format!("{}/", test.name)) => {
                 self.write(&test.name, &Event::Overlapped);
                 self.write(&name, &Event::Overlapped);

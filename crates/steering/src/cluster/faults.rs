@@ -1,4 +1,5 @@
-//! The disk and ISR faults that a broker consults. They belong to the slot, so they survive a restart of the node.
+//! The disk and ISR faults that a broker consults. They belong to the slot, so they survive a restart of the
+//! node.
 
 use std::collections::HashMap;
 use std::io;
@@ -29,7 +30,8 @@ pub(super) struct DiskFaults {
     pub(super) is_full: bool,
     pub(super) is_failing: bool,
     pub(super) latency: Duration,
-    /// Whether an error was injected into the node's latest run. If so, its log directory has failed or is about to.
+    /// Whether an error was injected into the node's latest run. If so, its log directory has failed or is
+    /// about to.
     pub(super) has_injected_error: bool,
     /// See [`broker::Faults::spares_node`].
     pub(super) spares_node: bool,
@@ -60,7 +62,8 @@ impl NodeFaults {
         !self.disk.lock().is_healthy()
     }
 
-    /// Returns the faults for the node that is starting on this thread. `stop` is its signal for a graceful shutdown.
+    /// Returns the faults for the node that is starting on this thread. `stop` is its signal for a graceful
+    /// shutdown.
     pub(super) fn of_run(self: &Arc<Self>, stop: CancellationToken) -> Arc<dyn broker::Faults> {
         self.disk.lock().has_injected_error = false;
         Arc::new(Run { faults: self.clone(), process: Process::current(), stop })
@@ -68,7 +71,8 @@ impl NodeFaults {
 }
 
 impl Run {
-    /// Blocks for the injected latency. The wait ends early if the latency is lowered, or if the node is stopped or killed.
+    /// Blocks for the injected latency. The wait ends early if the latency is lowered, or if the node is
+    /// stopped or killed.
     fn wait_for_disk(&self) {
         let began = Instant::now();
         let mut disk = self.faults.disk.lock();

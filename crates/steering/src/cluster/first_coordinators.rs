@@ -1,6 +1,8 @@
 //! Delays client requests until the first group or transaction coordinators are ready.
 //!
-//! A broker returns the coordinator in FindCoordinator as soon as it knows the new internal topic. The coordinator itself may receive that metadata later, and would respond with NOT_COORDINATOR until then. The delay is controlled by the setting `waitForAutoCreatedTopics`.
+//! A broker returns the coordinator in FindCoordinator as soon as it knows the new internal topic. The
+//! coordinator itself may receive that metadata later, and would respond with NOT_COORDINATOR until then. The
+//! delay is controlled by the setting `waitForAutoCreatedTopics`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,7 +44,8 @@ pub(super) struct FirstCoordinators {
 }
 
 impl FirstCoordinators {
-    /// Starts delaying requests if this change creates an internal topic. A node calls it before clients can see the change.
+    /// Starts delaying requests if this change creates an internal topic. A node calls it before clients can
+    /// see the change.
     pub(super) fn record(&self, delta: &MetadataDelta) {
         let mut state = self.state.lock();
         for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC] {
@@ -76,7 +79,8 @@ impl Cluster {
 
     fn are_coordinators_up(&self) -> bool {
         let first = &self.first_coordinators;
-        // Release this lock before querying the brokers. They call `record` while holding their own locks, so keeping it could deadlock.
+        // Release this lock before querying the brokers. They call `record` while holding their own locks, so
+        // keeping it could deadlock.
         let (topics, since) = {
             let state = first.state.lock();
             (state.topics.clone(), state.since)

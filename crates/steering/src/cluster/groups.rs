@@ -249,7 +249,8 @@ impl Cluster {
             .with_transactional_id(Some(TransactionalId(StrBytes::from_string(transactional_id.to_owned()))))
             .with_transaction_timeout_ms(seen.timeout_ms);
 
-        // The coordinator returns CONCURRENT_TRANSACTIONS until the open transaction has been completed, so retry.
+        // The coordinator returns CONCURRENT_TRANSACTIONS until the open transaction has been completed, so
+        // retry.
         let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {
             let response = self.request_at(coordinator, 4, request.clone()).await?;
@@ -326,7 +327,8 @@ impl Cluster {
             let node = topic.partition(index).and_then(metadata::PartitionRegistration::leader);
             let node = node.ok_or_else(|| missing("start a node that is in the ISR"))?;
 
-            // The coordinator may still be loading or may have moved, so look it up again after an error code.
+            // The coordinator may still be loading or may have moved, so look it up again after an error
+            // code.
             let seen = self.run_on_node(node, QUERY_TIMEOUT, |broker| query(broker, id.to_owned())).await;
             match seen.map_err(|problem| missing(&problem.detail))? {
                 Ok(seen) => return Ok(seen.map(|seen| (node, seen))),

@@ -1,7 +1,8 @@
-//! The request log: the latest 10,000 client requests, including any inter-broker requests that matched a rule.
+//! The request log: the latest 10,000 client requests, including any inter-broker requests that matched a
+//! rule.
 //!
-//! The brokers write it ([`broker::journal`]), and this module queries and formats it. An entry keeps about 250
-//! partitions, and is marked as truncated if the request had more.
+//! The brokers write it ([`broker::journal`]), and this module queries and formats it. An entry keeps about
+//! 250 partitions, and is marked as truncated if the request had more.
 
 mod when;
 
@@ -344,7 +345,8 @@ impl Cluster {
 impl RequestView {
     fn new(journal: &Journal, entry: &Entry, query: &Query) -> Self {
         let selector = &query.selector;
-        // Show all topics of the request, even those that the filter does not select. Omit only the parts for other groups or transactional ids.
+        // Show all topics of the request, even those that the filter does not select. Omit only the parts for
+        // other groups or transactional ids.
         let owners = Selector { topic: None, partition: None, ..selector.clone() };
         let (mut topics, mut group, mut transaction) = (BTreeMap::new(), None, None);
         for Part { scope, error, offset, .. } in entry.parts().filter(|part| owners.overlaps(&part.scope)) {

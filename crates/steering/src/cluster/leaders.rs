@@ -2,7 +2,8 @@
 //!
 //! The active controller writes an ordinary partition change. The order of the replicas is not changed.
 //!
-//! Invariant: a replica is marked as kept out before it leaves the ISR, so its leader cannot add it back in between.
+//! Invariant: a replica is marked as kept out before it leaves the ISR, so its leader cannot add it back in
+//! between.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
@@ -221,7 +222,9 @@ impl Cluster {
             self.elect_unclean(key, &state, leader).await?;
         }
 
-        // Update the replicas that are kept out, and collect in `members` those that must be in the ISR before the controller is asked. After an unclean election, these are the former ISR members that are able to follow the new leader.
+        // Update the replicas that are kept out, and collect in `members` those that must be in the ISR
+        // before the controller is asked. After an unclean election, these are the former ISR members that
+        // are able to follow the new leader.
         let (before, mut members) = (self.kept_out(key), request.isr.clone().unwrap_or_default());
         match &change.isr {
             None if change.unclean => {
@@ -254,7 +257,8 @@ impl Cluster {
         self.wait_until_shown(key, &state).await?;
         self.changed.notify_waiters();
 
-        // Return the latest state: before the leader could serve, it may have removed an unreachable replica from the ISR.
+        // Return the latest state: before the leader could serve, it may have removed an unreachable replica
+        // from the ISR.
         let now = self.image_now().and_then(|image| image.topics.partition(key.0, key.1).cloned());
         if let Some(now) =
             now.filter(|now| now.leader == state.leader && now.partition_epoch > state.partition_epoch)
@@ -291,7 +295,8 @@ impl Cluster {
             is_unclean: true,
         };
 
-        // Whether or not the election succeeds, restore the replicas that were kept out before. The new leader is removed from them once it is elected.
+        // Whether or not the election succeeds, restore the replicas that were kept out before. The new
+        // leader is removed from them once it is elected.
         let serves =
             || self.brokers().any(|(slot, broker)| slot.id() == leader && broker.serves_all_it_leads());
         let election = async {
@@ -318,7 +323,8 @@ impl Cluster {
         self.check_present(node)?;
         self.controllers_image().await?;
 
-        // Find the group's partition of `__consumer_offsets`. If the topic is missing, the first attempt starts creating it.
+        // Find the group's partition of `__consumer_offsets`. If the topic is missing, the first attempt
+        // starts creating it.
         let found = self.retry(|| {
             let group = group.to_owned();
             let found = self.run_on_node(node, MOVE_TIMEOUT, |broker| async move {
@@ -411,7 +417,8 @@ impl Cluster {
         }
 
         let members = isr.unwrap_or_default();
-        // This quadratic loop ends early for a long list: with more ids than nodes, one of the first is unknown or repeated.
+        // This quadratic loop ends early for a long list: with more ids than nodes, one of the first is
+        // unknown or repeated.
         for (at, id) in members.iter().enumerate() {
             if members[..at].contains(id) {
                 return Err(Problem::invalid("isr", format!("node {id} is listed twice")));
@@ -419,7 +426,8 @@ impl Cluster {
             self.check_replica("isr", state, *id)?;
         }
 
-        // A clean election waits for the new leader to join the ISR, which never happens while it is kept out.
+        // A clean election waits for the new leader to join the ISR, which never happens while it is kept
+        // out.
         let Some(leader) = change.leader else { return Ok(()) };
         self.check_replica("leader", state, leader)?;
         if !change.unclean
@@ -493,7 +501,8 @@ impl Cluster {
         let joined = self.retry(|| async {
             let missing = missing()?;
             for &node in &missing {
-                // A replica joins the ISR by fetching, and its next fetch may be a second away, so trigger one now.
+                // A replica joins the ISR by fetching, and its next fetch may be a second away, so trigger
+                // one now.
                 let follow = async move |broker: Arc<BrokerService>| broker.follow_at_once(key.0, key.1);
                 let _ = self.run_on_node(node, MOVE_TIMEOUT, follow).await;
             }
@@ -548,7 +557,8 @@ impl Cluster {
                 return None;
             }
             let check = async move |broker: Arc<BrokerService>| broker.is_taking_over(key.0, key.1);
-            // Use no timeout here, so that an error always means that the leader is not running. `retry` limits the wait.
+            // Use no timeout here, so that an error always means that the leader is not running. `retry`
+            // limits the wait.
             (self.run_on_node(expected.leader, Duration::MAX, check).await != Ok(true)).then_some(())
         });
         shown.await.ok_or_else(|| {

@@ -1,7 +1,7 @@
 //! Injects network faults between a node and its clients, other nodes, or the built-in ZooKeeper server.
 //!
-//! A test sets the link states of each node. This module translates them into the per-direction states in [`net::links`],
-//! which the connections consult.
+//! A test sets the link states of each node. This module translates them into the per-direction states in
+//! [`net::links`], which the connections consult.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

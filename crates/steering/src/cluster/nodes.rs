@@ -1,6 +1,7 @@
 //! Starts, freezes, kills and stops nodes.
 //!
-//! Invariant: a node starts only after all threads of its previous run have exited, so two runs never write to the same directory.
+//! Invariant: a node starts only after all threads of its previous run have exited, so two runs never write
+//! to the same directory.
 
 mod failover;
 
@@ -169,7 +170,8 @@ impl Cluster {
     pub async fn end(&self, state: NodeState) {
         self.observe_test().await;
 
-        // Do not take the `lifecycle_lock` lock: the call that holds it may be waiting for a node that cannot start.
+        // Do not take the `lifecycle_lock` lock: the call that holds it may be waiting for a node that cannot
+        // start.
         self.is_shut_down.store(true, Ordering::SeqCst);
         for slot in &self.slots {
             match state {
@@ -197,7 +199,8 @@ impl Cluster {
             (_, NodeState::Starting | NodeState::Failed) => {
                 return Err(Problem::invalid("state", "state must be running, frozen, killed or stopped"));
             }
-            // The node is already down, but still wait below, because the failover of an earlier call may be in progress.
+            // The node is already down, but still wait below, because the failover of an earlier call may be
+            // in progress.
             (NodeState::Killed, NodeState::Killed)
             | (NodeState::Stopped, NodeState::Killed | NodeState::Stopped) => {}
             (now, requested) if now == requested => return Ok(view(slot)),
@@ -233,7 +236,8 @@ impl Cluster {
         }
 
         let ended = view(slot);
-        // Release the lock before waiting. The node may depend on another call that starts another node, such as the controller.
+        // Release the lock before waiting. The node may depend on another call that starts another node, such
+        // as the controller.
         drop(guard);
         if state != NodeState::Running {
             let other_end =
@@ -245,7 +249,8 @@ impl Cluster {
         let mut started = view(slot);
         started.warning = self.wait_for_leaders(slot).await?;
 
-        // `wait_for_leaders` skips a node with a slow disk. Such a node can still take up its leaderships, so wait briefly for that.
+        // `wait_for_leaders` skips a node with a slow disk. Such a node can still take up its leaderships, so
+        // wait briefly for that.
         let own = || self.brokers().filter(|(other, _)| other.id() == node && !has_offline_dir(other));
         self.wait_until(LONE_START_TIMEOUT, || own().all(|(_, broker)| broker.serves_all_it_leads())).await;
         self.catch_up_with_clock().await;
@@ -269,7 +274,8 @@ impl Cluster {
         let launcher = self.launcher.get().ok_or("the cluster has not started")?.clone();
         let process = Process::new(self.links.node(slot.id()));
 
-        // Check for a shutdown under the slot's lock, so that `end` either prevents this start or sees the new process.
+        // Check for a shutdown under the slot's lock, so that `end` either prevents this start or sees the
+        // new process.
         let mut life = slot.life.lock();
         if self.is_shut_down.load(Ordering::SeqCst) {
             return Err("the cluster has shut down".to_owned());
@@ -298,7 +304,8 @@ impl Cluster {
         slot.life.lock().failure = Some(why.clone());
         slot.enter(NodeState::Failed);
 
-        // After an injected fault, a failure is expected and only closes the node's ports. Otherwise it shuts the cluster down.
+        // After an injected fault, a failure is expected and only closes the node's ports. Otherwise it shuts
+        // the cluster down.
         if self.links.network.has_faults() {
             tracing::error!("Node {} has failed: {why}", slot.id());
             let (cluster, slot) = (self.clone(), slot.clone());
@@ -352,7 +359,8 @@ impl Cluster {
         let mut state = slot.state.subscribe();
         let has_come_up = |slot: &Slot| matches!(slot.state(), NodeState::Running | NodeState::Starting);
 
-        // Wait in short intervals, and give up early if too few controllers are up for the node to become ready.
+        // Wait in short intervals, and give up early if too few controllers are up for the node to become
+        // ready.
         let mut waited = Duration::ZERO;
         while waited < START_TIMEOUT && (waited.is_zero() || self.could_elect(has_come_up)) {
             let started = state.wait_for(|state| *state != NodeState::Starting);

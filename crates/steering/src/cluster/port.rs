@@ -1,4 +1,5 @@
-//! A node's port. The control API accepts the connections, so it stays reachable while the node is unresponsive.
+//! A node's port. The control API accepts the connections, so it stays reachable while the node is
+//! unresponsive.
 //!
 //! | The node | Kafka connections | HTTP connections |
 //! |---|---|---|
@@ -8,7 +9,9 @@
 //! | is down | are refused | are refused |
 //! | is down, and so are all others | are closed at once | are served |
 //!
-//! Invariant: this module never closes a connection while its node is running and reachable. If too many connections have sent nothing yet, the oldest one is passed to the node, which applies Kafka's limits such as `max.connections.per.ip`.
+//! Invariant: this module never closes a connection while its node is running and reachable. If too many
+//! connections have sent nothing yet, the oldest one is passed to the node, which applies Kafka's limits such
+//! as `max.connections.per.ip`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -38,7 +41,9 @@ const INTERNAL_STAGE_MAX: usize = 512;
 const FIRST_BYTES_TIME: Duration = Duration::from_secs(2);
 
 impl Setup {
-    /// Returns the connection limit of each stage. The brokers leave a sixth of the file descriptors unused, and these are divided among four stages: waiting for the first bytes, waiting for a node, waiting for the HTTP server, and being served by it.
+    /// Returns the connection limit of each stage. The brokers leave a sixth of the file descriptors unused,
+    /// and these are divided among four stages: waiting for the first bytes, waiting for a node, waiting for
+    /// the HTTP server, and being served by it.
     pub(crate) fn connections_per_stage(&self) -> usize {
         (self.capacity.files / 6 / 4).clamp(16, STAGE_MAX)
     }
@@ -68,15 +73,18 @@ impl HttpHandler for HttpQueue {
     }
 }
 
-/// Passes the HTTP connections of a port to the control API. The other fields decide when the port must peek at a connection's first bytes itself, instead of leaving that to the node.
+/// Passes the HTTP connections of a port to the control API. The other fields decide when the port must peek
+/// at a connection's first bytes itself, instead of leaving that to the node.
 #[derive(Clone)]
 pub(super) struct HttpHandoff {
     pub(super) http_handler: Arc<HttpQueue>,
     /// Always peek if the node uses TLS or SASL, because it would treat HTTP as a failed login.
     pub(super) peeks_first: bool,
-    /// Peek while the node has a disk fault, because it may exit at any moment and would close the connection.
+    /// Peek while the node has a disk fault, because it may exit at any moment and would close the
+    /// connection.
     pub(super) faults: Arc<NodeFaults>,
-    /// Peek once the control API is in use. One call may then kill or freeze any node, which must not affect the connection of another call.
+    /// Peek once the control API is in use. One call may then kill or freeze any node, which must not affect
+    /// the connection of another call.
     pub(super) has_http_clients: Arc<AtomicBool>,
 }
 
@@ -105,7 +113,8 @@ struct Held {
     hurry: Notify,
     /// Limits the number of Kafka connections that wait for the node.
     waiting: Semaphore,
-    /// Connections that have sent nothing queue for the node one at a time, so that a client with a request overtakes them.
+    /// Connections that have sent nothing queue for the node one at a time, so that a client with a request
+    /// overtakes them.
     silent: Mutex<()>,
 }
 
@@ -186,7 +195,8 @@ impl Dispatcher {
             });
             while tasks.try_join_next().is_some() {}
 
-            // The fast path: pass the connection straight to a running node, without waiting for its first bytes.
+            // The fast path: pass the connection straight to a running node, without waiting for its first
+            // bytes.
             if !peeks_first && !self.node.is_cut(links::Way::Clients) {
                 let permit = tokio::select! {
                     biased;
@@ -199,7 +209,8 @@ impl Dispatcher {
                 }
             }
 
-            // Otherwise classify the connection in its own task. If too many are waiting for their first bytes, make the oldest one stop waiting.
+            // Otherwise classify the connection in its own task. If too many are waiting for their first
+            // bytes, make the oldest one stop waiting.
             if unclassified.available_permits() == 0 {
                 held.hurry.notify_one();
             }
@@ -210,7 +221,9 @@ impl Dispatcher {
         }
     }
 
-    /// Uses the first bytes to distinguish HTTP from Kafka, and nodes from clients, and then passes the connection on. A client that is disconnected by a network fault is held here, so it does not get a handshake either.
+    /// Uses the first bytes to distinguish HTTP from Kafka, and nodes from clients, and then passes the
+    /// connection on. A client that is disconnected by a network fault is held here, so it does not get a
+    /// handshake either.
     async fn classify(
         mut self,
         (stream, peer): (TcpStream, SocketAddr),
@@ -223,7 +236,8 @@ impl Dispatcher {
             () = held.hurry.notified() => {}
         }
 
-        // Peek at the socket directly, because during a burst the runtime may not have noticed yet that bytes have arrived.
+        // Peek at the socket directly, because during a burst the runtime may not have noticed yet that bytes
+        // have arrived.
         let stream = stream.into_std()?;
         let peeked = stream.peek(&mut first);
         let is_http = matches!(peeked, Ok(4)) && net::is_http(first);
@@ -233,7 +247,9 @@ impl Dispatcher {
         }
 
         let is_client = Node::behind(&stream).is_none();
-        // If too many connections are waiting for the node, this one keeps its permit from the first stage, so that further ones stay in the kernel's backlog. That also blocks HTTP, so the connection is closed instead if the node is not accepting connections.
+        // If too many connections are waiting for the node, this one keeps its permit from the first stage,
+        // so that further ones stay in the kernel's backlog. That also blocks HTTP, so the connection is
+        // closed instead if the node is not accepting connections.
         let waiting = held.waiting.try_acquire();
         let retained_permit = waiting.is_err().then_some(permit);
         if is_client {
@@ -255,7 +271,9 @@ impl Dispatcher {
             backlog_permit = reserved => backlog_permit,
         };
 
-        // During a reset, a node is down so briefly that a waiting connection may not notice. Drop the connection if its peer has closed it, so that requests from the old nodes or from a disconnected client do not reach the new node.
+        // During a reset, a node is down so briefly that a waiting connection may not notice. Drop the
+        // connection if its peer has closed it, so that requests from the old nodes or from a disconnected
+        // client do not reach the new node.
         let is_new_run = was_starting || *self.state.borrow() == NodeState::Starting;
         if !(is_new_run && peeked.is_ok() && stream.ready(Interest::READABLE).await?.is_read_closed()) {
             backlog_permit.send((stream.into_std()?, peer));

@@ -1,8 +1,8 @@
-//! Rules inject faults into matching requests. This module keeps the list of up to 1,000 rules, and [`effect`] applies
-//! them.
+//! Rules inject faults into matching requests. This module keeps the list of up to 1,000 rules, and
+//! [`effect`] applies them.
 //!
-//! Invariants: a request is matched once, on arrival, and only the first rule that fires applies. Deleting a rule unblocks
-//! all of its requests.
+//! Invariants: a request is matched once, on arrival, and only the first rule that fires applies. Deleting a
+//! rule unblocks all of its requests.
 
 mod amend;
 mod cause;
@@ -245,7 +245,8 @@ impl Cluster {
             Ok(added)
         })?;
 
-        // A rule between brokers counts as a fault that can lead to a failover. A rule for clients must not be bypassed by fetches that are already parked.
+        // A rule between brokers counts as a fault that can lead to a failover. A rule for clients must not
+        // be bypassed by fetches that are already parked.
         let view = added.view();
         if added.rule.between {
             self.links.network.record_fault();
@@ -290,12 +291,14 @@ impl Cluster {
     async fn hurry_fetches(&self, selector: &Selector) {
         let running: Vec<i32> = self.brokers().map(|(slot, _)| slot.id()).collect();
 
-        // Leave a fetch parked if an earlier rule at `answer` has reserved it, because that rule takes precedence.
+        // Leave a fetch parked if an earlier rule at `answer` has reserved it, because that rule takes
+        // precedence.
         let rules = self.rules.all();
         let spared: Vec<u64> =
             rules.iter().filter(|rule| rule.is_at_response()).map(|rule| rule.number).collect();
         let completed = async {
-            // A fetch that was matched just before the rule was added may not be parked yet, so wait for that first.
+            // A fetch that was matched just before the rule was added may not be parked yet, so wait for that
+            // first.
             self.wait_until(HURRY_TIMEOUT, || self.rules.arriving_fetches.try_write().is_some()).await;
             let hurried = self.journal.complete_parked_fetches(selector, &running, &spared);
             self.wait_until(HURRY_TIMEOUT, || !self.journal.has_waiting(&hurried)).await;

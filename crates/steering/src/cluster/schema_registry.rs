@@ -1,4 +1,5 @@
-//! The cluster's Schema Registry. Like the rest of the control API, it accesses its topic in-process. The topic is created when the first schema or setting is written.
+//! The cluster's Schema Registry. Like the rest of the control API, it accesses its topic in-process. The
+//! topic is created when the first schema or setting is written.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -27,7 +28,8 @@ const PRODUCE_VERSION: i16 = 9;
 
 pub(super) struct SchemaRegistry {
     pub(super) registry: Registry,
-    /// The number of requests for a schema by its id. `minikafka explore` uses it to decide whether to plan a registry outage.
+    /// The number of requests for a schema by its id. `minikafka explore` uses it to decide whether to plan a
+    /// registry outage.
     pub(super) reads: AtomicU64,
 }
 
@@ -95,7 +97,8 @@ impl Topic for OwnTopic {
     fn create(&self) -> BoxFuture<'_, Result<(), TopicError>> {
         let create = async {
             let cluster = self.cluster()?;
-            // The first broker accepts requests while the others are still starting. Wait for them, so that the topic gets all its replicas.
+            // The first broker accepts requests while the others are still starting. Wait for them, so that
+            // the topic gets all its replicas.
             for slot in cluster.slots().iter().filter(|slot| slot.state() == NodeState::Starting) {
                 cluster.wait_until_started(slot).await.map_err(unavailable)?;
             }

@@ -1,4 +1,5 @@
-//! The service behind each `dev` listener: the broker's own service, wrapped with fault injection and the request log.
+//! The service behind each `dev` listener: the broker's own service, wrapped with fault injection and the
+//! request log.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -27,7 +28,8 @@ pub(super) struct FaultInjectingConnection {
     broker: ConnectionState,
     /// The addresses of the peer and of the listener.
     ends: (SocketAddr, SocketAddr),
-    /// The node that opened the connection, or `Some(None)` for a client. It is looked up at the first request.
+    /// The node that opened the connection, or `Some(None)` for a client. It is looked up at the first
+    /// request.
     from: Option<Option<i32>>,
     /// Applies the rules and writes the request log. It is created at the first request.
     requester: Option<Requester>,
@@ -42,7 +44,8 @@ impl FaultInjectingConnection {
 }
 
 impl FaultInjectingService {
-    /// Warns once if a remote client is told to connect to `localhost`. The client itself sees only a refused connection.
+    /// Warns once if a remote client is told to connect to `localhost`. The client itself sees only a refused
+    /// connection.
     fn explain_localhost(&self, info: &ConnectionInfo) {
         let peer = info.peer.ip().to_canonical();
         if let Some(host) = self.broker.configured_host(&info.listener)

@@ -27,7 +27,8 @@ pub struct Running {
     pub broker: Arc<BrokerService>,
     /// Its controller, which only observes the metadata if the node is not a voter.
     pub controller: ControllerHandle,
-    /// The runtime of its broker. Spawn work for the broker here, so that it is dropped when the node is killed.
+    /// The runtime of its broker. Spawn work for the broker here, so that it is dropped when the node is
+    /// killed.
     pub runtime: Handle,
     /// The advertised address of each listener for clients.
     pub addresses: Vec<String>,
@@ -40,7 +41,8 @@ pub struct Running {
 pub(super) struct RunState {
     pub(super) process: Option<Arc<Process>>,
     pub(super) stop: CancellationToken,
-    /// Whether the node watches `stop`. It does not while it waits for ZooKeeper, so only a kill ends that wait.
+    /// Whether the node watches `stop`. It does not while it waits for ZooKeeper, so only a kill ends that
+    /// wait.
     pub(super) watches_stop: bool,
     pub(super) running: Option<Running>,
     /// Why the node has failed.
@@ -93,14 +95,16 @@ impl Slot {
         (self.state() == NodeState::Running).then(|| self.life.lock().running.clone()).flatten()
     }
 
-    /// Returns the token that is cancelled to request a graceful shutdown. By calling this, the node promises to watch it.
+    /// Returns the token that is cancelled to request a graceful shutdown. By calling this, the node promises
+    /// to watch it.
     pub fn stop_signal(&self) -> CancellationToken {
         let mut life = self.life.lock();
         life.watches_stop = true;
         life.stop.clone()
     }
 
-    /// Returns the listener with this name or port. The port is bound only once, so a configured port 0 resolves to the same port after each restart. With `for_clients`, the port also serves HTTP.
+    /// Returns the listener with this name or port. The port is bound only once, so a configured port 0
+    /// resolves to the same port after each restart. With `for_clients`, the port also serves HTTP.
     ///
     /// # Errors
     ///

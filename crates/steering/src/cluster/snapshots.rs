@@ -6,7 +6,8 @@
 //!           ─▶ start the nodes and attach the connections ─▶ resume clients ─▶ members get an error, rejoin and fetch
 //! ```
 //!
-//! Invariants: a snapshot's name is never used as a file path. A reset deletes only directories that `dev` would delete at exit.
+//! Invariants: a snapshot's name is never used as a file path. A reset deletes only directories that `dev`
+//! would delete at exit.
 
 mod archive;
 mod fetches;
@@ -108,7 +109,8 @@ pub(super) struct Snapshots {
 }
 
 pub(super) fn routes() -> Vec<Route> {
-    // The archive is not JSON, so replace the content type and the handler that `Route::new` generates. The route must come before `/v1/snapshots/{name}`, which matches the same paths.
+    // The archive is not JSON, so replace the content type and the handler that `Route::new` generates. The
+    // route must come before `/v1/snapshots/{name}`, which matches the same paths.
     let mut tar = Route::new(
         (Method::GET, "/v1/snapshots/{name}.tar"),
         "Download a snapshot as a tar file for `dev --from`",
@@ -215,7 +217,8 @@ impl Cluster {
             return Err(Problem::invalid("name", detail));
         }
 
-        // The limits on number and size apply to all snapshots together, except the one that is being replaced.
+        // The limits on number and size apply to all snapshots together, except the one that is being
+        // replaced.
         let _guard = self.lifecycle_lock.lock().await;
         let others: Vec<u64> = self
             .snapshots()
@@ -263,7 +266,8 @@ impl Cluster {
         let znodes = self.znodes().await.map_err(|problem| CaptureError::Fatal(problem.detail))?;
         let is_empty = brokers.values().all(|broker| broker.image().topics.is_empty());
 
-        // In ZooKeeper mode, metadata offsets cannot be compared, so only the broker on the controller's node is known to be up to date.
+        // In ZooKeeper mode, metadata offsets cannot be compared, so only the broker on the controller's node
+        // is known to be up to date.
         if self.setup.has_zookeeper && !is_empty && self.controller().is_none() {
             return Err(CaptureError::Retriable(
                 "there is no active controller. Start its node, or wait for an election".to_owned(),
@@ -274,7 +278,8 @@ impl Cluster {
         let settings = self.settings();
         let take = move || Snapshot::of(&brokers, &newest, nodes, znodes, (clock, settings), room);
         if is_empty {
-            // There are no logs to read, so avoid starting a blocking thread. This is the case when a new cluster starts.
+            // There are no logs to read, so avoid starting a blocking thread. This is the case when a new
+            // cluster starts.
             return take();
         }
         match timeout(COPY_TIMEOUT, spawn_blocking(take)).await {

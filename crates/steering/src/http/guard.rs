@@ -39,7 +39,8 @@ pub(super) fn normalize_host(head: &mut Parts) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Rejects requests that a browser sends on behalf of another site. The Host header is checked too, because that site could point its own domain name at this address (DNS rebinding).
+/// Rejects requests that a browser sends on behalf of another site. The Host header is checked too, because
+/// that site could point its own domain name at this address (DNS rebinding).
 pub(super) fn check_origin(headers: &HeaderMap, is_own_host: impl Fn(&str) -> bool) -> Result<(), Problem> {
     let host = text(headers, &HOST).unwrap_or_default();
     if !is_own_host(host) {
@@ -70,7 +71,8 @@ pub(super) fn check_access(setup: &Setup, is_local: bool, is_write: bool) -> Res
     Err(Problem::new(403, why))
 }
 
-/// Checks access to the Schema Registry. Writes need only read permission: without TLS, SASL or an authorizer, anyone who can reach the port could write to the registry's topic anyway.
+/// Checks access to the Schema Registry. Writes need only read permission: without TLS, SASL or an
+/// authorizer, anyone who can reach the port could write to the registry's topic anyway.
 pub(super) fn check_registry_access(setup: &Setup, is_local: bool) -> Result<(), Problem> {
     check_access(setup, is_local, false).map_err(|_| {
         let remedy = if is_local { "--steer loopback" } else { "--steer all" };
@@ -78,9 +80,11 @@ pub(super) fn check_registry_access(setup: &Setup, is_local: bool) -> Result<(),
     })
 }
 
-/// Checks whether a client without read permission may get the dashboard's fallback: the view of a Kafka client without credentials.
+/// Checks whether a client without read permission may get the dashboard's fallback: the view of a Kafka
+/// client without credentials.
 ///
-/// Only local clients may. That Kafka client runs on this machine, so ACLs may allow it more than a remote client, and it can reach listeners that other machines cannot.
+/// Only local clients may. That Kafka client runs on this machine, so ACLs may allow it more than a remote
+/// client, and it can reach listeners that other machines cannot.
 pub(super) fn check_client_view(is_local: bool) -> Result<(), Problem> {
     let why =
         "the cluster uses TLS, SASL or an authorizer, so access from another machine requires --steer all";

@@ -1,6 +1,9 @@
-//! The memory budgets for HTTP bodies, and the minimum transfer rate that a client must keep up while others wait for memory.
+//! The memory budgets for HTTP bodies, and the minimum transfer rate that a client must keep up while others
+//! wait for memory.
 //!
-//! Invariants: small requests and responses never wait. Requests cannot deadlock, because each takes from the budgets in the order of the fields of [`Memory`], and never waits for a budget while it holds a lease on the same budget.
+//! Invariants: small requests and responses never wait. Requests cannot deadlock, because each takes from the
+//! budgets in the order of the fields of [`Memory`], and never waits for a budget while it holds a lease on
+//! the same budget.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -38,7 +41,8 @@ impl Memory {
     }
 }
 
-/// A memory budget, granted in order of arrival. A request for more than the whole budget gets the whole budget.
+/// A memory budget, granted in order of arrival. A request for more than the whole budget gets the whole
+/// budget.
 pub(super) struct Budget {
     limit: u32,
     free: Arc<Semaphore>,
@@ -86,7 +90,8 @@ impl Budget {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Completes when `lease` has been held for a while and another request is waiting for this budget. Never completes for an empty lease.
+    /// Completes when `lease` has been held for a while and another request is waiting for this budget. Never
+    /// completes for an empty lease.
     pub(super) async fn reclaim(&self, lease: &Lease) {
         while lease.0.is_some() {
             sleep(PROGRESS_INTERVAL).await;

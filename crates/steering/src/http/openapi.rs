@@ -31,7 +31,8 @@ pub(super) fn file(routes: &[Route]) -> String {
     format!("{file:#}")
 }
 
-/// Changes the format of non-negative integers to `uint32` or `uint64`. utoipa describes `u64` as a non-negative `int64`, which covers only half of its range, and does the same for `u32`.
+/// Changes the format of non-negative integers to `uint32` or `uint64`. utoipa describes `u64` as a
+/// non-negative `int64`, which covers only half of its range, and does the same for `u32`.
 fn mark_unsigned(value: &mut Value) {
     if let Some(format @ ("int32" | "int64")) = value["format"].as_str().filter(|_| value["minimum"] == 0) {
         value["format"] = format!("u{format}").into();
@@ -46,7 +47,8 @@ fn mark_unsigned(value: &mut Value) {
 fn operation(route: &Route, components: &mut Components) -> Operation {
     let mut parameters = (route.parameters)();
     for parameter in &mut parameters {
-        // A route declares all its parameters as query parameters. Those named in the path template are path parameters.
+        // A route declares all its parameters as query parameters. Those named in the path template are path
+        // parameters.
         if route.path.contains(&format!("{{{}}}", parameter.name)) {
             (parameter.parameter_in, parameter.required) = (ParameterIn::Path, Required::True);
         }

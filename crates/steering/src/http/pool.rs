@@ -1,8 +1,11 @@
 //! Limits HTTP connections and concurrent requests, so that one client cannot lock out the others.
 //!
-//! Invariants: an idle connection is evicted to make room for a new one. One route never uses all connections. A request counts toward the limit until its work is done, even if its client has disconnected.
+//! Invariants: an idle connection is evicted to make room for a new one. One route never uses all
+//! connections. A request counts toward the limit until its work is done, even if its client has
+//! disconnected.
 //!
-//! A client that has disconnected looks the same as one that has only closed its sending side and still expects a response. Such half-closed connections are served, but are evicted when a limit is reached.
+//! A client that has disconnected looks the same as one that has only closed its sending side and still
+//! expects a response. Such half-closed connections are served, but are evicted when a limit is reached.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -34,7 +37,8 @@ pub(super) struct PoolEntry {
     pub(super) connection: Mutex<HttpConnection>,
     /// Whether the last read emptied the socket.
     pub(super) is_drained: AtomicBool,
-    /// When the connection was opened or last got a response, and the route of the request in progress, if any.
+    /// When the connection was opened or last got a response, and the route of the request in progress, if
+    /// any.
     activity: Mutex<(Instant, Option<RouteName>)>,
     /// Cancelled when the connection is evicted.
     pub(super) lost: CancellationToken,
@@ -48,7 +52,8 @@ impl Pool {
         Arc::new(Self { most, memory, taken: Mutex::default(), requests: Mutex::default() })
     }
 
-    /// Adds a connection. If the pool is full, evicts the connection that has been idle for longest, or returns `None` if all are busy.
+    /// Adds a connection. If the pool is full, evicts the connection that has been idle for longest, or
+    /// returns `None` if all are busy.
     pub(super) fn take(self: &Arc<Self>, connection: HttpConnection) -> Option<Arc<PoolEntry>> {
         let mut taken = self.taken.lock();
         taken.retain(|entry| entry.strong_count() > 0);
@@ -68,7 +73,8 @@ impl Pool {
         Some(entry)
     }
 
-    /// Closes the half-closed connections that have a request in progress on this route. Their clients may be gone.
+    /// Closes the half-closed connections that have a request in progress on this route. Their clients may be
+    /// gone.
     fn evict_half_closed(&self, route: RouteName) {
         for entry in self.taken.lock().iter().filter_map(Weak::upgrade) {
             if entry.activity.lock().1 == Some(route) && entry.connection.lock().has_peer_closed() {
@@ -83,13 +89,15 @@ impl PoolEntry {
         &self.pool.memory
     }
 
-    /// Returns since when the connection has been idle. `None` if a request is in progress and its client has not closed its side.
+    /// Returns since when the connection has been idle. `None` if a request is in progress and its client has
+    /// not closed its side.
     fn idle_since(&self) -> Option<Instant> {
         let (since, route) = *self.activity.lock();
         (route.is_none() || self.connection.lock().has_peer_closed()).then_some(since)
     }
 
-    /// Starts a request, or fails with 429 if its route is at the limit. The request counts toward that limit until the permit is dropped.
+    /// Starts a request, or fails with 429 if its route is at the limit. The request counts toward that limit
+    /// until the permit is dropped.
     pub(super) async fn begin(&self, route: RouteName) -> Result<(Busy<'_>, OwnedSemaphorePermit), Problem> {
         let most = self.pool.most / 4 * 3;
         let of_route =

@@ -1,25 +1,29 @@
-//! Decides which records of a batch to retain, and whether to retain the batch itself. This module does no IO.
+//! Decides which records of a batch to retain, and whether to retain the batch itself. This module does no
+//! IO.
 //!
-//! A record is retained unless a later record has the same key. Records of aborted transactions and records without a
-//! key are removed immediately.
+//! A record is retained unless a later record has the same key. Records of aborted transactions and records
+//! without a key are removed immediately.
 //!
-//! Tombstones and transaction markers are retained until the delete horizon of their batch, which is the time after
-//! which they may be removed (KIP-534). A batch with tombstones is given its delete horizon when it is first cleaned. A
-//! marker is given one once all records of its transaction have been removed. Even after the delete horizon, tombstones
-//! and markers are retained until every replica has fetched them.
+//! Tombstones and transaction markers are retained until the delete horizon of their batch, which is the time
+//! after which they may be removed (KIP-534). A batch with tombstones is given its delete horizon when it is
+//! first cleaned. A marker is given one once all records of its transaction have been removed. Even after the
+//! delete horizon, tombstones and markers are retained until every replica has fetched them.
 //!
-//! When some records are removed from a batch, the batch keeps its base offset, last offset, producer, sequence and
-//! codec. When all its records are removed, the batch is normally dropped. It is kept as an empty header in two cases:
+//! When some records are removed from a batch, the batch keeps its base offset, last offset, producer,
+//! sequence and codec. When all its records are removed, the batch is normally dropped. It is kept as an
+//! empty header in two cases:
 //!
 //! - It is the last batch of an active producer, so its sequence number and epoch are still needed.
 //! - It is the last batch of the cleaned range, so its last offset is still needed.
 //!
-//! A batch that is too large to be cleaned is *skipped*, which means that it is kept whole. It may hold older records for later
-//! tombstones, and its own tombstones may be missing from the offset map. So from this batch on, tombstones do not expire, and
-//! lose their delete horizon. A later cleaning that can read the batch finds them without one although they are not dirty. It
-//! makes them dirty again, so that they get into the offset map before they get a new delete horizon.
+//! A batch that is too large to be cleaned is *skipped*, which means that it is kept whole. It may hold older
+//! records for later tombstones, and its own tombstones may be missing from the offset map. So from this
+//! batch on, tombstones do not expire, and lose their delete horizon. A later cleaning that can read the
+//! batch finds them without one although they are not dirty. It makes them dirty again, so that they get into
+//! the offset map before they get a new delete horizon.
 //!
-//! A message of format 0 or 1 is left alone until it has to change. It is then converted to format 2, as in Kafka 4.
+//! A message of format 0 or 1 is left alone until it has to change. It is then converted to format 2, as in
+//! Kafka 4.
 //!
 //! Source: Kafka's `Cleaner`, `MemoryRecords.filterTo`.
 
@@ -39,8 +43,8 @@ use crate::txn_index::AbortedTxn;
 /// The last batch of an active producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LastOfProducer {
-    /// The last offset of the producer's last data batch. `None` if the producer state retains no data batch, for
-    /// example because a marker has bumped the producer epoch.
+    /// The last offset of the producer's last data batch. `None` if the producer state retains no data batch,
+    /// for example because a marker has bumped the producer epoch.
     pub(crate) last_data_offset: Option<i64>,
     pub(crate) producer_epoch: i16,
 }
@@ -108,16 +112,17 @@ struct BatchRetention {
     discard: bool,
     /// Whether the batch header is kept even if no records remain.
     keep_empty: bool,
-    /// Whether the batch is a marker whose transaction has no records left in the log. Such a marker is kept only until
-    /// its delete horizon.
+    /// Whether the batch is a marker whose transaction has no records left in the log. Such a marker is kept
+    /// only until its delete horizon.
     idle_marker: bool,
 }
 
 impl Rules<'_> {
-    /// Decides what happens to the next batch of the log. `batch` is `None` if its bytes do not fit in memory.
+    /// Decides what happens to the next batch of the log. `batch` is `None` if its bytes do not fit in
+    /// memory.
     ///
-    /// If the batch is an abort marker whose entry in the transaction index must be kept, that entry is returned too.
-    /// If the batch is malformed, the error says why.
+    /// If the batch is an abort marker whose entry in the transaction index must be kept, that entry is
+    /// returned too. If the batch is malformed, the error says why.
     pub(crate) fn batch(
         &self,
         header: &BatchHeader,
@@ -186,8 +191,9 @@ impl Rules<'_> {
             records.copy(&retained, horizon.into_iter().fold(builder, BatchBuilder::delete_horizon))
         };
 
-        // A tombstone that an earlier cleaning has left without a delete horizon must get into the offset map first. The batch
-        // is rebuilt all the same, because it would become dirty again and again if that does not fit in memory.
+        // A tombstone that an earlier cleaning has left without a delete horizon must get into the offset map
+        // first. The batch is rebuilt all the same, because it would become dirty again and again if that
+        // does not fit in memory.
         let unmapped = old_tombstone.filter(|_| is_horizon_new && !header.is_control());
         let new_horizon = (is_horizon_new && unmapped.is_none())
             .then(|| self.now_ms.saturating_add(self.delete_retention_ms));
@@ -206,8 +212,8 @@ impl Rules<'_> {
         let mut discard = false;
         let mut idle_marker = false;
 
-        // The records of an aborted transaction are discarded immediately. A marker is discarded once its transaction
-        // has no records left and the marker has expired.
+        // The records of an aborted transaction are discarded immediately. A marker is discarded once its
+        // transaction has no records left and the marker has expired.
         if header.is_control() {
             let marker = match EndTxn::of(header, batch) {
                 Ok(marker) => transactions.on_marker(header, marker.map(|marker| marker.aborted)),
@@ -227,8 +233,8 @@ impl Rules<'_> {
         (BatchRetention { discard, keep_empty, idle_marker }, txn)
     }
 
-    /// Whether this is the last batch of an active producer. Normally that is the producer's last data batch. If no
-    /// data batch is known for the producer, a marker with the producer's current epoch counts instead.
+    /// Whether this is the last batch of an active producer. Normally that is the producer's last data batch.
+    /// If no data batch is known for the producer, a marker with the producer's current epoch counts instead.
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
         if !header.has_producer_id() {
             return false;
@@ -253,10 +259,11 @@ impl Rules<'_> {
         is_latest && (record.has_value || !is_expired)
     }
 
-    /// Whether the tombstones or the marker in this batch may be removed. The batch's delete horizon must have passed,
-    /// and every replica must have fetched the batch.
+    /// Whether the tombstones or the marker in this batch may be removed. The batch's delete horizon must
+    /// have passed, and every replica must have fetched the batch.
     fn is_expired(&self, header: &BatchHeader) -> bool {
-        // If a test has advanced the clock since the delete horizon was set, the horizon is reached that much earlier.
+        // If a test has advanced the clock since the delete horizon was set, the horizon is reached that much
+        // earlier.
         let older_by =
             |horizon_ms: i64| self.advances.older_by(horizon_ms.saturating_sub(self.delete_retention_ms));
         header.delete_horizon_ms().is_some_and(|at| at.saturating_sub(older_by(at)) <= self.now_ms)

@@ -27,7 +27,8 @@ use crate::txn_index::AbortedTxn;
 pub(crate) struct CleaningJob {
     pub(crate) dir: Arc<Path>,
     pub(crate) config: LogConfig,
-    /// The log's truncation counter when the cleaning was prepared. If the counter changes, the cleaning is stale.
+    /// The log's truncation counter when the cleaning was prepared. If the counter changes, the cleaning is
+    /// stale.
     pub(crate) generation: u64,
     /// All segments from the first one up to the last one that may be cleaned.
     pub(crate) sources: Vec<Source>,
@@ -78,23 +79,24 @@ impl CleaningJob {
 
     /// Builds the offset map, which maps each key in the dirty part of the log to its last offset.
     ///
-    /// If the map fills up, this stops early, possibly in the middle of a batch, and the next cleaning continues from
-    /// there. The map has room for at least one key, so every cleaning makes progress.
+    /// If the map fills up, this stops early, possibly in the middle of a batch, and the next cleaning
+    /// continues from there. The map has room for at least one key, so every cleaning makes progress.
     fn build_map(&self, args: &CleanArgs<'_>, progress: &mut Progress) -> Result<OffsetMap, CleanError> {
         let start = self.first_dirty_offset;
         let keys = u64::try_from(self.upper_bound.saturating_sub(start)).unwrap_or(0);
         let mut map = OffsetMap::new(args.memory_bytes, args.load_factor, keys, &args.hash_seed);
 
-        // Count the already cleaned part of the log as covered by the offset map. Expired tombstones in that part are
-        // then removed even if there are no dirty records.
+        // Count the already cleaned part of the log as covered by the offset map. Expired tombstones in that
+        // part are then removed even if there are no dirty records.
         map.set_latest_offset(start - 1);
 
         let aborted = self.aborted.iter().filter(|txn| txn.last_offset >= start).copied().collect();
         let mut transactions = Transactions::new(aborted);
         for source in self.sources.iter().filter(|source| source.next_base_offset > start) {
             let complete = source.walk(&self.dir, args.stop, args.free_memory, |header, batch| {
-                // Track transactions, because the records of an aborted transaction must stay out of the map. Here it
-                // only matters that a marker ends its transaction, so every marker is passed as an abort.
+                // Track transactions, because the records of an aborted transaction must stay out of the map.
+                // Here it only matters that a marker ends its transaction, so every marker is passed as an
+                // abort.
                 if header.is_control() {
                     transactions.on_marker(header, Some(true));
                 } else if header.last_offset() >= start && !transactions.on_data(header) {
@@ -124,8 +126,8 @@ impl CleaningJob {
         Ok(map)
     }
 
-    /// Divides the segments below the offset `end` into groups of adjacent segments. Each group is small enough to be
-    /// merged into one segment.
+    /// Divides the segments below the offset `end` into groups of adjacent segments. Each group is small
+    /// enough to be merged into one segment.
     fn groups(&self, end: i64) -> Vec<Range<usize>> {
         let sizes = |source: &Source| {
             let index = |kind: FileKind| {
@@ -138,8 +140,9 @@ impl CleaningJob {
         let index_limit = u64::from(self.config.segment_index_bytes);
         let limits = [u64::from(self.config.segment_bytes), index_limit, index_limit];
 
-        // Add each segment to the current group if the merged segment would stay within its limits: the size of the
-        // `.log` file, the sizes of both indexes, and the range of relative offsets. Otherwise, start a new group.
+        // Add each segment to the current group if the merged segment would stay within its limits: the size
+        // of the `.log` file, the sizes of both indexes, and the range of relative offsets. Otherwise, start
+        // a new group.
         let mut groups: Vec<Range<usize>> = Vec::new();
         let mut used = [0; 3];
         let count = self.sources.partition_point(|source| source.base_offset < end);
@@ -161,8 +164,8 @@ impl CleaningJob {
     }
 }
 
-/// Adds the keys of a batch to the map, skipping records below the offset `start`. Returns false if the map fills up.
-/// The map's latest offset is then the offset of the last record that was added.
+/// Adds the keys of a batch to the map, skipping records below the offset `start`. Returns false if the map
+/// fills up. The map's latest offset is then the offset of the last record that was added.
 fn add_keys(map: &mut OffsetMap, start: i64, records: &BatchRecords<'_>) -> Result<bool, Unreadable> {
     records.visit(map, |map, record| {
         if record.offset < start {
@@ -214,8 +217,8 @@ impl Cleaning<'_> {
         &self.job
     }
 
-    /// Cleans the remaining groups in order, and returns the first one whose cleaned segment differs from the original.
-    /// Returns `None` when no groups are left.
+    /// Cleans the remaining groups in order, and returns the first one whose cleaned segment differs from the
+    /// original. Returns `None` when no groups are left.
     pub(crate) fn next_group(&mut self) -> Result<Option<CleanedGroup>, CleanError> {
         while let Some(group) = self.groups.next() {
             let sources = self.job.sources[group].to_vec();
@@ -279,8 +282,8 @@ impl Cleaning<'_> {
                     last_removed_marker = Some(header.last_offset());
                 }
 
-                // Write what is left of the batch. An IO error is not returned from this closure, because `walk` would
-                // report it as corruption. It is saved in `failed` and returned afterwards.
+                // Write what is left of the batch. An IO error is not returned from this closure, because
+                // `walk` would report it as corruption. It is saved in `failed` and returned afterwards.
                 written.set(left.map_or(0, |left| left.size()));
                 let written = left.map_or(Ok(()), |left| write(&mut out, &left, batch, &outcome));
                 failed = written.and_then(|()| txn.map_or(Ok(()), |txn| out.index_aborted(&txn))).err();

@@ -1,10 +1,10 @@
 //! Maps every key in the dirty part of a log to its last offset, in a bounded amount of memory.
 //!
-//! This is a hash table with open addressing. Each 24-byte slot holds the 128-bit hash of a key, and the key's offset.
-//! The offset is stored plus one, so that 0 can mark a free slot.
+//! This is a hash table with open addressing. Each 24-byte slot holds the 128-bit hash of a key, and the
+//! key's offset. The offset is stored plus one, so that 0 can mark a free slot.
 //!
-//! The keys themselves are not stored, so two keys with the same hash are treated as the same key. The hash is randomly
-//! seeded, so clients cannot craft keys that collide.
+//! The keys themselves are not stored, so two keys with the same hash are treated as the same key. The hash
+//! is randomly seeded, so clients cannot craft keys that collide.
 //!
 //! Source: Kafka's `SkimpyOffsetMap`, which uses MD5.
 
@@ -16,7 +16,8 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 /// The smallest number of slots, even if less memory is allowed.
 const MIN_SLOTS: u64 = 1024;
-/// If memory allows, the table stays this empty. At a load of 0.9, the search for an absent key visits 50 slots instead of 9.
+/// If memory allows, the table stays this empty. At a load of 0.9, the search for an absent key visits 50
+/// slots instead of 9.
 const PREFERRED_LOAD: f64 = 0.75;
 
 /// The two halves of a key's hash, and the offset plus one.
@@ -52,7 +53,8 @@ impl RecordSink for KeyHasher {
 /// A bounded map from key to offset.
 #[derive(Debug)]
 pub struct OffsetMap {
-    /// The table. It is allocated as zeroed memory, so the operating system only provides a page when it is first used.
+    /// The table. It is allocated as zeroed memory, so the operating system only provides a page when it is
+    /// first used.
     slots: Vec<Slot>,
     max_keys: u64,
     keys: u64,
@@ -61,8 +63,8 @@ pub struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// Creates a map for up to `keys` keys. It uses at most `memory_bytes` (or 24 KiB, if that is more), and fills at
-    /// most the fraction `load_factor` of its slots.
+    /// Creates a map for up to `keys` keys. It uses at most `memory_bytes` (or 24 KiB, if that is more), and
+    /// fills at most the fraction `load_factor` of its slots.
     pub fn new(memory_bytes: u64, load_factor: f64, keys: u64, seed: &RandomState) -> Self {
         let load_factor = if load_factor > 0.0 && load_factor < 1.0 { load_factor } else { 0.9 };
 
@@ -91,8 +93,8 @@ impl OffsetMap {
 
     /// Loads the slots of these keys into the processor's caches.
     ///
-    /// Nearly every lookup in a large table misses them. Reading the slots here, in one short loop, lets the processor wait for
-    /// all of them at the same time.
+    /// Nearly every lookup in a large table misses them. Reading the slots here, in one short loop, lets the
+    /// processor wait for all of them at the same time.
     pub(super) fn prefetch(&self, keys: impl Iterator<Item = KeyHash>) {
         for hash in keys {
             black_box(self.slots[self.first_slot(hash)]);

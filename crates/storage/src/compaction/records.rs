@@ -1,5 +1,5 @@
-//! Reads the records of a batch for the cleaner. A large batch is decompressed piece by piece, each time that it is read, so not
-//! even one of its records has to fit in memory.
+//! Reads the records of a batch for the cleaner. A large batch is decompressed piece by piece, each time that
+//! it is read, so not even one of its records has to fit in memory.
 
 use std::borrow::Borrow;
 
@@ -199,8 +199,8 @@ impl<'a> BatchRecords<'a> {
         self.bytes.len().min(SMALL_BYTES)
     }
 
-    /// As in Kafka, a producer's offset deltas in an uncompressed batch are not validated. Limiting them to the batch keeps such a
-    /// record from standing in for the offsets of other batches.
+    /// As in Kafka, a producer's offset deltas in an uncompressed batch are not validated. Limiting them to
+    /// the batch keeps such a record from standing in for the offsets of other batches.
     fn offset_of(&self, offset_delta: i32) -> i64 {
         // The deltas in a wrapper message of format 0 or 1 count back from its last record.
         let lowest = if self.header.is_wrapper() { i32::MIN } else { 0 };

@@ -7,8 +7,9 @@
 pub struct Cleanable {
     /// The log was already cleaned below this offset.
     pub first_dirty_offset: i64,
-    /// The base offset of the first segment that cannot be cleaned. That is the active segment, the segment with the
-    /// last stable offset, or a segment with records younger than `min.compaction.lag.ms`, whichever comes first.
+    /// The base offset of the first segment that cannot be cleaned. That is the active segment, the segment
+    /// with the last stable offset, or a segment with records younger than `min.compaction.lag.ms`, whichever
+    /// comes first.
     pub first_uncleanable_offset: i64,
     /// Bytes of the segments that begin below the first dirty offset.
     pub clean_bytes: u64,

@@ -62,8 +62,8 @@ impl Source {
         std::fs::metadata(dir.join(FileKind::Log.name(self.base_offset))).and_then(|m| m.modified()).ok()
     }
 
-    /// Passes each batch of the segment to `visit`, validated if it fits in memory. Stops early if `visit` returns false. Returns true
-    /// if all batches were visited.
+    /// Passes each batch of the segment to `visit`, validated if it fits in memory. Stops early if `visit`
+    /// returns false. Returns true if all batches were visited.
     pub(super) fn walk(
         &self,
         dir: &Path,
@@ -108,8 +108,9 @@ impl Source {
             }
             next_offset = header.next_offset();
 
-            // Pass the header as it is stored, instead of the one that the scan returned. The two differ for a
-            // compressed wrapper message of format 0 or 1, whose offset deltas are relative to the stored header.
+            // Pass the header as it is stored, instead of the one that the scan returned. The two differ for
+            // a compressed wrapper message of format 0 or 1, whose offset deltas are relative to the stored
+            // header.
             read = header.size();
             let visited = match scan.batch_bytes() {
                 [] => visit(&header, &Stored::OnDisk { file: &file, position }),

@@ -1,12 +1,13 @@
-//! The file renames that replace old segments with a cleaned segment, known as a swap. The functions return lists of
-//! renames instead of performing them, so that a test can simulate a crash after any step.
+//! The file renames that replace old segments with a cleaned segment, known as a swap. The functions return
+//! lists of renames instead of performing them, so that a test can simulate a crash after any step.
 //!
-//! After a crash, the next startup completes or rolls back the swap (see `log/inventory.rs`). If any `.cleaned` file
-//! still exists, the old segments are kept. If all of them were renamed to `.swap`, the cleaned segment replaces the
-//! old ones.
+//! After a crash, the next startup completes or rolls back the swap (see `log/inventory.rs`). If any
+//! `.cleaned` file still exists, the old segments are kept. If all of them were renamed to `.swap`, the
+//! cleaned segment replaces the old ones.
 //!
-//! In the last step, the `.log` file is renamed before its indexes. As long as a `.log.swap` file exists, recovery
-//! deletes all segment files in its offset range that have regular names, and would delete the new indexes too.
+//! In the last step, the `.log` file is renamed before its indexes. As long as a `.log.swap` file exists,
+//! recovery deletes all segment files in its offset range that have regular names, and would delete the new
+//! indexes too.
 
 use std::path::{Path, PathBuf};
 
@@ -27,8 +28,8 @@ pub(crate) fn begin(dir: &Path, base_offset: i64) -> Vec<Rename> {
     FileKind::SEGMENT.map(rename).into()
 }
 
-/// Renames the files of the old segments to `.deleted`, including their producer snapshots. The first segment's
-/// snapshot is kept, because the cleaned segment has the same base offset.
+/// Renames the files of the old segments to `.deleted`, including their producer snapshots. The first
+/// segment's snapshot is kept, because the cleaned segment has the same base offset.
 pub(crate) fn remove_old(dir: &Path, base_offsets: &[i64]) -> Vec<Rename> {
     let mut renames = Vec::new();
     for (at, &base_offset) in base_offsets.iter().enumerate() {

@@ -1,5 +1,5 @@
-//! Tests compaction from the view of a read_committed consumer. It must always see the same last value for each key,
-//! however often the log is cleaned or crashes.
+//! Tests compaction from the view of a read_committed consumer. It must always see the same last value for
+//! each key, however often the log is cleaned or crashes.
 
 mod large_batches;
 

@@ -1,4 +1,5 @@
-//! Tracks transactions while the cleaner reads a log, to know which data was aborted and which markers are still needed.
+//! Tracks transactions while the cleaner reads a log, to know which data was aborted and which markers are
+//! still needed.
 //!
 //! Source: Kafka's `CleanedTransactionMetadata`.
 
@@ -8,13 +9,15 @@ use protocol::batch::BatchHeader;
 
 use crate::txn_index::AbortedTxn;
 
-/// The transactions that are open at the batch that the cleaner is reading. Batches must be passed in offset order.
+/// The transactions that are open at the batch that the cleaner is reading. Batches must be passed in offset
+/// order.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// The producers whose committed records the cleaner has read, but whose commit marker it has not reached yet.
+    /// The producers whose committed records the cleaner has read, but whose commit marker it has not reached
+    /// yet.
     committed: HashSet<i64>,
-    /// The aborted transactions that are open at the current batch, by producer id. The boolean says whether any
-    /// records of the transaction have been seen.
+    /// The aborted transactions that are open at the current batch, by producer id. The boolean says whether
+    /// any records of the transaction have been seen.
     aborted: HashMap<i64, (AbortedTxn, bool)>,
     /// Aborted transactions that have not started yet, with the earliest one last.
     upcoming: Vec<AbortedTxn>,
@@ -25,8 +28,8 @@ pub(crate) struct Transactions {
 pub(crate) enum Marker {
     /// Records of the marker's transaction are still in the log, so the marker is kept.
     Needed,
-    /// The marker is an abort marker, and this cleaning has found records of its transaction. The marker is kept, and
-    /// so is its entry in the transaction index, which this variant holds.
+    /// The marker is an abort marker, and this cleaning has found records of its transaction. The marker is
+    /// kept, and so is its entry in the transaction index, which this variant holds.
     NeededAborted(AbortedTxn),
     /// No records of the marker's transaction are left. The marker is removed after its delete horizon.
     Idle,
@@ -58,8 +61,8 @@ impl Transactions {
         }
     }
 
-    /// Processes a control batch. `aborts` is true for an abort marker, false for a commit marker, and `None` for an
-    /// empty batch.
+    /// Processes a control batch. `aborts` is true for an abort marker, false for a commit marker, and `None`
+    /// for an empty batch.
     pub(crate) fn on_marker(&mut self, header: &BatchHeader, aborts: Option<bool>) -> Marker {
         self.begin_up_to(header.last_offset());
 
@@ -67,9 +70,9 @@ impl Transactions {
         match aborts {
             Some(true) => match self.aborted.remove(&header.producer_id) {
                 Some((txn, true)) => Marker::NeededAborted(txn),
-                // An aborted transaction may be absent from the transaction index, in which case its records were
-                // treated as committed and stay in the log. Keep the marker in that case, or recovery would find a
-                // transaction that never ends.
+                // An aborted transaction may be absent from the transaction index, in which case its records
+                // were treated as committed and stay in the log. Keep the marker in that case, or recovery
+                // would find a transaction that never ends.
                 _ => idle_unless(self.committed.remove(&header.producer_id)),
             },
             Some(false) => idle_unless(self.committed.remove(&header.producer_id)),

@@ -1,4 +1,5 @@
-//! `.kafka_cleanshutdown`, the marker of a clean shutdown. It is removed before the next run modifies any log.
+//! `.kafka_cleanshutdown`, the marker of a clean shutdown. It is removed before the next run modifies any
+//! log.
 
 use std::fs;
 use std::io;
@@ -28,7 +29,8 @@ pub(super) fn read(dir: &Path) -> Result<Option<CleanShutdown>, DirError> {
         Err(e) => return Err(StorageError::of("read", &path)(e).into()),
     };
 
-    // Kafka before 3.7 left an empty file. As in Kafka, a file that cannot be parsed still marks a clean shutdown.
+    // Kafka before 3.7 left an empty file. As in Kafka, a file that cannot be parsed still marks a clean
+    // shutdown.
     let broker_epoch = serde_json::from_slice::<serde_json::Value>(&text)
         .ok()
         .and_then(|value| value.get("brokerEpoch")?.as_i64())

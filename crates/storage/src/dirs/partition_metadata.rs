@@ -13,7 +13,8 @@ use crate::error::StorageError;
 
 const FILE: &str = "partition.metadata";
 
-/// Reads the topic id of the replica in `dir`; `None` if the file does not exist, or a power loss has left it empty or zero-filled.
+/// Reads the topic id of the replica in `dir`; `None` if the file does not exist, or a power loss has left it
+/// empty or zero-filled.
 pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, DirError> {
     let path = dir.join(FILE);
     let text = match fs::read_to_string(&path) {
@@ -39,8 +40,8 @@ pub fn write_partition_metadata(dir: &Path, topic_id: Uuid) -> Result<(), DirErr
     Ok(durable::replace(&dir.join(FILE), text(topic_id).as_bytes())?)
 }
 
-/// Writes `partition.metadata` for many replicas. Instead of syncing each file and directory, it calls `sync_all`
-/// twice: after writing the temporary files, and after renaming them.
+/// Writes `partition.metadata` for many replicas. Instead of syncing each file and directory, it calls
+/// `sync_all` twice: after writing the temporary files, and after renaming them.
 pub(super) fn write_many(
     dirs: &[(PathBuf, Uuid)],
     sync_all: impl Fn() -> Result<(), DirError>,

@@ -1,7 +1,8 @@
-//! Detects checkpoints and `meta.properties` with an unknown version, before anything in a log directory is changed.
+//! Detects checkpoints and `meta.properties` with an unknown version, before anything in a log directory is
+//! changed.
 //!
-//! A damaged checkpoint is normally rebuilt from the logs. A checkpoint with an unknown version must not be rebuilt,
-//! because a newer release may have written it.
+//! A damaged checkpoint is normally rebuilt from the logs. A checkpoint with an unknown version must not be
+//! rebuilt, because a newer release may have written it.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -13,8 +14,8 @@ use crate::leader_epochs::LEADER_EPOCH_FILE;
 /// The advice in errors about files that this release cannot read.
 pub const UNKNOWN_REMEDY: &str = "Nothing was changed: start the release that wrote this directory";
 
-/// How many replicas to check. A release writes the same version for all of them, so a sample is enough and keeps
-/// startup fast.
+/// How many replicas to check. A release writes the same version for all of them, so a sample is enough and
+/// keeps startup fast.
 const REPLICAS_MAX: usize = 100;
 
 /// Checks the versions of the small files in a log directory. Unreadable files are skipped.

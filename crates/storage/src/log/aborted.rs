@@ -1,16 +1,17 @@
 //! Rebuilds transaction indexes that are missing or truncated.
 //!
-//! In Kafka's format, a segment has a `.txnindex` file only if it contains aborted transactions, and the length of that
-//! file is not stored anywhere. A lost index would therefore go unnoticed, and aborted records would be served as
-//! committed. To detect this, the [manifest](super::manifest) records the size of each segment and of its transaction
-//! index.
+//! In Kafka's format, a segment has a `.txnindex` file only if it contains aborted transactions, and the
+//! length of that file is not stored anywhere. A lost index would therefore go unnoticed, and aborted records
+//! would be served as committed. To detect this, the [manifest](super::manifest) records the size of each
+//! segment and of its transaction index.
 //!
 //! A transaction index is rebuilt from the batches in these cases:
 //!
-//! - The file sizes differ from those in the manifest, for example in a backup that was taken during compaction.
+//! - The file sizes differ from those in the manifest, for example in a backup that was taken during
+//!   compaction.
 //! - The index is empty or has an invalid entry.
-//! - The segment has no offset index. Operators sometimes delete all indexes or restore only the `.log` files. Kafka
-//!   rebuilds the transaction index in this case too.
+//! - The segment has no offset index. Operators sometimes delete all indexes or restore only the `.log`
+//!   files. Kafka rebuilds the transaction index in this case too.
 
 use std::fs;
 
@@ -25,8 +26,8 @@ use crate::segment::Segment;
 use crate::txn_index::{TXN_ENTRY_SIZE, TransactionIndex};
 
 impl Log {
-    /// Loads the producer state when the log is opened. Producer snapshots and transaction indexes are only used up to
-    /// the offset `trusted_to`. Beyond it, the state is rebuilt from the batches.
+    /// Loads the producer state when the log is opened. Producer snapshots and transaction indexes are only
+    /// used up to the offset `trusted_to`. Beyond it, the state is rebuilt from the batches.
     pub(super) fn open_producers(
         &mut self,
         trusted_to: i64,
@@ -40,8 +41,8 @@ impl Log {
             self.rebuild_txn_indexes(from, trusted_to, found, now_ms)?;
         }
 
-        // Load the newest snapshot, even if the rebuild above has just replayed the batches. Only the snapshot includes
-        // the producers whose records have been deleted.
+        // Load the newest snapshot, even if the rebuild above has just replayed the batches. Only the
+        // snapshot includes the producers whose records have been deleted.
         self.restore_producers(trusted_to, now_ms)?;
         self.remove_stray_snapshots()
     }
@@ -51,8 +52,8 @@ impl Log {
         let base_offset = segment.base_offset();
         let size = found.txn_indexes.get(&base_offset).copied();
 
-        // If there is a manifest, distrust the index when the recorded file sizes differ from the actual ones, or when
-        // a sealed segment is not listed at all.
+        // If there is a manifest, distrust the index when the recorded file sizes differ from the actual
+        // ones, or when a sealed segment is not listed at all.
         let differs = |entries: &Entries| match entries.segments.get(&base_offset) {
             Some(recorded) => *recorded != [segment.size(), size.unwrap_or(0)],
             None => base_offset < self.active().base_offset(),
@@ -71,8 +72,8 @@ impl Log {
         found.without_index.contains(&base_offset)
     }
 
-    /// Rebuilds the transaction indexes of all segments from the base offset `from` on. Logs a warning for each index
-    /// below `trusted_to` that turns out to have been missing or truncated.
+    /// Rebuilds the transaction indexes of all segments from the base offset `from` on. Logs a warning for
+    /// each index below `trusted_to` that turns out to have been missing or truncated.
     fn rebuild_txn_indexes(
         &mut self,
         from: i64,
@@ -97,8 +98,8 @@ impl Log {
         }
         durable::sync_dir(&self.dir)?;
 
-        // Write any missing offset indexes, and record the new file sizes in the manifest. Otherwise, the next startup
-        // would rebuild the transaction indexes again.
+        // Write any missing offset indexes, and record the new file sizes in the manifest. Otherwise, the
+        // next startup would rebuild the transaction indexes again.
         let first = self.segment_index(from);
         self.segments[first..].iter_mut().try_for_each(Segment::write_missing_indexes)?;
         self.listing(i64::MAX).map_or(Ok(()), |listing| listing.write(0))?;

@@ -12,18 +12,19 @@ use crate::segment_file::SegmentFile;
 pub struct OpenArgs {
     /// From `log-start-offset-checkpoint`; 0 if the log is not in it.
     pub log_start_offset: i64,
-    /// From `recovery-point-offset-checkpoint`; 0 if the log is not in it. After a clean shutdown, this is the log end
-    /// offset.
+    /// From `recovery-point-offset-checkpoint`; 0 if the log is not in it. After a clean shutdown, this is
+    /// the log end offset.
     pub recovery_point: i64,
-    /// From `replication-offset-checkpoint`; 0 if the log is not in it. It is clamped to the bounds of the log.
+    /// From `replication-offset-checkpoint`; 0 if the log is not in it. It is clamped to the bounds of the
+    /// log.
     pub high_watermark: i64,
     /// Whether the log directory had a clean shutdown marker. If so, segments are not scanned.
     pub clean_shutdown: bool,
-    /// Only set for the KRaft metadata log, which has no offset gaps and must not lose records. All offsets below this
-    /// one are known to have been synced.
+    /// Only set for the KRaft metadata log, which has no offset gaps and must not lose records. All offsets
+    /// below this one are known to have been synced.
     ///
-    /// If one of those offsets is missing, or any batch is damaged, opening the log fails and the files are left
-    /// unchanged. A torn write at the end of the log does not count as damage.
+    /// If one of those offsets is missing, or any batch is damaged, opening the log fails and the files are
+    /// left unchanged. A torn write at the end of the log does not count as damage.
     pub durable_end: Option<i64>,
     /// From `cleaner-offset-checkpoint`; 0 if the log is not in it.
     pub clean_offset: i64,
@@ -47,8 +48,8 @@ impl OpenArgs {
 
     /// Whether the checkpoints prove that a log which now ends at `log_end` has lost records.
     pub(super) fn proves_loss(&self, log_end: i64) -> bool {
-        // Compare with the recovery point only after a clean shutdown, when it equals the old log end offset. After a
-        // crash, the log may legitimately have been truncated since the checkpoint was written.
+        // Compare with the recovery point only after a clean shutdown, when it equals the old log end offset.
+        // After a crash, the log may legitimately have been truncated since the checkpoint was written.
         let previous_end = if self.clean_shutdown { self.recovery_point } else { 0 };
         self.high_watermark.max(previous_end) > log_end
     }
@@ -69,8 +70,8 @@ impl OpenArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Replica,
-    /// The KRaft metadata log. Raft compares logs by the epoch of their last record. An empty metadata log takes that
-    /// epoch from its snapshot, so it does not need to keep one in its leader epoch checkpoint.
+    /// The KRaft metadata log. Raft compares logs by the epoch of their last record. An empty metadata log
+    /// takes that epoch from its snapshot, so it does not need to keep one in its leader epoch checkpoint.
     Metadata,
 }
 
@@ -80,8 +81,8 @@ impl Kind {
     }
 }
 
-/// What recovery found and did while a log was opened. All fields are zero or empty for an intact log after a clean
-/// shutdown.
+/// What recovery found and did while a log was opened. All fields are zero or empty for an intact log after a
+/// clean shutdown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// Number of segments whose batches were read and validated.
@@ -90,18 +91,19 @@ pub struct RecoveryReport {
     pub torn_bytes: u64,
     /// Damaged ranges that were removed from the segments. Copies of the bytes are kept.
     pub quarantined: Vec<Quarantined>,
-    /// The offset at which lost records begin, if this startup or an earlier one found records missing or damaged.
-    /// Every startup reports this until [`Log::forget_missing`](super::Log::forget_missing) is called.
+    /// The offset at which lost records begin, if this startup or an earlier one found records missing or
+    /// damaged. Every startup reports this until [`Log::forget_missing`](super::Log::forget_missing) is
+    /// called.
     pub missing_from: Option<i64>,
     /// Base offsets of the segments whose indexes were rebuilt.
     pub rebuilt_indexes: Vec<i64>,
-    /// Set if the log ended below its checkpointed start offset and was therefore emptied. The value is the old log end
-    /// offset.
+    /// Set if the log ended below its checkpointed start offset and was therefore emptied. The value is the
+    /// old log end offset.
     pub wiped_at: Option<i64>,
     /// Number of files that belonged to no segment and were removed.
     pub removed_files: usize,
-    /// Whether the log ends below its checkpointed high watermark, or below its end offset at the last clean shutdown.
-    /// If so, acknowledged records may have been lost.
+    /// Whether the log ends below its checkpointed high watermark, or below its end offset at the last clean
+    /// shutdown. If so, acknowledged records may have been lost.
     pub proved_loss: bool,
 }
 
@@ -141,14 +143,15 @@ pub struct AppendInfo {
     pub last_offset: i64,
     /// Largest timestamp of the batches.
     pub max_timestamp: i64,
-    /// The log append time for the Produce response. -1 unless the last batch has the timestamp type LogAppendTime.
+    /// The log append time for the Produce response. -1 unless the last batch has the timestamp type
+    /// LogAppendTime.
     pub log_append_time: i64,
     /// The log start offset, for the Produce response.
     pub log_start_offset: i64,
     /// The producer's batch was already in the log, so nothing was written.
     pub duplicate: bool,
-    /// Base offset of the new segment, if the append rolled the log. The caller should flush everything below it soon
-    /// ([`crate::Log::prepare_flush`]).
+    /// Base offset of the new segment, if the append rolled the log. The caller should flush everything below
+    /// it soon ([`crate::Log::prepare_flush`]).
     pub rolled_at: Option<i64>,
     /// Bytes written.
     pub bytes: usize,
@@ -159,19 +162,20 @@ pub struct AppendInfo {
 pub struct LogSlice {
     /// The open file.
     pub segment: Arc<SegmentFile>,
-    /// The file position of the first byte. This is the start of the batch that contains the requested offset or, if
-    /// that offset is in a gap, of the next batch.
+    /// The file position of the first byte. This is the start of the batch that contains the requested offset
+    /// or, if that offset is in a gap, of the next batch.
     pub position: u64,
-    /// The length of the slice in bytes. The slice may end in the middle of a batch. It is empty if there is no record
-    /// between the requested offset and the read's upper bound.
+    /// The length of the slice in bytes. The slice may end in the middle of a batch. It is empty if there is
+    /// no record between the requested offset and the read's upper bound.
     pub len: usize,
-    /// All offsets in the slice are below this one. If `max_bytes` ended the slice early, this bound may be higher than
-    /// necessary.
+    /// All offsets in the slice are below this one. If `max_bytes` ended the slice early, this bound may be
+    /// higher than necessary.
     pub upper_offset: i64,
 }
 
 impl LogSlice {
-    /// Copies the slice into memory. The result is shorter than `len` only if the log was truncated in the meantime.
+    /// Copies the slice into memory. The result is shorter than `len` only if the log was truncated in the
+    /// meantime.
     pub fn read(&self) -> std::io::Result<Vec<u8>> {
         let mut bytes = vec![0; self.len];
         let n = self.segment.read_at(&mut bytes, self.position)?;

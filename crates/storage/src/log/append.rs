@@ -38,13 +38,14 @@ impl Summary {
 }
 
 impl Log {
-    /// Appends batches that [`crate::validate`] has accepted. Writes their offsets and the leader epoch into `records`.
+    /// Appends batches that [`crate::validate`] has accepted. Writes their offsets and the leader epoch into
+    /// `records`.
     ///
-    /// The records are not synced. On error nothing is appended, unless the error comes from updating the transaction
-    /// index after an abort marker was written.
+    /// The records are not synced. On error nothing is appended, unless the error comes from updating the
+    /// transaction index after an abort marker was written.
     ///
-    /// A retry of a batch that is already in the log is not appended again: the result then has `duplicate` set, and
-    /// the offsets of the original append.
+    /// A retry of a batch that is already in the log is not appended again: the result then has `duplicate`
+    /// set, and the offsets of the original append.
     pub fn append_as_leader(
         &mut self,
         records: &mut [u8],
@@ -73,7 +74,8 @@ impl Log {
         }
         let summary = summary.ok_or_else(|| AppendError::Malformed("no batch".into()))?;
 
-        // Validate producer epochs and sequence numbers. The producer state only changes after the write has succeeded.
+        // Validate producer epochs and sequence numbers. The producer state only changes after the write has
+        // succeeded.
         let producer_args = ProducerArgs { origin: args.origin, guard: args.guard };
         let update = match self.producers.states.prepare(records, producer_args)? {
             Prepared::Update(update) => update,
@@ -88,8 +90,8 @@ impl Log {
         Ok(info)
     }
 
-    /// Builds the result for a retry of `batch`, which is already in the log. As in Kafka, the log append time is set
-    /// to the original batch's timestamp, even if the topic uses CreateTime.
+    /// Builds the result for a retry of `batch`, which is already in the log. As in Kafka, the log append
+    /// time is set to the original batch's timestamp, even if the topic uses CreateTime.
     fn duplicate(&self, batch: BatchMetadata) -> AppendInfo {
         AppendInfo {
             first_offset: batch.first_offset(),
@@ -103,12 +105,12 @@ impl Log {
         }
     }
 
-    /// Appends batches that already have their offsets, without changing them. They come from the partition's leader,
-    /// or from Raft for the metadata log.
+    /// Appends batches that already have their offsets, without changing them. They come from the partition's
+    /// leader, or from Raft for the metadata log.
     ///
-    /// Verifies the CRCs, and that the offsets increase from the log end offset. A partial batch at the end is ignored.
-    /// The first offset may be above the log end offset if the leader's log has a gap there. If the batches span
-    /// several segments, some of them may be in the log even after an error.
+    /// Verifies the CRCs, and that the offsets increase from the log end offset. A partial batch at the end
+    /// is ignored. The first offset may be above the log end offset if the leader's log has a gap there. If
+    /// the batches span several segments, some of them may be in the log even after an error.
     pub fn append_as_follower(&mut self, records: &[u8], now_ms: i64) -> Result<AppendInfo, AppendError> {
         self.check_writable()?;
 
@@ -120,8 +122,8 @@ impl Log {
             batch::verify_crc(batch.bytes).map_err(|e| AppendError::Malformed(e.to_string()))?;
             let header = batch.exact_header().map_err(|e| AppendError::Malformed(e.to_string()))?;
             if let Some(unknown) = Unknown::within(&header, &batch) {
-                // Reject a batch that this version cannot read. If it were stored, the log would fail to open at the
-                // next startup.
+                // Reject a batch that this version cannot read. If it were stored, the log would fail to open
+                // at the next startup.
                 return Err(AppendError::Malformed(format!(
                     "it has {unknown}, which this version does not know"
                 )));
@@ -135,8 +137,8 @@ impl Log {
         }
         let Some(whole) = whole else { return Err(AppendError::Malformed("no complete batch".into())) };
 
-        // Drop any leader epoch that starts at the log end, because the fetched records may belong to an earlier epoch.
-        // Such an empty epoch exists if this replica was the leader but wrote nothing.
+        // Drop any leader epoch that starts at the log end, because the fetched records may belong to an
+        // earlier epoch. Such an empty epoch exists if this replica was the leader but wrote nothing.
         self.truncate_epochs_from(self.log_end_offset)?;
         let mut latest_epoch = self.latest_epoch().unwrap_or(-1);
 
@@ -175,18 +177,18 @@ impl Log {
         })
     }
 
-    /// Whether a follower must write the next batch separately from the batches collected in `part`. `grown` is `part`
-    /// plus that batch.
+    /// Whether a follower must write the next batch separately from the batches collected in `part`. `grown`
+    /// is `part` plus that batch.
     ///
-    /// Batches that are written together must fit into one segment, and their offsets must fit into the index's 32-bit
-    /// relative offsets.
+    /// Batches that are written together must fit into one segment, and their offsets must fit into the
+    /// index's 32-bit relative offsets.
     fn must_split(&self, part: &Summary, grown: &Summary) -> bool {
         grown.bytes > self.config.segment_bytes as usize
             || grown.last_offset - part.first_offset > i64::from(i32::MAX)
     }
 
-    /// A batch that is larger than `segment.bytes` gets a segment of its own. The leader has accepted it under an
-    /// earlier value, so refusing it would keep this replica out of sync for good (KAFKA-17375).
+    /// A batch that is larger than `segment.bytes` gets a segment of its own. The leader has accepted it
+    /// under an earlier value, so refusing it would keep this replica out of sync for good (KAFKA-17375).
     fn write_follower(
         &mut self,
         records: &[u8],
@@ -246,9 +248,9 @@ impl Log {
         mut summary: Summary,
         mut now_ms: i64,
     ) -> Result<bool, StorageError> {
-        // If a test has advanced the clock, the active segment is older than its timestamps say. On a follower, the
-        // incoming records may have aged too. `segment.ms` applies to the difference in age between the two, so add
-        // that difference to the times of this append.
+        // If a test has advanced the clock, the active segment is older than its timestamps say. On a
+        // follower, the incoming records may have aged too. `segment.ms` applies to the difference in age
+        // between the two, so add that difference to the times of this append.
         if self.ages.is_some() {
             let between = self
                 .older_by(self.active().base_offset())

@@ -1,5 +1,5 @@
-//! The log's side of [compaction](crate::compaction): it reports the cleanable range, and swaps in the cleaned
-//! segments.
+//! The log's side of [compaction](crate::compaction): it reports the cleanable range, and swaps in the
+//! cleaned segments.
 
 use std::fs;
 use std::io;
@@ -20,10 +20,11 @@ use crate::names::FileKind;
 use crate::producer_state::ProducerStates;
 use crate::segment::Segment;
 
-/// Compacts a log. The `lock` callback locks the log and returns the guard, which is only held briefly each time.
+/// Compacts a log. The `lock` callback locks the log and returns the guard, which is only held briefly each
+/// time.
 ///
-/// Whenever a group of segments has been replaced, its old files are passed to `on_replaced`. The caller must flush the
-/// range to be cleaned before calling this.
+/// Whenever a group of segments has been replaced, its old files are passed to `on_replaced`. The caller must
+/// flush the range to be cleaned before calling this.
 pub fn clean<G: DerefMut<Target = Log>>(
     lock: impl Fn() -> G,
     cleanable: &Cleanable,
@@ -36,8 +37,8 @@ pub fn clean<G: DerefMut<Target = Log>>(
     let (mut bytes_before, mut bytes_after, mut records_removed) = (0, 0, 0);
 
     while let Some(group) = cleaning.next_group()? {
-        // Cleaning may leave an offset gap between this segment and the next. Record the gap in the manifest before the
-        // swap begins, or recovery would mistake it for lost records.
+        // Cleaning may leave an offset gap between this segment and the next. Record the gap in the manifest
+        // before the swap begins, or recovery would mistake it for lost records.
         let begun = remove_outdated_snapshots(&lock, &group).and_then(|()| {
             manifest.update(|entries| entries.add_gap(&group.gap))?;
             lock().begin_swap(&group)
@@ -48,7 +49,8 @@ pub fn clean<G: DerefMut<Target = Log>>(
             return Err(e);
         }
 
-        // Sync the directory, so that the `.swap` names are durable before the old files are renamed to `.deleted`.
+        // Sync the directory, so that the `.swap` names are durable before the old files are renamed to
+        // `.deleted`.
         durable::sync_dir(group.dir())?;
         bytes_before += group.bytes_before();
         bytes_after += group.size();
@@ -69,12 +71,12 @@ pub fn clean<G: DerefMut<Target = Log>>(
     Ok(Cleaned { end_offset, bytes_before, bytes_after, records_removed, skipped_offset })
 }
 
-/// Deletes the producer snapshots that the cleaning of `group` may make invalid. These are the snapshots that contain
-/// an open transaction, up to the offset of the last marker that the cleaning removed.
+/// Deletes the producer snapshots that the cleaning of `group` may make invalid. These are the snapshots that
+/// contain an open transaction, up to the offset of the last marker that the cleaning removed.
 ///
-/// If recovery started from such a snapshot, it might never find the transaction's marker, and the transaction would
-/// stay open forever. Without the snapshot, recovery starts at an earlier offset, and finds neither the transaction's
-/// records nor its marker.
+/// If recovery started from such a snapshot, it might never find the transaction's marker, and the
+/// transaction would stay open forever. Without the snapshot, recovery starts at an earlier offset, and finds
+/// neither the transaction's records nor its marker.
 fn remove_outdated_snapshots<G: DerefMut<Target = Log>>(
     lock: impl Fn() -> G,
     group: &CleanedGroup,
@@ -111,8 +113,8 @@ fn remove_outdated_snapshots<G: DerefMut<Target = Log>>(
 }
 
 impl Log {
-    /// The offset below which the log is known to be compacted. It stays before a skipped batch, so that the next process
-    /// applies the later keys to that batch before it lets their tombstones expire.
+    /// The offset below which the log is known to be compacted. It stays before a skipped batch, so that the
+    /// next process applies the later keys to that batch before it lets their tombstones expire.
     pub fn clean_offset(&self) -> i64 {
         self.clean_offset.min(self.skipped_from)
     }
@@ -124,8 +126,8 @@ impl Log {
 
     /// Returns the range of the log that can be compacted. Reads little or nothing from disk.
     ///
-    /// Returns `None` if `cleanup.policy` does not contain `compact`. Also returns `None` while the log has lost
-    /// records, because compaction would hide that loss.
+    /// Returns `None` if `cleanup.policy` does not contain `compact`. Also returns `None` while the log has
+    /// lost records, because compaction would hide that loss.
     pub fn cleanable(&mut self, now_ms: i64) -> Result<Option<Cleanable>, StorageError> {
         if !self.config.cleanup_compact || self.config.is_cleanup_suspended || self.lacks_records {
             return Ok(None);
@@ -138,8 +140,8 @@ impl Log {
         let active = self.segments.len() - 1;
         let first_dirty = self.segment_index(first_dirty_offset).min(active);
 
-        // The cleanable range ends before the segment that contains the last stable offset. It ends earlier if a
-        // segment has records younger than `min.compaction.lag.ms`.
+        // The cleanable range ends before the segment that contains the last stable offset. It ends earlier
+        // if a segment has records younger than `min.compaction.lag.ms`.
         let mut end = self.segment_index(self.last_stable_offset()).max(first_dirty);
         if self.config.min_compaction_lag_ms > 0 {
             let young = now_ms.saturating_sub(self.config.min_compaction_lag_ms);
@@ -166,8 +168,8 @@ impl Log {
         }))
     }
 
-    /// How far (ms) the oldest segment in `self.segments[from..to]` is past `max.compaction.lag.ms`. Returns 0 if no
-    /// segment is overdue.
+    /// How far (ms) the oldest segment in `self.segments[from..to]` is past `max.compaction.lag.ms`. Returns
+    /// 0 if no segment is overdue.
     fn overdue_ms(&mut self, from: usize, to: usize, now_ms: i64) -> Result<i64, StorageError> {
         let limit = self.config.max_compaction_lag_ms.max(0);
         let mut overdue = 0;
@@ -249,14 +251,14 @@ impl Log {
         self.swapping = group.base_offset();
         let renamed = rename_all(&swap::begin(&group.dir, group.base_offset()))?;
 
-        // Fail unless the cleaned `.log` file was renamed. If the log's directory has been renamed in the meantime, the
-        // file was not found, and the old segments must be kept.
+        // Fail unless the cleaned `.log` file was renamed. If the log's directory has been renamed in the
+        // meantime, the file was not found, and the old segments must be kept.
         let [log, ..] = swap::swap_files(&group.dir, group.base_offset());
         if renamed.first() == Some(&log) { Ok(()) } else { Err(CleanError::Stale) }
     }
 
-    /// Replaces the old segments with the cleaned one, and returns the old files. The caller must sync the directory
-    /// before removing them.
+    /// Replaces the old segments with the cleaned one, and returns the old files. The caller must sync the
+    /// directory before removing them.
     pub(crate) fn complete_swap(&mut self, group: &CleanedGroup) -> Result<PendingDeletion, CleanError> {
         if self.swapping != group.base_offset() {
             return Err(CleanError::Stale);
@@ -274,9 +276,9 @@ impl Log {
         let mut pending_deletion = PendingDeletion { paths: Vec::new(), log_bytes: group.bytes_before() };
         pending_deletion.paths = rename_all(&swap::remove_old(&self.dir, &base_offsets))?;
 
-        // The removals must be durable first, or a power loss could leave old segments that overlap the cleaned one.
-        // A single old segment has the same name as the cleaned one, so it cannot survive beside it. A failed sync is
-        // reported only at the end, because the segments in memory must match the files.
+        // The removals must be durable first, or a power loss could leave old segments that overlap the
+        // cleaned one. A single old segment has the same name as the cleaned one, so it cannot survive beside
+        // it. A failed sync is reported only at the end, because the segments in memory must match the files.
         let synced = if base_offsets.len() > 1 { durable::sync_dir(&self.dir) } else { Ok(()) };
         rename_all(&swap::complete(&self.dir, group.base_offset()))?;
         self.swapping = -1;
@@ -290,8 +292,8 @@ impl Log {
         Ok(pending_deletion)
     }
 
-    /// Cancels the swap that is in progress, if any, and removes its `.swap` files. Called when a truncation or
-    /// retention changes the segments.
+    /// Cancels the swap that is in progress, if any, and removes its `.swap` files. Called when a truncation
+    /// or retention changes the segments.
     pub(super) fn cancel_swap(&mut self) -> Result<(), StorageError> {
         if let base_offset @ 0.. = std::mem::replace(&mut self.swapping, -1) {
             swap::swap_files(&self.dir, base_offset).iter().try_for_each(remove)?;
@@ -299,10 +301,11 @@ impl Log {
         Ok(())
     }
 
-    /// Records where the next cleaning begins, unless the log was truncated in the meantime. Returns that offset.
+    /// Records where the next cleaning begins, unless the log was truncated in the meantime. Returns that
+    /// offset.
     ///
-    /// If a batch that was skipped before could be read now, everything from there on is dirty again, because the
-    /// offset map lacked the keys that earlier cleanings had passed.
+    /// If a batch that was skipped before could be read now, everything from there on is dirty again, because
+    /// the offset map lacked the keys that earlier cleanings had passed.
     pub(crate) fn complete_cleaning(
         &mut self,
         job: &CleaningJob,

@@ -1,7 +1,8 @@
 //! Collects the leader epochs from the headers of batches.
 //!
-//! A batch's leader epoch can be corrupted unnoticed, because the CRC does not cover it. However, epochs never decrease
-//! within a log. So an epoch that is out of order is ignored, and its batch is treated as part of the preceding epoch.
+//! A batch's leader epoch can be corrupted unnoticed, because the CRC does not cover it. However, epochs
+//! never decrease within a log. So an epoch that is out of order is ignored, and its batch is treated as part
+//! of the preceding epoch.
 
 use std::ops::Range;
 
@@ -18,15 +19,15 @@ use crate::segment::Segment;
 pub(super) struct EpochScan {
     /// In increasing order of epochs and offsets.
     pub(super) runs: Vec<EpochRun>,
-    /// An offset range that covers all batches whose epoch was corrupted to a value that is too high. A follower would
-    /// reject these batches.
+    /// An offset range that covers all batches whose epoch was corrupted to a value that is too high. A
+    /// follower would reject these batches.
     pub(super) damaged: Option<Range<i64>>,
     last_base_offset: i64,
 }
 
 impl EpochScan {
-    /// Collects the epochs from all batch headers in `segments`. A batch with an epoch above `max_epoch` counts as
-    /// damaged.
+    /// Collects the epochs from all batch headers in `segments`. A batch with an epoch above `max_epoch`
+    /// counts as damaged.
     pub(super) fn of(segments: &mut [Segment], max_epoch: i32) -> Result<Self, StorageError> {
         let mut epochs = Self::default();
         for segment in segments {
@@ -48,8 +49,8 @@ impl EpochScan {
             return self.add_damaged(offsets);
         }
 
-        // Detect a previous batch whose epoch was corrupted upwards, as with the 9 in the epochs 2, 2, 9, 2. The
-        // previous batch is considered damaged if all of the following hold:
+        // Detect a previous batch whose epoch was corrupted upwards, as with the 9 in the epochs 2, 2, 9, 2.
+        // The previous batch is considered damaged if all of the following hold:
         // - It is the only batch with its epoch.
         // - The current batch has a lower epoch.
         // - The current batch's epoch is not lower than the epoch that came before the previous batch.

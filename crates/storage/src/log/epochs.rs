@@ -1,15 +1,16 @@
 //! The leader epochs of a log, and their checkpoint file.
 //!
-//! The checkpoint is written when an epoch is assigned, but it is only synced by the next flush. A crash may therefore
-//! bring back an older version of the file. Recovery corrects that version from the batch headers that it reads. If the
-//! checkpoint is unreadable, or contradicts the last batch of a segment, it is rebuilt from all batch headers
-//! ([`super::epoch_scan`]).
+//! The checkpoint is written when an epoch is assigned, but it is only synced by the next flush. A crash may
+//! therefore bring back an older version of the file. Recovery corrects that version from the batch headers
+//! that it reads. If the checkpoint is unreadable, or contradicts the last batch of a segment, it is rebuilt
+//! from all batch headers ([`super::epoch_scan`]).
 //!
-//! An epoch in which no batch was written is not needed to find where two logs diverge. However, it shows that this
-//! replica had the complete log during that epoch. So it stays in the checkpoint until the log changes.
+//! An epoch in which no batch was written is not needed to find where two logs diverge. However, it shows
+//! that this replica had the complete log during that epoch. So it stays in the checkpoint until the log
+//! changes.
 //!
-//! When all records of a replica have been deleted, the epoch of the last deleted record is kept. Otherwise, an
-//! outdated replica with a longer log would appear to be ahead of this one.
+//! When all records of a replica have been deleted, the epoch of the last deleted record is kept. Otherwise,
+//! an outdated replica with a longer log would appear to be ahead of this one.
 
 use std::fs;
 use std::io;
@@ -32,12 +33,13 @@ use crate::segment::Segment;
 #[derive(Debug)]
 pub(super) struct Epochs {
     pub(super) known: LeaderEpochs,
-    /// The checkpoint's content when the log was opened. It may include epochs that start at or beyond the log end.
+    /// The checkpoint's content when the log was opened. It may include epochs that start at or beyond the
+    /// log end.
     at_open: LeaderEpochs,
     /// Whether the checkpoint file differs from `known`. If so, it must be written before the next append.
     is_file_behind: bool,
-    /// Whether `at_open` was rebuilt from the batch headers instead of being read from the checkpoint file. If so, it
-    /// cannot be used to verify the epochs in those headers.
+    /// Whether `at_open` was rebuilt from the batch headers instead of being read from the checkpoint file.
+    /// If so, it cannot be used to verify the epochs in those headers.
     is_rebuilt: bool,
 }
 
@@ -64,16 +66,18 @@ impl Epochs {
         self.known.earliest().map(|entry| entry.start_offset)
     }
 
-    /// Whether the checkpoint has a different leader epoch for a segment's last batch than the batch's own header.
-    /// `end` describes that batch.
+    /// Whether the checkpoint has a different leader epoch for a segment's last batch than the batch's own
+    /// header. `end` describes that batch.
     ///
-    /// An empty checkpoint contradicts any batch that has an epoch. A checkpoint that starts after the batch does not.
+    /// An empty checkpoint contradicts any batch that has an epoch. A checkpoint that starts after the batch
+    /// does not.
     pub(super) fn contradicts(&self, end: &End) -> bool {
         let known = self.known.epoch_for_offset(end.next_offset - 1);
         end.epoch != NO_EPOCH && (self.start().is_none() || known.is_some_and(|epoch| epoch != end.epoch))
     }
 
-    /// Builds the epochs from a scan of the batches. `has_file` is true if they replace an existing checkpoint.
+    /// Builds the epochs from a scan of the batches. `has_file` is true if they replace an existing
+    /// checkpoint.
     pub(super) fn rebuilt(scan: &EpochScan, has_file: bool) -> Epochs {
         let mut known = LeaderEpochs::new();
         for run in &scan.runs {
@@ -107,24 +111,24 @@ impl StoredBatch<'_> {
 }
 
 impl Log {
-    /// Brings the leader epochs in line with the log after it was opened. `found` lists the epochs of the batches that
-    /// recovery read.
+    /// Brings the leader epochs in line with the log after it was opened. `found` lists the epochs of the
+    /// batches that recovery read.
     pub(super) fn restore_epochs(&mut self, found: &[EpochRun]) -> Result<(), StorageError> {
         let kind = self.kind;
 
-        // Epochs that start at or after `end` are dropped below. An empty replica must keep the epoch at its log end,
-        // so add one to `end` in that case. Without that epoch, an outdated replica that still has records would appear
-        // to be ahead of this one.
+        // Epochs that start at or after `end` are dropped below. An empty replica must keep the epoch at its
+        // log end, so add one to `end` in that case. Without that epoch, an outdated replica that still has
+        // records would appear to be ahead of this one.
         let was_emptied = kind == Kind::Replica && self.log_start_offset == self.log_end_offset;
         let end = self.log_end_offset + i64::from(was_emptied);
 
-        // Rewrite the checkpoint if its first epoch starts below the first segment. Such an epoch causes a warning
-        // about missing segments, which every startup would otherwise repeat.
+        // Rewrite the checkpoint if its first epoch starts below the first segment. Such an epoch causes a
+        // warning about missing segments, which every startup would otherwise repeat.
         let is_below = self.epochs.start().is_some_and(|start| start < self.first_segment_base_offset());
         let mut must_write = self.epochs.is_file_behind || is_below && kind == Kind::Replica;
 
-        // Drop the epochs outside the log's offset range. This does not have to be written to the file yet: as long as
-        // nothing is appended, the next startup would drop the same epochs again.
+        // Drop the epochs outside the log's offset range. This does not have to be written to the file yet:
+        // as long as nothing is appended, the next startup would drop the same epochs again.
         self.epochs.is_file_behind |= self.epochs.known.truncate_from_end(end);
         self.epochs.known.truncate_from_start(self.log_start_offset);
 
@@ -137,9 +141,9 @@ impl Log {
     /// Checks the log's epochs against `leader_epoch`, the partition's current epoch in the cluster metadata.
     /// `is_restored` says whether that metadata was restored from a backup.
     ///
-    /// A higher epoch in the log means either that the metadata is older than the log, or that the epoch is corrupted.
-    /// If other data in the log confirms the epoch, nothing changes. Otherwise, the epochs are rebuilt from the batch
-    /// headers, leaving out those above `leader_epoch`.
+    /// A higher epoch in the log means either that the metadata is older than the log, or that the epoch is
+    /// corrupted. If other data in the log confirms the epoch, nothing changes. Otherwise, the epochs are
+    /// rebuilt from the batch headers, leaving out those above `leader_epoch`.
     ///
     /// Returns the offset of the first batch with a corrupted epoch, if there is one.
     pub fn check_epochs(
@@ -171,12 +175,12 @@ impl Log {
 
     /// Whether the epoch in `entry` was really used by a leader, as opposed to being a corrupted value.
     ///
-    /// Normally, the first two batches from the entry's start offset must both have at least that epoch. Corruption is
-    /// unlikely to affect both.
+    /// Normally, the first two batches from the entry's start offset must both have at least that epoch.
+    /// Corruption is unlikely to affect both.
     ///
-    /// If the metadata was restored from a backup (`is_restored`), the checkpoint file can take the place of the second
-    /// batch. The file is not relied on otherwise, because an earlier recovery may have copied a corrupted epoch into
-    /// it.
+    /// If the metadata was restored from a backup (`is_restored`), the checkpoint file can take the place of
+    /// the second batch. The file is not relied on otherwise, because an earlier recovery may have copied a
+    /// corrupted epoch into it.
     fn is_confirmed(&self, entry: EpochEntry, is_restored: bool) -> Result<bool, StorageError> {
         let has_epoch = |batch: &StoredBatch<'_>| batch.header.partition_leader_epoch >= entry.epoch;
         let Some(first) = self.first_batch_from(entry.start_offset)?.filter(has_epoch) else {
@@ -207,11 +211,12 @@ impl Log {
         Ok(None)
     }
 
-    /// Repairs corrupted leader epochs in the batches within `offsets`. If a batch has a higher epoch than the
-    /// checkpoint gives for its offset, the batch's epoch is overwritten on disk with the one from the checkpoint.
+    /// Repairs corrupted leader epochs in the batches within `offsets`. If a batch has a higher epoch than
+    /// the checkpoint gives for its offset, the batch's epoch is overwritten on disk with the one from the
+    /// checkpoint.
     ///
-    /// This is the last resort, for a batch that could not be fetched again from another replica. Without the repair,
-    /// followers would reject the batch, and consumers would commit offsets with the corrupted epoch.
+    /// This is the last resort, for a batch that could not be fetched again from another replica. Without the
+    /// repair, followers would reject the batch, and consumers would commit offsets with the corrupted epoch.
     pub(super) fn correct_epochs(&self, offsets: &Range<i64>) -> Result<(), StorageError> {
         let Some(earliest) = self.epochs.known.earliest() else { return Ok(()) };
         let mut offset = offsets.start;
@@ -228,14 +233,15 @@ impl Log {
         Ok(())
     }
 
-    /// Records that `epoch` starts at `start_offset`, which is the log end offset at the time its leader was elected.
+    /// Records that `epoch` starts at `start_offset`, which is the log end offset at the time its leader was
+    /// elected.
     pub fn assign_leader_epoch(&mut self, epoch: i32, start_offset: i64) -> Result<(), StorageError> {
         self.record_leader_epoch(epoch, start_offset);
         if self.epochs.is_file_behind { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Like [`Log::assign_leader_epoch`], but defers writing the checkpoint until the next append. This is enough for a
-    /// log that is never compared with another replica.
+    /// Like [`Log::assign_leader_epoch`], but defers writing the checkpoint until the next append. This is
+    /// enough for a log that is never compared with another replica.
     pub fn record_leader_epoch(&mut self, epoch: i32, start_offset: i64) {
         if self.latest_epoch() != Some(epoch) && self.epochs.known.assign(epoch, start_offset) {
             self.epochs.is_file_behind = true;
@@ -258,14 +264,14 @@ impl Log {
         self.epochs.known.epoch_for_offset(offset)
     }
 
-    /// Returns the largest known epoch at or below `epoch`, and its end offset, as in an OffsetForLeaderEpoch response.
-    /// Returns `None` where that response would have an undefined epoch.
+    /// Returns the largest known epoch at or below `epoch`, and its end offset, as in an OffsetForLeaderEpoch
+    /// response. Returns `None` where that response would have an undefined epoch.
     pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
         self.epochs.known.end_offset_for(epoch, self.log_end_offset)
     }
 
-    /// The leader epochs that the checkpoint contained when the log was opened. They include epochs in which nothing
-    /// was written, and epochs whose records have been lost.
+    /// The leader epochs that the checkpoint contained when the log was opened. They include epochs in which
+    /// nothing was written, and epochs whose records have been lost.
     pub fn epochs_before_open(&self) -> &LeaderEpochs {
         &self.epochs.at_open
     }

@@ -13,8 +13,8 @@ pub enum OpenError {
     /// IO error. The caller takes the log directory offline.
     #[error(transparent)]
     Io(#[from] StorageError),
-    /// Synced data is missing or damaged in a log that must not lose records ([`crate::OpenArgs::durable_end`]). No
-    /// file was changed.
+    /// Synced data is missing or damaged in a log that must not lose records
+    /// ([`crate::OpenArgs::durable_end`]). No file was changed.
     #[error(
         "{path} is damaged or truncated at byte {position}: offset {first_offset} cannot be read; nothing was changed"
     )]
@@ -42,8 +42,8 @@ pub enum AppendError {
     /// IO error: nothing was acknowledged. The caller takes the directory offline (KAFKA_STORAGE_ERROR).
     #[error(transparent)]
     Io(#[from] StorageError),
-    /// An earlier sync failed (KAFKA_STORAGE_ERROR). The log rejects appends until a restart, when recovery finds out
-    /// which records really reached the disk.
+    /// An earlier sync failed (KAFKA_STORAGE_ERROR). The log rejects appends until a restart, when recovery
+    /// finds out which records really reached the disk.
     #[error("the log rejects writes after a failed fsync: {0}")]
     Poisoned(String),
     /// All batches together are larger than `segment.bytes` (RECORD_LIST_TOO_LARGE).
@@ -54,7 +54,8 @@ pub enum AppendError {
         /// `segment.bytes`.
         limit: u32,
     },
-    /// The offsets of a follower's append do not increase, or start below the log end offset (UNKNOWN_SERVER_ERROR).
+    /// The offsets of a follower's append do not increase, or start below the log end offset
+    /// (UNKNOWN_SERVER_ERROR).
     #[error("offset {found} where at least {expected} was expected")]
     OffsetOrder {
         /// Smallest offset that is allowed here.

@@ -3,12 +3,12 @@
 //! A sync takes milliseconds, so it runs without the log's lock: [`Log::prepare_flush`] collects the files,
 //! [`FlushJob::run`] syncs them, and [`Log::complete_flush`] advances the recovery point.
 //!
-//! After a failed sync, the log rejects all appends, because the kernel may have dropped the dirty pages and would
-//! report the next sync as successful. Running out of file descriptors before a sync is harmless, and the next flush
-//! simply tries again.
+//! After a failed sync, the log rejects all appends, because the kernel may have dropped the dirty pages and
+//! would report the next sync as successful. Running out of file descriptors before a sync is harmless, and
+//! the next flush simply tries again.
 //!
-//! Invariant: if a segment ends at or below the recovery point, all its files and their directory entries are synced.
-//! The indexes of later segments may be unsynced, because recovery rebuilds them.
+//! Invariant: if a segment ends at or below the recovery point, all its files and their directory entries are
+//! synced. The indexes of later segments may be unsynced, because recovery rebuilds them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,12 +25,12 @@ use crate::segment_file::SegmentFile;
 /// The files to sync for one flush. The job runs without the log's lock ([`Log::prepare_flush`]).
 #[derive(Debug)]
 pub struct FlushJob {
-    /// The directory of the log being flushed. If the replica moves to another log directory while the job runs, its
-    /// log is replaced, and comparing this pointer detects that.
+    /// The directory of the log being flushed. If the replica moves to another log directory while the job
+    /// runs, its log is replaced, and comparing this pointer detects that.
     dir: Arc<Path>,
     up_to: i64,
-    /// The log's truncation counter when the job was created. If the log is truncated later, the job does not advance
-    /// the recovery point.
+    /// The log's truncation counter when the job was created. If the log is truncated later, the job does not
+    /// advance the recovery point.
     generation: u64,
     /// The log's count of directory changes when the job was created.
     dir_changes: u64,
@@ -79,8 +79,9 @@ impl FlushJob {
 }
 
 impl Log {
-    /// Collects the files that must be synced to make everything below `up_to` durable, or returns `None` if it already
-    /// is. The caller runs the job without the log's lock, then passes it to [`Log::complete_flush`].
+    /// Collects the files that must be synced to make everything below `up_to` durable, or returns `None` if
+    /// it already is. The caller runs the job without the log's lock, then passes it to
+    /// [`Log::complete_flush`].
     pub fn prepare_flush(&mut self, up_to: i64) -> Result<Option<FlushJob>, StorageError> {
         let up_to = up_to.min(self.log_end_offset);
         if up_to <= self.recovery_point {
@@ -113,7 +114,8 @@ impl Log {
 
             job.logs.push((segment.file()?, segment.path(FileKind::Log)));
             if at < active {
-                // Only sealed segments need durable indexes. After a crash, the active segment is recovered anyway.
+                // Only sealed segments need durable indexes. After a crash, the active segment is recovered
+                // anyway.
                 segment.write_indexes()?;
                 let next = self.segments[at + 1].path(FileKind::Snapshot);
                 let segment = &self.segments[at];
@@ -136,10 +138,11 @@ impl Log {
         Ok(Some(job))
     }
 
-    /// Advances the recovery point after a successful flush. After a failed sync, the log rejects further writes.
+    /// Advances the recovery point after a successful flush. After a failed sync, the log rejects further
+    /// writes.
     ///
-    /// Does nothing if the job belongs to another log. This happens if the replica was moved to another log directory
-    /// while the job ran.
+    /// Does nothing if the job belongs to another log. This happens if the replica was moved to another log
+    /// directory while the job ran.
     pub fn complete_flush(
         &mut self,
         job: FlushJob,
@@ -182,12 +185,13 @@ impl Log {
         self.poisoned.as_deref()
     }
 
-    /// Prepares the log for a clean shutdown. Writes a producer snapshot and completes the indexes, so that the next
-    /// startup has almost nothing to read. These files are not synced here. Only the manifest is synced, if it has
-    /// changed.
+    /// Prepares the log for a clean shutdown. Writes a producer snapshot and completes the indexes, so that
+    /// the next startup has almost nothing to read. These files are not synced here. Only the manifest is
+    /// synced, if it has changed.
     ///
-    /// To shut down many logs cleanly, call [`Log::seal`] on each, then [`crate::dirs::LogDir::sync_filesystem`] once,
-    /// then [`Log::set_flushed`] on each. Finally, write the checkpoints and the clean shutdown marker.
+    /// To shut down many logs cleanly, call [`Log::seal`] on each, then
+    /// [`crate::dirs::LogDir::sync_filesystem`] once, then [`Log::set_flushed`] on each. Finally, write the
+    /// checkpoints and the clean shutdown marker.
     pub fn seal(&mut self) -> Result<(), StorageError> {
         if let Some(reason) = &self.poisoned {
             let reason = std::io::Error::other(reason.to_string());
@@ -232,12 +236,12 @@ impl Log {
         self.indexes_synced_at != self.log_end_offset && self.active().size() > 0
     }
 
-    /// Syncs the files that an ordinary flush skips: the indexes of the active segment, and the producer snapshot at
-    /// `snapshot_offset`.
+    /// Syncs the files that an ordinary flush skips: the indexes of the active segment, and the producer
+    /// snapshot at `snapshot_offset`.
     pub(super) fn sync_active_indexes(&mut self, snapshot_offset: i64) -> Result<(), StorageError> {
         if self.has_unsynced_indexes() {
-            // Sync the `.log` file too, in case it was just truncated to the recovery point. An ordinary flush would
-            // skip the file, because it has no unsynced records.
+            // Sync the `.log` file too, in case it was just truncated to the recovery point. An ordinary
+            // flush would skip the file, because it has no unsynced records.
             sync_files(&FileKind::SEGMENT.map(|kind| self.active().path(kind)))?;
             sync_files(&[self.dir.join(FileKind::Snapshot.name(snapshot_offset))])?;
             durable::sync_dir(&self.dir)?;

@@ -1,9 +1,9 @@
 //! Finds gaps between segments without reading their records, and classifies them.
 //!
-//! A segment normally ends at the offset where the next segment begins. Compaction can leave a legitimate gap, and so
-//! can a follower that copies a gap from its leader. Each such gap is recorded in the [manifest](super::manifest)
-//! before it is created, so any other gap means that records were lost. If the log has no manifest, a gap may also have
-//! been left by Apache Kafka's log cleaner.
+//! A segment normally ends at the offset where the next segment begins. Compaction can leave a legitimate
+//! gap, and so can a follower that copies a gap from its leader. Each such gap is recorded in the
+//! [manifest](super::manifest) before it is created, so any other gap means that records were lost. If the
+//! log has no manifest, a gap may also have been left by Apache Kafka's log cleaner.
 
 use std::ops::Range;
 
@@ -20,7 +20,8 @@ use crate::segment::Segment;
 pub(super) struct End {
     /// The offset after its last batch.
     pub(super) next_offset: i64,
-    /// The leader epoch of the segment's last batch. Negative if the segment is empty or the batch has no epoch.
+    /// The leader epoch of the segment's last batch. Negative if the segment is empty or the batch has no
+    /// epoch.
     pub(super) epoch: i32,
 }
 
@@ -42,13 +43,14 @@ pub(super) struct Gap {
     pub(super) offsets: Range<i64>,
     /// Whether all segments before the gap are empty.
     pub(super) is_at_start: bool,
-    /// Whether leftover temporary files show that the cleaner had worked on the segment before the gap. The cleaner
-    /// only works on synced segments, so such a gap cannot come from a write that never reached the disk.
+    /// Whether leftover temporary files show that the cleaner had worked on the segment before the gap. The
+    /// cleaner only works on synced segments, so such a gap cannot come from a write that never reached the
+    /// disk.
     pub(super) is_cleaned: bool,
 }
 
-/// Determines the cause of a gap. `manifest` is the manifest that was on disk when the log was opened, if any. All
-/// writes below the offset `synced_to` are known to have reached the disk.
+/// Determines the cause of a gap. `manifest` is the manifest that was on disk when the log was opened, if
+/// any. All writes below the offset `synced_to` are known to have reached the disk.
 pub(super) fn classify(gap: &Gap, manifest: Option<&Entries>, synced_to: i64) -> GapKind {
     let is_synced = gap.offsets.end <= synced_to;
     match manifest {
@@ -62,9 +64,9 @@ pub(super) fn classify(gap: &Gap, manifest: Option<&Entries>, synced_to: i64) ->
 
 /// The offset below which all writes are known to have been synced.
 ///
-/// After a crash, this is the highest of three offsets: the checkpointed recovery point, the synced offset in the
-/// manifest, and the offset up to which the log was compacted. The recovery point alone may be a minute old. The
-/// compacted offset counts because the cleaner only works on synced segments.
+/// After a crash, this is the highest of three offsets: the checkpointed recovery point, the synced offset in
+/// the manifest, and the offset up to which the log was compacted. The recovery point alone may be a minute
+/// old. The compacted offset counts because the cleaner only works on synced segments.
 pub(super) fn synced_to(manifest: Option<&Entries>, args: &OpenArgs) -> i64 {
     if args.clean_shutdown {
         return i64::MAX;

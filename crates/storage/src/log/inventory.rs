@@ -1,7 +1,8 @@
 //! Lists the files in a replica's directory, and cleans them up before the log is opened.
 //!
-//! The steps are in the same order as in Kafka. First, files of an unfinished deletion or compaction are removed. Then,
-//! a compaction that reached the `.swap` stage is completed. Finally, indexes without a segment are removed.
+//! The steps are in the same order as in Kafka. First, files of an unfinished deletion or compaction are
+//! removed. Then, a compaction that reached the `.swap` stage is completed. Finally, indexes without a
+//! segment are removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -35,14 +36,14 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    /// Completes interrupted operations, removes orphaned files, and lists what remains. `names` are the entries of
-    /// `dir`.
+    /// Completes interrupted operations, removes orphaned files, and lists what remains. `names` are the
+    /// entries of `dir`.
     pub(super) fn take(dir: &Path, mut names: Vec<OsString>) -> Result<Inventory, OpenError> {
         let mut inventory = Inventory::default();
         names.retain(|name| name != MANIFEST_FILE);
 
-        // Complete any interrupted operations first. That removes their temporary files, so note beforehand which
-        // segments the cleaner was working on.
+        // Complete any interrupted operations first. That removes their temporary files, so note beforehand
+        // which segments the cleaner was working on.
         if names.iter().any(is_unfinished) {
             let replaced = &logs_named(&names, ".deleted") & &logs_named(&names, "");
             let cleaned = [replaced, logs_named(&names, ".cleaned"), logs_named(&names, ".swap")];
@@ -96,8 +97,8 @@ pub(super) fn logs_named(names: &[OsString], suffix: &str) -> BTreeSet<i64> {
     files.filter(|(kind, _)| *kind == FileKind::Log).map(|(_, offset)| offset).collect()
 }
 
-/// Parses a file name into its kind and offset. Returns `None` for an index or snapshot unless the offset in its name
-/// has exactly twenty digits. A `.log` file is accepted with any number of digits.
+/// Parses a file name into its kind and offset. Returns `None` for an index or snapshot unless the offset in
+/// its name has exactly twenty digits. A `.log` file is accepted with any number of digits.
 fn file_of(name: &str) -> Option<(FileKind, i64)> {
     FileKind::parse(name).filter(|&(kind, offset)| kind == FileKind::Log || kind.name(offset) == name)
 }
@@ -114,8 +115,8 @@ fn is_unfinished(name: &OsString) -> bool {
 
 /// Completes or rolls back an interrupted deletion or compaction. Returns the number of removed files.
 fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
-    // A killed process may have renamed files without syncing the directory. A power loss could undo those renames, but
-    // keep the removals below that rely on them.
+    // A killed process may have renamed files without syncing the directory. A power loss could undo those
+    // renames, but keep the removals below that rely on them.
     durable::sync_dir(dir)?;
 
     let offset_of = |name: &str, suffix: &str| FileKind::parse(name.strip_suffix(suffix)?);
@@ -134,15 +135,15 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
         }
     }
 
-    // Find the `.swap` files that must be discarded. Compaction renames its output from `.cleaned` to `.swap`, starting
-    // with the highest segment. If a `.cleaned` file remains, that renaming was interrupted, and the `.swap` files at
-    // or above its offset are incomplete.
+    // Find the `.swap` files that must be discarded. Compaction renames its output from `.cleaned` to
+    // `.swap`, starting with the highest segment. If a `.cleaned` file remains, that renaming was
+    // interrupted, and the `.swap` files at or above its offset are incomplete.
     let (dropped, mut swaps): (Vec<_>, Vec<_>) =
         swaps.into_iter().partition(|(_, offset, _)| *offset >= smallest_cleaned);
     let mut removed = dropped.len() + leftovers.len();
     if !dropped.is_empty() {
-        // Remove the `.swap` files before the `.cleaned` files. If a crash left only the `.swap` files, the next
-        // startup would mistake them for a complete swap.
+        // Remove the `.swap` files before the `.cleaned` files. If a crash left only the `.swap` files, the
+        // next startup would mistake them for a complete swap.
         dropped.iter().try_for_each(|(_, _, path)| remove(path))?;
         durable::sync_dir(dir)?;
     }
@@ -168,9 +169,9 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
         durable::sync_dir(dir)?;
     }
 
-    // Give the `.swap` files their final names, starting with the `.log` file. In the opposite order, a crash could
-    // leave renamed indexes next to a `.log.swap` file. The next startup would mistake them for the old segment's
-    // indexes, and delete them.
+    // Give the `.swap` files their final names, starting with the `.log` file. In the opposite order, a crash
+    // could leave renamed indexes next to a `.log.swap` file. The next startup would mistake them for the old
+    // segment's indexes, and delete them.
     swaps.sort_unstable_by_key(|(kind, ..)| *kind != FileKind::Log);
     for (kind, offset, path) in swaps {
         fs::rename(&path, dir.join(kind.name(offset))).map_err(StorageError::of("rename", &path))?;

@@ -10,9 +10,9 @@
 //! crc 3735928559        CRC32C of everything above
 //! ```
 //!
-//! The file is created when the log first has something to record. Apache Kafka deletes it when it opens the log. If
-//! the file is absent or damaged, recovery behaves like Kafka's: it trusts the transaction indexes, and accepts gaps
-//! between synced segments as legitimate.
+//! The file is created when the log first has something to record. Apache Kafka deletes it when it opens the
+//! log. If the file is absent or damaged, recovery behaves like Kafka's: it trusts the transaction indexes,
+//! and accepts gaps between synced segments as legitimate.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,22 +31,23 @@ use crate::error::StorageError;
 use crate::names::{FileKind, MANIFEST_FILE};
 
 const VERSION: &str = "0";
-/// A marker value for [`Entries::segments`] that makes the next startup rebuild the segment's transaction index. It
-/// describes an empty `.log` file with a one-byte `.txnindex`, so it never matches the sizes of valid files.
+/// A marker value for [`Entries::segments`] that makes the next startup rebuild the segment's transaction
+/// index. It describes an empty `.log` file with a one-byte `.txnindex`, so it never matches the sizes of
+/// valid files.
 pub(super) const MUST_REBUILD: [u64; 2] = [0, 1];
 
 /// The contents of the manifest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Entries {
     pub(super) synced_to: i64,
-    /// While retention deletes segments, the offset at which the log will start. Otherwise 0. It is stored as a gap, so
-    /// that earlier releases can read it.
+    /// While retention deletes segments, the offset at which the log will start. Otherwise 0. It is stored as
+    /// a gap, so that earlier releases can read it.
     pub(super) deleting_below: i64,
-    /// The known offset gaps between segments. The key is the end of a gap, which is the base offset of the segment
-    /// after it. The value is the first offset of the gap.
+    /// The known offset gaps between segments. The key is the end of a gap, which is the base offset of the
+    /// segment after it. The value is the first offset of the gap.
     pub(super) gaps: BTreeMap<i64, i64>,
-    /// The sizes of the `.log` and `.txnindex` files, by base offset. The active segment is listed only if it has a
-    /// `.txnindex`.
+    /// The sizes of the `.log` and `.txnindex` files, by base offset. The active segment is listed only if it
+    /// has a `.txnindex`.
     pub(super) segments: BTreeMap<i64, [u64; 2]>,
     /// The range of offsets in which records were lost, if any. See [`super::missing`].
     pub(super) missing: Option<Range<i64>>,
@@ -117,8 +118,8 @@ impl Entries {
         }
     }
 
-    /// Removes the entries for the segments after the one with base offset `active_base`. Called after a truncation,
-    /// because new segments may reuse those offsets.
+    /// Removes the entries for the segments after the one with base offset `active_base`. Called after a
+    /// truncation, because new segments may reuse those offsets.
     pub(super) fn forget_after(&mut self, active_base: i64) {
         self.synced_to = self.synced_to.min(active_base);
         self.deleting_below = self.deleting_below.min(active_base);
@@ -134,8 +135,8 @@ pub(super) struct Manifest {
     entries: Mutex<Entries>,
     /// Whether the file exists and matches `entries`.
     is_written: AtomicBool,
-    /// Set by [`Log::detach`] when the log is deleted, after which writes fail. Each write holds this lock, so that
-    /// `detach` waits for a write that is in progress.
+    /// Set by [`Log::detach`] when the log is deleted, after which writes fail. Each write holds this lock,
+    /// so that `detach` waits for a write that is in progress.
     is_detached: Mutex<bool>,
 }
 
@@ -187,8 +188,8 @@ impl Manifest {
     }
 }
 
-/// A list of a log's segments below some offset, with their sizes. It is used to update the manifest without holding
-/// the log's lock.
+/// A list of a log's segments below some offset, with their sizes. It is used to update the manifest without
+/// holding the log's lock.
 #[derive(Debug)]
 pub(super) struct Listing {
     manifest: Arc<Manifest>,
@@ -208,8 +209,8 @@ impl Listing {
     fn apply(&self, entries: &mut Entries, synced_to: i64) {
         entries.synced_to = entries.synced_to.max(synced_to);
 
-        // Forget each recorded gap whose following segment has been deleted. Gaps that end beyond `self.end` are left
-        // alone, because this listing does not cover their segments.
+        // Forget each recorded gap whose following segment has been deleted. Gaps that end beyond `self.end`
+        // are left alone, because this listing does not cover their segments.
         entries.gaps.retain(|end, _| *end > self.end || self.logs.contains_key(end));
 
         // Replace the recorded sizes of all listed segments.
@@ -227,7 +228,8 @@ impl Listing {
 }
 
 impl Log {
-    /// Returns the manifest, creating it on first use. On a node with many partitions, most logs never need one.
+    /// Returns the manifest, creating it on first use. On a node with many partitions, most logs never need
+    /// one.
     pub(super) fn manifest(&mut self) -> Arc<Manifest> {
         self.manifest.get_or_insert_with(|| Manifest::new(&self.dir, Entries::default(), false)).clone()
     }
@@ -243,12 +245,12 @@ impl Log {
         })
     }
 
-    /// Updates the manifest before a new segment is rolled. `gap` is the range of offsets between the log end and the
-    /// new segment, and is usually empty.
+    /// Updates the manifest before a new segment is rolled. `gap` is the range of offsets between the log end
+    /// and the new segment, and is usually empty.
     ///
-    /// The manifest is written and synced if there is a gap to record, or if the file does not exist yet. So every
-    /// replica with more than one segment has a manifest. Without one, recovery could not tell whether a gap between
-    /// segments is a lost write or was left by Apache Kafka's log cleaner.
+    /// The manifest is written and synced if there is a gap to record, or if the file does not exist yet. So
+    /// every replica with more than one segment has a manifest. Without one, recovery could not tell whether
+    /// a gap between segments is a lost write or was left by Apache Kafka's log cleaner.
     pub(super) fn record_roll(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
         if self.kind == Kind::Metadata || gap.is_empty() && self.manifest().is_written() {
             return Ok(());
@@ -258,8 +260,8 @@ impl Log {
 
     /// Stops flushes and cleanings that are still running from changing this log's files.
     ///
-    /// This must be called before the directory of a deleted log is renamed. A new log may then be created at the same
-    /// path, and those jobs would otherwise modify the new log's files.
+    /// This must be called before the directory of a deleted log is renamed. A new log may then be created at
+    /// the same path, and those jobs would otherwise modify the new log's files.
     pub fn detach(&mut self) {
         self.generation += 1;
         *self.manifest().is_detached.lock() = true;

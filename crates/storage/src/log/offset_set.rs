@@ -1,5 +1,5 @@
-//! A small sorted set of offsets, which tracks the producer snapshots and transaction indexes that a log has. Most logs
-//! have only one file of each kind, and a `BTreeSet` would take 100 bytes even for that.
+//! A small sorted set of offsets, which tracks the producer snapshots and transaction indexes that a log has.
+//! Most logs have only one file of each kind, and a `BTreeSet` would take 100 bytes even for that.
 
 /// A set of offsets, in ascending order.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 //! Opens a log: lists its files, recovers them if necessary, and determines the log start and end offsets.
 //!
-//! After a clean shutdown, only the batch headers near the end of each segment are read ([`super::holes`]). After a
-//! crash, the segment that contains the recovery point and all later segments are also validated in full
-//! ([`super::recovery`]).
+//! After a clean shutdown, only the batch headers near the end of each segment are read ([`super::holes`]).
+//! After a crash, the segment that contains the recovery point and all later segments are also validated in
+//! full ([`super::recovery`]).
 //!
 //! The rules are in the table "Recovery" of `docs/how-it-works/08-failures.md`.
 
@@ -38,7 +38,8 @@ use crate::segment::Segment;
 const LARGE_SEGMENT_BYTES: u64 = 16 << 20;
 
 impl Log {
-    /// Opens the log in `dir`, which is created if it is missing. Recovers the log if there was no clean shutdown.
+    /// Opens the log in `dir`, which is created if it is missing. Recovers the log if there was no clean
+    /// shutdown.
     pub fn open(
         dir: &Path,
         config: impl Into<Arc<LogConfig>>,
@@ -50,8 +51,8 @@ impl Log {
             fs::create_dir(dir).map_err(StorageError::of("create", dir))?;
         }
 
-        // An older release may have moved segments to a subdirectory while it fetched their records again. Clean that
-        // up first.
+        // An older release may have moved segments to a subdirectory while it fetched their records again.
+        // Clean that up first.
         let mut names = list(dir)?;
         if replaced::is_interrupted(&names) {
             replaced::recover(dir, &mut args)?;
@@ -79,16 +80,17 @@ impl Log {
             opening.wipe(log_end_offset)?;
         }
 
-        // The leader epoch checkpoint, producer snapshots and transaction indexes are trusted only below the first
-        // segment that had to be recovered. From that segment on, their contents are derived from the batches.
+        // The leader epoch checkpoint, producer snapshots and transaction indexes are trusted only below the
+        // first segment that had to be recovered. From that segment on, their contents are derived from the
+        // batches.
         let trusted_to = opening.scanned_from.unwrap_or(log_end_offset).min(log_end_offset);
         let epochs = opening.check_epochs(epochs, trusted_to)?;
         let (mut log, report) = opening.into_log(log_end_offset, epochs, &inventory, created)?;
         log.record_truncation(log.log_end_offset)?;
         log.restore_epochs(&found_epochs)?;
 
-        // If records were lost, producer snapshots and transaction indexes may still refer to them. In that case,
-        // distrust those files from the active segment on, so that they are rebuilt.
+        // If records were lost, producer snapshots and transaction indexes may still refer to them. In that
+        // case, distrust those files from the active segment on, so that they are rebuilt.
         let trusted_to =
             if report.proved_loss { trusted_to.min(log.active().base_offset()) } else { trusted_to };
         log.open_producers(trusted_to, &inventory, args.now_ms)?;
@@ -112,15 +114,16 @@ struct Opening {
     segments: Vec<Segment>,
     /// Base offset of the first segment that was recovered to find the log end.
     scanned_from: Option<i64>,
-    /// The base offset of the last segment for which compaction left temporary files ([`Inventory::cleaned_to`]).
+    /// The base offset of the last segment for which compaction left temporary files
+    /// ([`Inventory::cleaned_to`]).
     cleaned_to: Option<i64>,
     /// The manifest as it was on disk, if there was a valid one.
     found: Option<Entries>,
     manifest: Arc<Manifest>,
     /// All writes below this offset are known to have reached the disk ([`holes::synced_to`]).
     synced_to: i64,
-    /// The end offset and last leader epoch of each segment that looks intact. They are later compared with the leader
-    /// epoch checkpoint.
+    /// The end offset and last leader epoch of each segment that looks intact. They are later compared with
+    /// the leader epoch checkpoint.
     ends: Vec<End>,
 }
 
@@ -135,9 +138,9 @@ impl Opening {
         args.log_start_offset =
             args.log_start_offset.max(found.as_ref().map_or(0, |entries| entries.deleting_below));
 
-        // If the log has no manifest, create one in memory that counts every segment except the last as synced. Apache
-        // Kafka's log cleaner may have left gaps between those segments, and a later startup must not mistake such a
-        // gap for a lost write.
+        // If the log has no manifest, create one in memory that counts every segment except the last as
+        // synced. Apache Kafka's log cleaner may have left gaps between those segments, and a later startup
+        // must not mistake such a gap for a lost write.
         let synced_to = logs_named(names, "").last().copied().unwrap_or(0);
         let entries = found.clone().unwrap_or_else(|| Entries::synced_to(synced_to));
         let manifest = Manifest::new(dir, entries, found.is_some());
@@ -199,8 +202,8 @@ impl Opening {
 
         let recovery_point =
             if args.clean_shutdown { log_end_offset } else { args.recovery_point.min(log_end_offset) };
-        // Have the next flush sync the directory if it is new, or if there was no clean shutdown. After a process
-        // crash, its entries may still exist only in the page cache.
+        // Have the next flush sync the directory if it is new, or if there was no clean shutdown. After a
+        // process crash, its entries may still exist only in the page cache.
         let is_dir_unsynced = created || !args.clean_shutdown;
         let is_intact = args.clean_shutdown && report == RecoveryReport::default();
 
@@ -226,9 +229,10 @@ impl Opening {
             listed_to: 0,
             had_manifest: self.found.is_some(),
             generation: 0,
-            // Unless the log is intact, ignore the cleaner checkpoint and compact from the start. In a backup of a
-            // running node, the checkpoint may be newer than the segments, and so mark uncompacted records as clean.
-            // The cleaner could then remove a tombstone but keep the older record with the same key.
+            // Unless the log is intact, ignore the cleaner checkpoint and compact from the start. In a backup
+            // of a running node, the checkpoint may be newer than the segments, and so mark uncompacted
+            // records as clean. The cleaner could then remove a tombstone but keep the older record with the
+            // same key.
             clean_offset: if is_intact { args.clean_offset } else { 0 },
             skipped_from: i64::MAX,
             appended_ms: args.now_ms,
@@ -241,11 +245,11 @@ impl Opening {
         Ok((log, report))
     }
 
-    /// Logs a warning if the oldest segments were deleted by something other than the broker. As in Kafka, the log then
-    /// starts at its first remaining segment.
+    /// Logs a warning if the oldest segments were deleted by something other than the broker. As in Kafka,
+    /// the log then starts at its first remaining segment.
     ///
-    /// When retention deletes segments, it also removes their epochs from the leader epoch checkpoint. So an epoch that
-    /// starts below the first segment shows that segments were deleted in another way.
+    /// When retention deletes segments, it also removes their epochs from the leader epoch checkpoint. So an
+    /// epoch that starts below the first segment shows that segments were deleted in another way.
     fn warn_of_missing_start(&self, epochs: Option<&Epochs>) {
         let (Some(epoch_start), Some(first)) = (epochs.and_then(Epochs::start), self.segments.first()) else {
             return;
@@ -260,9 +264,9 @@ impl Opening {
         }
     }
 
-    /// Checks that each of the first `count` segments ends where the following segment begins. These segments are below
-    /// the recovery point, so normally only their last batch headers are read. A segment is validated in full only if
-    /// its end is damaged.
+    /// Checks that each of the first `count` segments ends where the following segment begins. These segments
+    /// are below the recovery point, so normally only their last batch headers are read. A segment is
+    /// validated in full only if its end is damaged.
     fn check_synced(&mut self, count: usize) -> Result<(), OpenError> {
         for at in 0..count {
             let limit = self.segments[at + 1].base_offset();
@@ -313,8 +317,9 @@ impl Opening {
         self.manifest.update_if_written(|entries| entries.add_gap(gap))
     }
 
-    /// Returns the log's leader epochs. They normally come from the checkpoint, `file`. They are rebuilt from the batch
-    /// headers if there is no checkpoint, or if the checkpoint contradicts a batch below `trusted_to`.
+    /// Returns the log's leader epochs. They normally come from the checkpoint, `file`. They are rebuilt from
+    /// the batch headers if there is no checkpoint, or if the checkpoint contradicts a batch below
+    /// `trusted_to`.
     fn check_epochs(&mut self, file: Option<Epochs>, trusted_to: i64) -> Result<Epochs, StorageError> {
         let kind = Kind::of(&self.args);
         if self.scanned_from.is_none()
@@ -340,16 +345,16 @@ impl Opening {
         Ok(Epochs::rebuilt(&scan, old.is_some()))
     }
 
-    /// Reports batches with a corrupted leader epoch. Their records are valid and stay in the log, but they are marked
-    /// as missing so that a follower fetches them again.
+    /// Reports batches with a corrupted leader epoch. Their records are valid and stay in the log, but they
+    /// are marked as missing so that a follower fetches them again.
     fn report_damaged_epoch(&self, scan: &EpochScan) -> Result<(), StorageError> {
         let Some(damaged) = scan.damaged.clone() else { return Ok(()) };
         tracing::error!(log = %self.dir.display(), offset = damaged.start, "the leader epoch of a batch is damaged");
         self.remember_missing(damaged)
     }
 
-    /// Finds the log end offset, recovering the segments that may contain torn writes. Adds the leader epochs of the
-    /// recovered batches to `epochs`.
+    /// Finds the log end offset, recovering the segments that may contain torn writes. Adds the leader epochs
+    /// of the recovered batches to `epochs`.
     fn find_end(&mut self, epochs: &mut Vec<EpochRun>) -> Result<i64, OpenError> {
         let is_contiguous = self.drop_stray_segments()?;
         let Some(active) = self.segments.last_mut() else { return Ok(self.args.log_start_offset) };
@@ -357,9 +362,9 @@ impl Opening {
         // After a clean shutdown, the last batch headers normally give the end without a scan.
         let known_end = if self.args.clean_shutdown && is_contiguous { active.next_offset()? } else { None };
 
-        // Choose the first segment to recover. After a crash, that is the segment that contains the recovery point.
-        // After a clean shutdown, it is the last segment. If the last two segments may overlap, recover at least those
-        // two.
+        // Choose the first segment to recover. After a crash, that is the segment that contains the recovery
+        // point. After a clean shutdown, it is the last segment. If the last two segments may overlap,
+        // recover at least those two.
         let newest = self.segments.len() - 1;
         let first = if self.args.clean_shutdown {
             newest
@@ -376,8 +381,8 @@ impl Opening {
             return Ok(next_offset);
         }
 
-        // Recovering a segment can remove the segments after it, so the loop checks the number of segments on each
-        // iteration.
+        // Recovering a segment can remove the segments after it, so the loop checks the number of segments on
+        // each iteration.
         let mut next_offset = self.segments[first].base_offset();
         self.scanned_from = Some(next_offset);
         let mut at = first;
@@ -390,16 +395,17 @@ impl Opening {
 
     /// Removes stray `.log` files from the end of the list of segments.
     ///
-    /// Kafka trusts the clean shutdown marker and the file names. If a stray file had a base offset below the real log
-    /// end, it would hide all records from that offset on, and new records would reuse their offsets. So the last
-    /// segment is removed if all of the following hold:
+    /// Kafka trusts the clean shutdown marker and the file names. If a stray file had a base offset below the
+    /// real log end, it would hide all records from that offset on, and new records would reuse their
+    /// offsets. So the last segment is removed if all of the following hold:
     ///
     /// - It starts below the end of the previous segment.
     /// - It contains no valid batch.
     /// - The previous segment has neither damage nor offset gaps.
     /// - The log is not the metadata log.
     ///
-    /// Returns false if the last two segments still overlap, or if the end of the second-to-last segment is unknown.
+    /// Returns false if the last two segments still overlap, or if the end of the second-to-last segment is
+    /// unknown.
     fn drop_stray_segments(&mut self) -> Result<bool, OpenError> {
         loop {
             let [.., before, last] = &mut self.segments[..] else { return Ok(true) };
@@ -450,8 +456,8 @@ impl Opening {
         }
     }
 
-    /// Validates a segment, removes its torn and damaged batches, and rebuilds its indexes. Returns the offset after
-    /// its last record.
+    /// Validates a segment, removes its torn and damaged batches, and rebuilds its indexes. Returns the
+    /// offset after its last record.
     fn recover_segment(&mut self, at: usize, epochs: &mut Vec<EpochRun>) -> Result<i64, OpenError> {
         let segment = &self.segments[at];
         let base_offset = segment.base_offset();
@@ -468,8 +474,8 @@ impl Opening {
             durable::sync_and_verify(&path).map_err(StorageError::of("verify", &path))?;
         }
 
-        // Validate the batches, and ignore everything from the first torn write on. Any invalid batch before that point
-        // counts as corruption.
+        // Validate the batches, and ignore everything from the first torn write on. Any invalid batch before
+        // that point counts as corruption.
         let mut checked = recovery::check(&file, Bounds { base_offset, limit }, self.synced_to)
             .map_err(StorageError::of("read", &path))?;
         let torn = checked.damage.iter().position(|damage| self.is_torn(at, damage));
@@ -515,8 +521,8 @@ impl Opening {
         Ok(checked.next_offset)
     }
 
-    /// Rewrites the segment at index `at` without its damaged batches, and returns the number of removed bytes. If the
-    /// disk has no room for the rewrite, the segment stays unchanged.
+    /// Rewrites the segment at index `at` without its damaged batches, and returns the number of removed
+    /// bytes. If the disk has no room for the rewrite, the segment stays unchanged.
     fn remove_damage(&mut self, at: usize, checked: &Checked) -> Result<u64, StorageError> {
         let Some(first) = checked.damage.first() else { return Ok(0) };
         let path = self.segments[at].path(FileKind::Log);
@@ -536,7 +542,8 @@ impl Opening {
         Ok(removed_bytes)
     }
 
-    /// Whether damage in the segment at index `at` is a torn write, that is, one that only partly reached the disk.
+    /// Whether damage in the segment at index `at` is a torn write, that is, one that only partly reached the
+    /// disk.
     fn is_torn(&self, at: usize, damage: &Damage) -> bool {
         let later = &self.segments[at + 1..];
 
@@ -549,8 +556,8 @@ impl Opening {
             return false;
         }
 
-        // Unsynced damage counts as a torn write if no data follows it in the log, or if it has signs of an incomplete
-        // write, such as a sector of zeros.
+        // Unsynced damage counts as a torn write if no data follows it in the log, or if it has signs of an
+        // incomplete write, such as a sector of zeros.
         let is_last =
             damage.bytes.end == self.segments[at].size() && later.iter().all(|next| next.size() == 0);
         is_last || damage.is_unwritten
@@ -575,8 +582,8 @@ impl Opening {
         self.end_log_with(at, torn.first_offset)
     }
 
-    /// Drops the segments after index `at`, so that the log ends at `log_end`. Segments that contain data are renamed
-    /// to `*.quarantined` instead of being deleted.
+    /// Drops the segments after index `at`, so that the log ends at `log_end`. Segments that contain data are
+    /// renamed to `*.quarantined` instead of being deleted.
     fn end_log_with(&mut self, at: usize, log_end: i64) -> Result<(), StorageError> {
         let later = &self.segments[at + 1..];
         for segment in later.iter().rev().filter(|segment| segment.size() > 0) {
@@ -595,8 +602,8 @@ impl Opening {
         if later.is_empty() { Ok(()) } else { self.drop_segments_after(at) }
     }
 
-    /// Fails if the segment at index `at` has missing or damaged records, which the metadata log does not tolerate. A
-    /// torn write is allowed, and the caller has already removed it from `checked`.
+    /// Fails if the segment at index `at` has missing or damaged records, which the metadata log does not
+    /// tolerate. A torn write is allowed, and the caller has already removed it from `checked`.
     fn reject_damage(&self, at: usize, checked: &Checked) -> Result<(), OpenError> {
         let limit = self.segments.get(at + 1).map(Segment::base_offset);
         let is_short = limit.is_some_and(|limit| checked.next_offset < limit);
@@ -628,8 +635,8 @@ impl Opening {
         self.report.quarantined.extend(quarantined);
     }
 
-    /// Deletes the segments after index `at`. Then syncs the directory, so that a power loss cannot bring them back
-    /// after new records have reused their offsets.
+    /// Deletes the segments after index `at`. Then syncs the directory, so that a power loss cannot bring
+    /// them back after new records have reused their offsets.
     fn drop_segments_after(&mut self, at: usize) -> Result<(), StorageError> {
         for segment in self.segments.drain(at + 1..).rev() {
             segment.mark_deleted()?.iter().try_for_each(remove)?;

@@ -1,11 +1,12 @@
 //! Recovers the records of a segment that overlaps later segments.
 //!
-//! Compaction merges several segments into one, which keeps the name of the first. A backup taken from a running node
-//! may therefore contain the merged segment together with some, but not all, of the old segments that it replaced.
+//! Compaction merges several segments into one, which keeps the name of the first. A backup taken from a
+//! running node may therefore contain the merged segment together with some, but not all, of the old segments
+//! that it replaced.
 //!
-//! Recovery cuts each segment off where the next segment begins, which would lose the batches that exist only in the
-//! merged segment. So those batches are first copied to new segments. This module never removes anything, because an
-//! apparent overlap may also be caused by a corrupted offset.
+//! Recovery cuts each segment off where the next segment begins, which would lose the batches that exist only
+//! in the merged segment. So those batches are first copied to new segments. This module never removes
+//! anything, because an apparent overlap may also be caused by a corrupted offset.
 
 use std::fs;
 use std::io;
@@ -21,8 +22,8 @@ use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::Segment;
 use crate::segment_file::SegmentFile;
 
-/// Looks for offset gaps between `segments`. If an earlier segment extends into a gap, its batches in that range are
-/// copied to a new segment, which is added to `inventory`.
+/// Looks for offset gaps between `segments`. If an earlier segment extends into a gap, its batches in that
+/// range are copied to a new segment, which is added to `inventory`.
 pub(super) fn fill_gaps(segments: &mut [Segment], inventory: &mut Inventory) -> Result<(), StorageError> {
     // The highest end offset so far, and the index of the segment that has it.
     let mut furthest = (i64::MIN, 0);
@@ -42,8 +43,8 @@ pub(super) fn fill_gaps(segments: &mut [Segment], inventory: &mut Inventory) -> 
     Ok(())
 }
 
-/// Fills an offset gap between two segments. Copies the batches in `gap` from `merged`, an earlier segment that extends
-/// into the gap, to a new segment.
+/// Fills an offset gap between two segments. Copies the batches in `gap` from `merged`, an earlier segment
+/// that extends into the gap, to a new segment.
 fn fill(gap: &Range<i64>, merged: &Segment, inventory: &mut Inventory) -> Result<(), StorageError> {
     let file = merged.file()?;
     let bytes = batches_in(gap, &file, merged.size()).map_err(merged.failed("read", FileKind::Log))?;

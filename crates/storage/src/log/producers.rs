@@ -1,8 +1,8 @@
 //! Persists a log's producer state in snapshots and transaction indexes.
 //!
-//! A snapshot is written when a segment is rolled and when the log is closed. After a clean shutdown, the snapshot at
-//! the log end has the complete state. Otherwise, the log loads the newest usable snapshot and replays the batches
-//! after it. An unreadable snapshot is deleted, and an older one is used instead.
+//! A snapshot is written when a segment is rolled and when the log is closed. After a clean shutdown, the
+//! snapshot at the log end has the complete state. Otherwise, the log loads the newest usable snapshot and
+//! replays the batches after it. An unreadable snapshot is deleted, and an older one is used instead.
 
 use std::fs;
 use std::path::Path;
@@ -54,8 +54,8 @@ impl Producers {
 impl Log {
     /// Restores the producer state as of the log end.
     ///
-    /// Loads the newest snapshot at or below `trusted_to`, and replays the batches after it. Transaction indexes from
-    /// `trusted_to` on are rebuilt.
+    /// Loads the newest snapshot at or below `trusted_to`, and replays the batches after it. Transaction
+    /// indexes from `trusted_to` on are rebuilt.
     pub(super) fn restore_producers(&mut self, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
         // Delete the snapshots beyond the log end, and the transaction indexes that are not trusted.
         for offset in self.producers.snapshots_from(self.log_end_offset + 1) {
@@ -65,8 +65,8 @@ impl Log {
             remove(&self.dir.join(FileKind::TxnIndex.name(base_offset)))?;
         }
 
-        // Load the newest readable snapshot. Skip snapshots at or below the log start offset, because they cover none
-        // of the remaining records.
+        // Load the newest readable snapshot. Skip snapshots at or below the log start offset, because they
+        // cover none of the remaining records.
         self.producers.states.clear(self.log_start_offset);
         let usable = self.producers.snapshots.at_most(trusted_to).iter().rev();
         let candidates: Vec<i64> = usable.copied().filter(|offset| *offset > self.log_start_offset).collect();
@@ -92,8 +92,8 @@ impl Log {
         Ok(())
     }
 
-    /// Deletes the snapshots that earlier shutdowns left behind. The newest snapshot is kept. So are the snapshots at
-    /// segment base offsets, because a truncation may need them to restore the producer state.
+    /// Deletes the snapshots that earlier shutdowns left behind. The newest snapshot is kept. So are the
+    /// snapshots at segment base offsets, because a truncation may need them to restore the producer state.
     pub(super) fn remove_stray_snapshots(&mut self) -> Result<(), StorageError> {
         let newest = self.producers.snapshots.all().last().copied();
         let is_stray = |offset: &i64| {
@@ -104,7 +104,8 @@ impl Log {
         strays.into_iter().try_for_each(|offset| self.remove_snapshot(offset))
     }
 
-    /// Replays the batches from offset `from` on, and adds their aborted transactions to the transaction indexes.
+    /// Replays the batches from offset `from` on, and adds their aborted transactions to the transaction
+    /// indexes.
     fn replay_producers(&mut self, from: i64, now_ms: i64) -> Result<(), StorageError> {
         for at in self.segment_index(from)..self.segments.len() {
             let segment = &self.segments[at];
@@ -134,8 +135,8 @@ impl Log {
                     continue;
                 }
 
-                // Read only the header of a data batch. Read a transaction marker in full, because its record says
-                // whether it is a commit or an abort.
+                // Read only the header of a data batch. Read a transaction marker in full, because its record
+                // says whether it is a commit or an abort.
                 bytes.resize(if header.is_control() { header.size() } else { HEADER_SIZE }, 0);
                 file.read_at(&mut bytes, batch.position).map_err(StorageError::of("read", &path))?;
                 match self.producers.states.replay(&RawBatch { position: 0, bytes: &bytes }, now_ms) {
@@ -199,15 +200,16 @@ impl Log {
         Ok(())
     }
 
-    /// For read_committed fetches: the aborted transactions that start below `to` and whose marker is at or above
-    /// `from`.
+    /// For read_committed fetches: the aborted transactions that start below `to` and whose marker is at or
+    /// above `from`.
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Result<Vec<AbortedTxn>, ReadError> {
         let mut found = Vec::new();
         if self.producers.txn_indexes.all().is_empty() {
             return Ok(found);
         }
 
-        // A transaction is indexed in the segment of its marker, so the search may have to continue beyond `to`.
+        // A transaction is indexed in the segment of its marker, so the search may have to continue beyond
+        // `to`.
         let first = self.segments[self.segment_index(from)].base_offset();
         for &base_offset in self.producers.txn_indexes.at_least(first) {
             let path = self.dir.join(FileKind::TxnIndex.name(base_offset));
@@ -225,9 +227,9 @@ impl Log {
         Ok(found)
     }
 
-    /// Writes a producer snapshot at `offset`, which is the base offset of a new segment or the log end offset. Does
-    /// nothing if nothing was appended since the last snapshot. The file is synced later, together with the segments
-    /// below `offset`.
+    /// Writes a producer snapshot at `offset`, which is the base offset of a new segment or the log end
+    /// offset. Does nothing if nothing was appended since the last snapshot. The file is synced later,
+    /// together with the segments below `offset`.
     pub(super) fn snapshot_producers(&mut self, offset: i64) -> Result<(), StorageError> {
         self.producers.states.set_map_end_offset(offset);
         if !self.producers.states.needs_snapshot() {
@@ -249,8 +251,8 @@ impl Log {
             let mut index = TransactionIndex::open(path.clone()).map_err(|e| corrupt_index(&path, e))?;
             index.truncate_to(self.log_end_offset).map_err(|e| corrupt_index(&path, e))?;
             if index.is_empty() {
-                // The transaction index is now empty, so remove its file. The next startup would otherwise assume that
-                // the entries were lost, and rebuild the index.
+                // The transaction index is now empty, so remove its file. The next startup would otherwise
+                // assume that the entries were lost, and rebuild the index.
                 remove(&path)?;
                 self.forget_txn_index(base_offset);
             }
@@ -261,8 +263,8 @@ impl Log {
 
     /// Takes over the producer state of `from`, another log with the same records.
     ///
-    /// That state is more complete than what this log could rebuild from its batches. It has the last batches of each
-    /// producer, and it includes producers whose records have been deleted.
+    /// That state is more complete than what this log could rebuild from its batches. It has the last batches
+    /// of each producer, and it includes producers whose records have been deleted.
     pub fn take_producers(&mut self, from: &mut Log) -> Result<(), StorageError> {
         let end = self.log_end_offset;
         if end > self.log_start_offset {
@@ -278,9 +280,9 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the producers that have no records at or above the log start offset, by deleting all snapshots and
-    /// replaying the log. The state of those producers cannot be trusted: records below the log start offset were not
-    /// compared with the leader's log, and may never have been committed.
+    /// Removes the producers that have no records at or above the log start offset, by deleting all snapshots
+    /// and replaying the log. The state of those producers cannot be trusted: records below the log start
+    /// offset were not compared with the leader's log, and may never have been committed.
     pub fn forget_producers_below_start(&mut self) -> Result<(), StorageError> {
         let snapshots = self.producers.snapshots_from(i64::MIN);
         if !snapshots.is_empty() {
@@ -330,8 +332,8 @@ impl Log {
         self.producers.txn_indexes.remove(base_offset);
     }
 
-    /// Updates the sets of known snapshots and transaction indexes after a cleaned segment has replaced the segments at
-    /// `base_offsets`.
+    /// Updates the sets of known snapshots and transaction indexes after a cleaned segment has replaced the
+    /// segments at `base_offsets`.
     pub(super) fn replace_producer_files(&mut self, base_offsets: &[i64], has_txn_index: bool) {
         for (at, base_offset) in base_offsets.iter().enumerate() {
             self.producers.txn_indexes.remove(*base_offset);
@@ -367,7 +369,8 @@ impl Log {
         &self.producers.states
     }
 
-    /// The producer state, for starting a verification or expiring producers. Appends update it automatically.
+    /// The producer state, for starting a verification or expiring producers. Appends update it
+    /// automatically.
     pub fn producers_mut(&mut self) -> &mut ProducerStates {
         &mut self.producers.states
     }

@@ -1,5 +1,5 @@
-//! Quarantines data: before data that may exist on no other replica is removed from a log, a copy is kept in a file or
-//! subdirectory named `*.quarantined`.
+//! Quarantines data: before data that may exist on no other replica is removed from a log, a copy is kept in
+//! a file or subdirectory named `*.quarantined`.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -23,7 +23,8 @@ use crate::segment_file::SegmentFile;
 const COPY_CHUNK: usize = 1 << 20;
 
 impl Log {
-    /// Copies the segments with records at or above `offset` to a subdirectory, before the log is truncated there.
+    /// Copies the segments with records at or above `offset` to a subdirectory, before the log is truncated
+    /// there.
     pub fn quarantine_from(&mut self, offset: i64) -> Result<(), StorageError> {
         if offset >= self.log_end_offset {
             return Ok(());
@@ -36,8 +37,8 @@ impl Log {
             let from = segment.path(FileKind::Log);
             let to = subdir.join(FileKind::Log.name(segment.base_offset()));
 
-            // Copy the first segment, because the truncation will modify its file. The later segments will only be
-            // deleted, so a hard link is enough for them.
+            // Copy the first segment, because the truncation will modify its file. The later segments will
+            // only be deleted, so a hard link is enough for them.
             if at == 0 || fs::hard_link(&from, &to).is_err() {
                 fs::copy(&from, &to).map_err(StorageError::of("copy", &from))?;
             }
@@ -48,11 +49,11 @@ impl Log {
         durable::sync_dir(&subdir)
     }
 
-    /// Like [`Log::quarantine_from`], but skips the copy if it would take too much disk space. This is meant for
-    /// records that will be fetched again from the leader.
+    /// Like [`Log::quarantine_from`], but skips the copy if it would take too much disk space. This is meant
+    /// for records that will be fetched again from the leader.
     ///
-    /// `quarantined_bytes` is the total size of the copies made so far. No copy is made if it would raise that total above a
-    /// tenth of the free disk space.
+    /// `quarantined_bytes` is the total size of the copies made so far. No copy is made if it would raise
+    /// that total above a tenth of the free disk space.
     pub fn quarantine_if_small(
         &mut self,
         offset: i64,
@@ -67,8 +68,8 @@ impl Log {
         }
     }
 
-    /// Deletes the quarantined files whose data came from beyond the current log end. This frees disk space for the
-    /// leader's records, which replace that data.
+    /// Deletes the quarantined files whose data came from beyond the current log end. This frees disk space
+    /// for the leader's records, which replace that data.
     pub fn remove_quarantined_tail(&mut self) -> Result<(), StorageError> {
         let end = (self.active().base_offset(), self.active().size());
         for name in list(&self.dir)? {
@@ -82,7 +83,8 @@ impl Log {
     }
 }
 
-/// Whether a copy of this size would leave at least a tenth of the free space. Recovery must not fill the disk.
+/// Whether a copy of this size would leave at least a tenth of the free space. Recovery must not fill the
+/// disk.
 pub(super) fn has_room(dir: &Path, bytes: u64) -> bool {
     VolumeSpace::of(dir).is_none_or(|space| bytes <= space.usable / 10 * 9)
 }
@@ -95,8 +97,8 @@ pub(super) fn unused_dir_name(dir: &Path) -> String {
 
 /// Copies the damaged bytes to files beside the segment, and rewrites the `.log` file without them.
 ///
-/// The `.log` file is replaced atomically as the last step. After a crash before that, the next startup finds the same
-/// damage and repeats the work.
+/// The `.log` file is replaced atomically as the last step. After a crash before that, the next startup finds
+/// the same damage and repeats the work.
 pub(super) fn remove_damage(
     path: &Path,
     file: &SegmentFile,

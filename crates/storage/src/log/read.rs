@@ -9,13 +9,13 @@ use crate::error::{ReadError, StorageError};
 use crate::segment::{Found, Segment};
 
 impl Log {
-    /// Returns up to `max_bytes` from one segment, starting with the batch that contains `offset`. Only offsets below
-    /// `upper_bound` are returned. The caller passes the high watermark, the last stable offset or the log end offset
-    /// for it.
+    /// Returns up to `max_bytes` from one segment, starting with the batch that contains `offset`. Only
+    /// offsets below `upper_bound` are returned. The caller passes the high watermark, the last stable offset
+    /// or the log end offset for it.
     ///
-    /// If the first batch is larger than `max_bytes`, it is returned in full when `min_one_batch` is set. Otherwise,
-    /// the slice is empty, since a partial first batch is of no use to the reader. The slice is also empty if `offset`
-    /// lies between `upper_bound` and the log end offset.
+    /// If the first batch is larger than `max_bytes`, it is returned in full when `min_one_batch` is set.
+    /// Otherwise, the slice is empty, since a partial first batch is of no use to the reader. The slice is
+    /// also empty if `offset` lies between `upper_bound` and the log end offset.
     pub fn read(
         &self,
         offset: i64,
@@ -72,8 +72,8 @@ impl Log {
         } else if available <= limit as u64 {
             available as usize
         } else {
-            // `max_bytes` ends the slice early, so lower `upper_offset` to match. The offset index is sparse, so the
-            // new bound may still be higher than necessary.
+            // `max_bytes` ends the slice early, so lower `upper_offset` to match. The offset index is sparse,
+            // so the new bound may still be higher than necessary.
             if let Some(bound) = segment.offset_bound(found.position + limit as u64) {
                 upper_offset = upper_offset.min(bound);
             }
@@ -118,7 +118,8 @@ impl Log {
         &self.segments[at]
     }
 
-    /// The position of the batch that contains `offset`. For the log end offset, this is the end of the active segment.
+    /// The position of the batch that contains `offset`. For the log end offset, this is the end of the
+    /// active segment.
     pub fn position_of(&self, offset: i64) -> Result<OffsetPosition, ReadError> {
         self.check_range(offset)?;
 
@@ -135,8 +136,8 @@ impl Log {
         Ok(OffsetPosition { segment_base_offset: active.base_offset(), position: active.size() })
     }
 
-    /// The data that a read of `max_bytes` at `offset` would have to load from disk, if any. Callers that must not
-    /// block check this before [`Log::read`].
+    /// The data that a read of `max_bytes` at `offset` would have to load from disk, if any. Callers that
+    /// must not block check this before [`Log::read`].
     pub fn cold_part(&self, offset: i64, max_bytes: usize) -> Result<Option<ColdPart>, ReadError> {
         if !(self.log_start_offset..self.log_end_offset).contains(&offset) {
             return Ok(None);
@@ -144,9 +145,9 @@ impl Log {
         self.opened(self.segment_index(offset)).cold_part(offset, max_bytes)
     }
 
-    /// Frees the resources that reads have acquired: closes the files of sealed segments, and drops their indexes from
-    /// memory. If nothing was appended since the last call, does the same for the active segment. Meant to be called
-    /// periodically.
+    /// Frees the resources that reads have acquired: closes the files of sealed segments, and drops their
+    /// indexes from memory. If nothing was appended since the last call, does the same for the active
+    /// segment. Meant to be called periodically.
     pub fn release_idle(&mut self) -> Result<(), StorageError> {
         let is_idle = std::mem::replace(&mut self.idle_end, self.log_end_offset) == self.log_end_offset;
         if is_idle { self.release() } else { self.release_sealed() }
@@ -156,18 +157,19 @@ impl Log {
     pub fn release(&mut self) -> Result<(), StorageError> {
         self.release_sealed()?;
 
-        // Write the active segment's final index entries now, before its indexes are freed. A later roll or close would
-        // not reload the indexes to write those entries.
+        // Write the active segment's final index entries now, before its indexes are freed. A later roll or
+        // close would not reload the indexes to write those entries.
         self.active_mut().complete_indexes()?;
 
-        // Keep the `.log` file open if it has unsynced data, so that the next sync reports any write error. Also keep
-        // it open with `preallocate`, because sealing the segment only frees the reserved space if the file is open.
+        // Keep the `.log` file open if it has unsynced data, so that the next sync reports any write error.
+        // Also keep it open with `preallocate`, because sealing the segment only frees the reserved space if
+        // the file is open.
         let keeps_file = self.recovery_point < self.log_end_offset || self.config.preallocate;
         if keeps_file { self.active_mut().release_indexes() } else { self.active_mut().release() }
     }
 
-    /// The size of the active segment in bytes. This indicates the cost of [`Log::release`], because the next append
-    /// has to reload the segment's indexes.
+    /// The size of the active segment in bytes. This indicates the cost of [`Log::release`], because the next
+    /// append has to reload the segment's indexes.
     pub fn active_segment_size(&self) -> u64 {
         self.active().size()
     }

@@ -1,12 +1,13 @@
 //! Validates a segment that may contain incomplete writes, and finds its torn and damaged byte ranges.
 //!
-//! A torn write is one that did not fully reach the disk. It leaves a file that is too short, or sectors of zeros. If
-//! this is found above the recovery point, the log is truncated at the first torn write, as in Kafka. A power loss
-//! therefore always leaves a prefix of the log. A corrupt batch whose records contain a sector of zeros looks the same.
+//! A torn write is one that did not fully reach the disk. It leaves a file that is too short, or sectors of
+//! zeros. If this is found above the recovery point, the log is truncated at the first torn write, as in
+//! Kafka. A power loss therefore always leaves a prefix of the log. A corrupt batch whose records contain a
+//! sector of zeros looks the same.
 //!
-//! Any other invalid batch was corrupted after it was written, if it lies below the recovery point or valid batches
-//! follow it. Only that batch is removed from the segment ([`super::quarantine`]), so no valid batch is lost. This
-//! leaves a gap in the offsets, as compaction does.
+//! Any other invalid batch was corrupted after it was written, if it lies below the recovery point or valid
+//! batches follow it. Only that batch is removed from the segment ([`super::quarantine`]), so no valid batch
+//! is lost. This leaves a gap in the offsets, as compaction does.
 
 use std::io;
 use std::ops::Range;
@@ -28,14 +29,14 @@ pub(super) struct Damage {
     pub(super) bytes: Range<u64>,
     /// The first offset that may have been lost with these bytes.
     pub(super) first_offset: i64,
-    /// The first offset after the damaged range. Equal to `first_offset` if the range extends to the end of the
-    /// segment.
+    /// The first offset after the damaged range. Equal to `first_offset` if the range extends to the end of
+    /// the segment.
     pub(super) next_offset: i64,
-    /// Whether a copy of these bytes must be saved if they are truncated as a torn write. This is set if they may
-    /// really be a complete batch, which has another message format or a corrupted base offset.
+    /// Whether a copy of these bytes must be saved if they are truncated as a torn write. This is set if they
+    /// may really be a complete batch, which has another message format or a corrupted base offset.
     pub(super) keep: bool,
-    /// Whether the range has signs of an incomplete write: the file ends in the middle of the batch, or the range
-    /// contains a sector of zeros.
+    /// Whether the range has signs of an incomplete write: the file ends in the middle of the batch, or the
+    /// range contains a sector of zeros.
     pub(super) is_unwritten: bool,
 }
 
@@ -73,8 +74,8 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
     let mut checked = Checked { file_size, next_offset: bounds.base_offset, ..Checked::default() };
     let mut scan = BatchScan::new(file, 0, file_size, Depth::Checked);
     let mut search = Search::new(file, file_size, bounds);
-    // Only set if there was an offset gap before the previous batch. Holds the byte range of that batch, and the first
-    // offset of the gap.
+    // Only set if there was an offset gap before the previous batch. Holds the byte range of that batch, and
+    // the first offset of the gap.
     let mut after_gap: Option<(Range<u64>, i64)> = None;
 
     loop {
@@ -94,9 +95,10 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
         };
         let position = scan.position();
 
-        // Detect that the previous batch's base offset was corrupted to a higher value, which the CRC cannot reveal.
-        // For example, the base offsets 10, 75, 12 show a gap before the second batch, and the third batch starts
-        // inside that gap. In that case, record the previous batch as damaged, and accept the current one.
+        // Detect that the previous batch's base offset was corrupted to a higher value, which the CRC cannot
+        // reveal. For example, the base offsets 10, 75, 12 show a gap before the second batch, and the third
+        // batch starts inside that gap. In that case, record the previous batch as damaged, and accept the
+        // current one.
         if let Some(header) = &header
             && header.base_offset < checked.next_offset
             && let Some((bytes, before)) = after_gap.take()
@@ -143,8 +145,8 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
     }
 }
 
-/// Whether the file range `bytes`, which should begin with the batch at `offset`, touches a sector of zeros. If the range
-/// starts in the middle of a sector, only the rest of that sector has to be zeros.
+/// Whether the file range `bytes`, which should begin with the batch at `offset`, touches a sector of zeros.
+/// If the range starts in the middle of a sector, only the rest of that sector has to be zeros.
 fn has_unwritten_sector(file: &SegmentFile, bytes: Range<u64>, offset: i64) -> io::Result<bool> {
     // A valid batch also starts with a few zeros, the high bytes of its base offset.
     let leading_zeros = offset.leading_zeros() as usize / 8;

@@ -1,5 +1,5 @@
-//! Lookups by timestamp. A lookup may have to read all batch headers of a segment, so the log's lock is held only to
-//! find out where to read, and not during the read.
+//! Lookups by timestamp. A lookup may have to read all batch headers of a segment, so the log's lock is held
+//! only to find out where to read, and not during the read.
 
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -34,18 +34,19 @@ struct SearchRange {
     end: u64,
     /// Records below this offset are skipped.
     first_offset: i64,
-    /// The log's truncation counter when the search began. If the counter changes, the bytes being searched may have
-    /// been overwritten.
+    /// The log's truncation counter when the search began. If the counter changes, the bytes being searched
+    /// may have been overwritten.
     generation: u64,
-    /// The directory of the log being searched. If the replica moves to another log directory during the search, its
-    /// log is replaced, and comparing this pointer detects that.
+    /// The directory of the log being searched. If the replica moves to another log directory during the
+    /// search, its log is replaced, and comparing this pointer detects that.
     dir: Arc<Path>,
 }
 
-/// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Decompresses one batch, up
-/// to a size limit.
+/// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Decompresses one
+/// batch, up to a size limit.
 ///
-/// The `lock` callback locks the log and returns the guard. The log stays unlocked while the batches are read.
+/// The `lock` callback locks the log and returns the guard. The log stays unlocked while the batches are
+/// read.
 pub fn offset_for_timestamp<G, E>(
     lock: impl Fn() -> Result<G, E>,
     timestamp: i64,
@@ -70,7 +71,8 @@ where
 
 /// Finds the record with the largest timestamp (ListOffsets -3), or returns `None` if the log is empty.
 ///
-/// The `lock` callback locks the log and returns the guard. The log stays unlocked while the batches are read.
+/// The `lock` callback locks the log and returns the guard. The log stays unlocked while the batches are
+/// read.
 pub fn offset_of_max_timestamp<G, E>(lock: impl Fn() -> Result<G, E>) -> Result<Option<TimestampOffset>, E>
 where
     G: Deref<Target = Log>,
@@ -95,8 +97,8 @@ where
     }
 }
 
-/// Returns two values for the segment that contains the offset `from`: its largest timestamp (`None` if it is empty),
-/// and the base offset of the next segment (`None` if it is the last).
+/// Returns two values for the segment that contains the offset `from`: its largest timestamp (`None` if it is
+/// empty), and the base offset of the next segment (`None` if it is the last).
 fn largest_timestamp<G, E>(
     lock: &impl Fn() -> Result<G, E>,
     from: i64,
@@ -108,8 +110,8 @@ where
     loop {
         let (max_timestamp, after) = lock()?.max_timestamp_at(from)?;
         match max_timestamp {
-            // Load the indexes into the page cache and try again. The log's lock is not held here, so this blocks no
-            // other thread.
+            // Load the indexes into the page cache and try again. The log's lock is not held here, so this
+            // blocks no other thread.
             MaxTimestamp::Cold(cold) => cold.load(),
             MaxTimestamp::Known(largest) => return Ok((Some(largest), after)),
             MaxTimestamp::Empty => return Ok((None, after)),
@@ -117,7 +119,8 @@ where
     }
 }
 
-/// Searches the segment that contains `from`. With `skip_below_start`, records below the log start are skipped.
+/// Searches the segment that contains `from`. With `skip_below_start`, records below the log start are
+/// skipped.
 fn search<G, E>(
     lock: &impl Fn() -> Result<G, E>,
     from: i64,
@@ -157,8 +160,8 @@ impl Log {
         offset_of_max_timestamp(|| Ok::<_, ReadError>(self))
     }
 
-    /// The first offset and the file of each segment, in order. ListOffsets v0 uses the modification times of these
-    /// files.
+    /// The first offset and the file of each segment, in order. ListOffsets v0 uses the modification times of
+    /// these files.
     pub fn segment_starts(&self) -> impl DoubleEndedIterator<Item = (i64, PathBuf)> {
         let start = self.log_start_offset;
         self.segments
@@ -166,8 +169,8 @@ impl Log {
             .map(move |segment| (segment.base_offset().max(start), segment.path(FileKind::Log)))
     }
 
-    /// Returns the largest timestamp of the segment that contains the offset `from`, and the base offset of the next
-    /// segment. If `from` is below the log start offset, the log start offset is used instead.
+    /// Returns the largest timestamp of the segment that contains the offset `from`, and the base offset of
+    /// the next segment. If `from` is below the log start offset, the log start offset is used instead.
     fn max_timestamp_at(&self, from: i64) -> Result<(MaxTimestamp, Option<i64>), ReadError> {
         let at = self.segment_index(from.max(self.log_start_offset));
         let segment = &self.segments[at];
@@ -185,7 +188,8 @@ impl Log {
         Ok((max_timestamp, next))
     }
 
-    /// Determines which bytes a lookup by timestamp has to read in the segment that contains the offset `from`.
+    /// Determines which bytes a lookup by timestamp has to read in the segment that contains the offset
+    /// `from`.
     fn search_range(
         &self,
         from: i64,
@@ -254,8 +258,8 @@ impl SearchRange {
     }
 }
 
-/// Finds the first record of a batch whose offset and timestamp satisfy `predicate`. Returns `Some(None)` if no record
-/// does, and `None` if the batch cannot be decoded.
+/// Finds the first record of a batch whose offset and timestamp satisfy `predicate`. Returns `Some(None)` if
+/// no record does, and `None` if the batch cannot be decoded.
 fn first_record(
     header: &BatchHeader,
     bytes: &[u8],

@@ -1,4 +1,5 @@
-//! Rolls segments, and shortens the log at either end: truncation, retention and advancing the log start offset.
+//! Rolls segments, and shortens the log at either end: truncation, retention and advancing the log start
+//! offset.
 
 use super::Log;
 use super::api::{Kind, PendingDeletion};
@@ -11,8 +12,8 @@ use crate::segment::Segment;
 const CLOCK_SKEW_MS: i64 = 60_000;
 
 impl Log {
-    /// Rolls a new segment at the log end, unless the active one is empty. Returns the base offset of the active
-    /// segment.
+    /// Rolls a new segment at the log end, unless the active one is empty. Returns the base offset of the
+    /// active segment.
     pub fn roll(&mut self, now_ms: i64) -> Result<i64, StorageError> {
         self.roll_at(self.log_end_offset, now_ms)?;
         Ok(self.active().base_offset())
@@ -29,14 +30,14 @@ impl Log {
         self.snapshot_producers(base_offset)?;
 
         if self.flushing_to >= self.log_end_offset {
-            // Sync the old segment's indexes now. A flush up to the log end has already started, which can move the
-            // recovery point to the start of the new segment. Later flushes and recovery would both skip the old
-            // segment.
+            // Sync the old segment's indexes now. A flush up to the log end has already started, which can
+            // move the recovery point to the start of the new segment. Later flushes and recovery would both
+            // skip the old segment.
             self.sync_active_indexes(base_offset)?;
         }
 
-        // Record any offset gap before the new segment in the manifest. A follower creates such a gap when the leader's
-        // log has one.
+        // Record any offset gap before the new segment in the manifest. A follower creates such a gap when
+        // the leader's log has one.
         self.record_roll(&(self.log_end_offset..base_offset))?;
         self.begin_segment(base_offset, now_ms)
     }
@@ -46,8 +47,8 @@ impl Log {
         // Create the new segment first, so that the log is unchanged if this fails.
         let segment = Segment::create(&self.dir, base_offset, &self.config, now_ms)?;
         if self.active().size() == 0 {
-            // The active segment is empty, but its base offset does not match the next batch. Replace it with the new
-            // segment.
+            // The active segment is empty, but its base offset does not match the next batch. Replace it with
+            // the new segment.
             let empty = std::mem::replace(self.active_mut(), segment);
             for path in empty.mark_deleted()? {
                 super::inventory::remove(&path)?;
@@ -56,8 +57,9 @@ impl Log {
             self.segments.push(segment);
         }
 
-        // If the new segment is now the first segment, the log has no records below it. Raise the log start offset, log
-        // end offset and high watermark to its base offset, which is what reopening the log would do.
+        // If the new segment is now the first segment, the log has no records below it. Raise the log start
+        // offset, log end offset and high watermark to its base offset, which is what reopening the log would
+        // do.
         let first = self.segments[0].base_offset();
         self.log_start_offset = self.log_start_offset.max(first);
         self.log_end_offset = self.log_end_offset.max(first);
@@ -66,18 +68,18 @@ impl Log {
         self.dir_changes += 1;
         self.opened_sealed.store(true, std::sync::atomic::Ordering::Relaxed);
 
-        // If this is the only segment, drop the leader epochs that start below it. Otherwise, the next startup would
-        // conclude from those epochs that segments are missing, and log a warning.
+        // If this is the only segment, drop the leader epochs that start below it. Otherwise, the next
+        // startup would conclude from those epochs that segments are missing, and log a warning.
         if self.segments.len() == 1 { self.truncate_epochs_to(first) } else { Ok(()) }
     }
 
-    /// Removes all records at or above `offset`, for a follower whose log has diverged from the leader's. A batch that
-    /// contains `offset` is removed entirely. Returns the files of the removed segments.
+    /// Removes all records at or above `offset`, for a follower whose log has diverged from the leader's. A
+    /// batch that contains `offset` is removed entirely. Returns the files of the removed segments.
     pub fn truncate_to(&mut self, offset: i64) -> Result<PendingDeletion, StorageError> {
         if offset >= self.log_end_offset {
-            // There are no records to remove, but drop any leader epoch that starts at the log end, as Kafka's
-            // `UnifiedLog.truncateTo` does. Such an epoch is left if this replica was the leader but wrote nothing, and
-            // the new leader's log may not have it.
+            // There are no records to remove, but drop any leader epoch that starts at the log end, as
+            // Kafka's `UnifiedLog.truncateTo` does. Such an epoch is left if this replica was the leader but
+            // wrote nothing, and the new leader's log may not have it.
             self.truncate_epochs_from(self.log_end_offset)?;
             return Ok(PendingDeletion::default());
         }
@@ -108,8 +110,8 @@ impl Log {
         let end = self.active_mut().truncate_to(offset)?;
         self.record_truncation(end)?;
         if let Some(next_offset) = self.active_mut().next_offset()?.filter(|next_offset| *next_offset < end) {
-            // The new log end offset lies in an offset gap, so a restart could not derive it from the last batch. Start
-            // a new segment at that offset, whose file name preserves it.
+            // The new log end offset lies in an offset gap, so a restart could not derive it from the last
+            // batch. Start a new segment at that offset, whose file name preserves it.
             self.record_roll(&(next_offset..end))?;
             self.begin_segment(end, 0)?;
         }
@@ -139,8 +141,8 @@ impl Log {
         self.generation += 1;
         self.cancel_swap()?;
 
-        // Delete the newest segment first, so that a crash leaves a prefix of the log. Deleting the oldest first would
-        // advance the log start offset.
+        // Delete the newest segment first, so that a crash leaves a prefix of the log. Deleting the oldest
+        // first would advance the log start offset.
         let mut pending_deletion = PendingDeletion::default();
         for segment in std::mem::take(&mut self.segments).into_iter().rev() {
             self.delete_segment(&segment, &mut pending_deletion)?;
@@ -168,13 +170,13 @@ impl Log {
         Ok(pending_deletion)
     }
 
-    /// Advances the log start offset, but not beyond the high watermark, and returns whether it changed. This is used
-    /// for DeleteRecords, for following the leader's log start offset, and after Raft snapshots. The next
-    /// [`Log::apply_retention`] deletes the segments below the new log start offset.
+    /// Advances the log start offset, but not beyond the high watermark, and returns whether it changed. This
+    /// is used for DeleteRecords, for following the leader's log start offset, and after Raft snapshots. The
+    /// next [`Log::apply_retention`] deletes the segments below the new log start offset.
     ///
     /// Nothing is written here, so after a crash the log start offset falls back to the value in
-    /// `log-start-offset-checkpoint`. Leader epochs are kept as long as their records are on disk, so that other
-    /// replicas can still find the offset where their logs diverge.
+    /// `log-start-offset-checkpoint`. Leader epochs are kept as long as their records are on disk, so that
+    /// other replicas can still find the offset where their logs diverge.
     pub fn advance_log_start(&mut self, offset: i64) -> bool {
         let offset = offset.min(self.high_watermark);
         let is_higher = offset > self.log_start_offset;
@@ -186,8 +188,8 @@ impl Log {
     }
 
     /// Deletes the segments below the log start offset. If `cleanup.policy` contains `delete`, also applies
-    /// `retention.ms` and `retention.bytes`. Segments with records at or above the high watermark are kept. The files
-    /// are only renamed, and the caller removes them after `file.delete.delay.ms`.
+    /// `retention.ms` and `retention.bytes`. Segments with records at or above the high watermark are kept.
+    /// The files are only renamed, and the caller removes them after `file.delete.delay.ms`.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<PendingDeletion, StorageError> {
         let mut pending_deletion = PendingDeletion::default();
 
@@ -204,8 +206,8 @@ impl Log {
                 self.remove_front(end, now_ms, &mut pending_deletion)?;
             }
 
-            // Size-based retention. A segment is deleted only if the rest of the log is still at least as large as the
-            // limit.
+            // Size-based retention. A segment is deleted only if the rest of the log is still at least as
+            // large as the limit.
             if let Ok(limit) = u64::try_from(self.config.retention_bytes) {
                 let mut size = self.size();
                 let end = self.deletable(|log, at| {
@@ -226,8 +228,8 @@ impl Log {
         Ok(pending_deletion)
     }
 
-    /// Logs a warning, once, if the segment at index `at` has a timestamp in the future. Time-based retention stops at
-    /// such a segment, so all later segments are retained too.
+    /// Logs a warning, once, if the segment at index `at` has a timestamp in the future. Time-based retention
+    /// stops at such a segment, so all later segments are retained too.
     fn warn_of_future_timestamp(&mut self, at: usize, age_ms: i64) {
         let is_blocked = age_ms < -CLOCK_SKEW_MS;
         if is_blocked && !self.is_retention_blocked {
@@ -255,8 +257,9 @@ impl Log {
         Ok(self.segments.len())
     }
 
-    /// The timestamp from which retention measures the age of the segment at index `at`. If that segment's file was
-    /// deleted externally, the timestamp of the following segment is used, so that both expire together.
+    /// The timestamp from which retention measures the age of the segment at index `at`. If that segment's
+    /// file was deleted externally, the timestamp of the following segment is used, so that both expire
+    /// together.
     fn retention_time(&self, mut at: usize) -> Result<i64, StorageError> {
         loop {
             match self.segment_time(at) {
@@ -299,8 +302,9 @@ impl Log {
 
         let first = self.segments[count].base_offset();
 
-        // A power loss can keep any of the unsynced changes of a directory. An older segment could then come back without
-        // the later ones, or no segment could be left to tell the log end offset. So the manifest announces the deletion.
+        // A power loss can keep any of the unsynced changes of a directory. An older segment could then come
+        // back without the later ones, or no segment could be left to tell the log end offset. So the
+        // manifest announces the deletion.
         let is_announced = self.kind == Kind::Replica && (count > 1 || self.dir_changes > self.dir_synced);
         if is_announced {
             self.manifest().update(|entries| entries.deleting_below = first)?;

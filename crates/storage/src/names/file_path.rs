@@ -1,5 +1,5 @@
-//! A compact representation of the path of a segment's file. A node may have very many logs, so all files of a log
-//! share one copy of the directory's path. The full path is only built when a file is opened.
+//! A compact representation of the path of a segment's file. A node may have very many logs, so all files of
+//! a log share one copy of the directory's path. The full path is only built when a file is opened.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -20,8 +20,8 @@ pub(crate) struct DirLock(File);
 impl DirLock {
     pub(crate) const SYNCS_IN_ONE_CALL: bool = true;
 
-    /// Locks a log directory, or returns `None` if it is already locked. On Linux, an `flock` lock and a POSIX record
-    /// lock do not conflict, so both are taken on the lock file.
+    /// Locks a log directory, or returns `None` if it is already locked. On Linux, an `flock` lock and a
+    /// POSIX record lock do not conflict, so both are taken on the lock file.
     pub(crate) fn take(_dir: &Path, lock_file: &Path) -> Result<Option<Self>, StorageError> {
         let file = open_lock_file(lock_file)?;
         Ok((try_lock(&file, lock_file)? && try_lock_as_java(&file, lock_file)?).then_some(Self(file)))
@@ -33,8 +33,8 @@ impl DirLock {
     }
 }
 
-/// Whether the byte at `position` can be read without waiting for the disk. Returns true if the file system does not
-/// support this test.
+/// Whether the byte at `position` can be read without waiting for the disk. Returns true if the file system
+/// does not support this test.
 #[inline]
 pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64) -> bool {
     let read = preadv2(file, &mut [IoSliceMut::new(&mut [0])], position, ReadWriteFlags::NOWAIT);
@@ -56,7 +56,8 @@ fn open_device(path: &Path) -> io::Result<File> {
     File::options().write(true).open(path)
 }
 
-/// Reserves disk space without changing the file's size. Does nothing if the file system does not support that.
+/// Reserves disk space without changing the file's size. Does nothing if the file system does not support
+/// that.
 pub(crate) fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::KEEP_SIZE, 0, bytes) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
@@ -64,7 +65,8 @@ pub(crate) fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     }
 }
 
-/// Evicts a range of a file from the page cache. The file must have been synced, because dirty pages are not evicted.
+/// Evicts a range of a file from the page cache. The file must have been synced, because dirty pages are not
+/// evicted.
 pub(crate) fn evict(file: BorrowedFd<'_>, position: u64, length: u64) -> io::Result<()> {
     Ok(fadvise(file, position, NonZeroU64::new(length), Advice::DontNeed)?)
 }

@@ -1,8 +1,8 @@
 //! The portable backend, for macOS and other Unix systems.
 //!
-//! On macOS, `fsync` only sends data to the drive, which may keep it in a volatile cache. `F_FULLFSYNC` also flushes
-//! that cache, including the data of all earlier `fsync` calls. `File::sync_all` and `File::sync_data` use
-//! `F_FULLFSYNC` on macOS, while `rustix::fs::fsync` is the plain `fsync`.
+//! On macOS, `fsync` only sends data to the drive, which may keep it in a volatile cache. `F_FULLFSYNC` also
+//! flushes that cache, including the data of all earlier `fsync` calls. `File::sync_all` and
+//! `File::sync_data` use `F_FULLFSYNC` on macOS, while `rustix::fs::fsync` is the plain `fsync`.
 
 use std::fs::{self, DirEntry, File};
 use std::io;
@@ -16,11 +16,11 @@ use crate::names::PartitionDir;
 /// The lock of a log directory. It is released when this is dropped.
 #[derive(Debug)]
 pub(crate) struct DirLock {
-    /// Holds the POSIX record lock. This field comes first so that it is closed before `_dir` releases the `flock`
-    /// lock.
+    /// Holds the POSIX record lock. This field comes first so that it is closed before `_dir` releases the
+    /// `flock` lock.
     ///
-    /// In the other order, another thread could lock the directory in between. Closing this file would then release
-    /// that thread's record lock too, because record locks belong to the whole process.
+    /// In the other order, another thread could lock the directory in between. Closing this file would then
+    /// release that thread's record lock too, because record locks belong to the whole process.
     lock_file: File,
     _dir: File,
 }
@@ -30,8 +30,9 @@ impl DirLock {
 
     /// Locks a log directory, or returns `None` if it is already locked.
     ///
-    /// On macOS and the BSDs, an `flock` lock and a POSIX record lock on the same file conflict, even within one
-    /// process. So the record lock is taken on the lock file, and the `flock` lock on the directory itself.
+    /// On macOS and the BSDs, an `flock` lock and a POSIX record lock on the same file conflict, even within
+    /// one process. So the record lock is taken on the lock file, and the `flock` lock on the directory
+    /// itself.
     pub(crate) fn take(dir: &Path, lock_file: &Path) -> Result<Option<Self>, StorageError> {
         let opened = File::open(dir).map_err(StorageError::of("open", dir))?;
         if !try_lock(&opened, dir)? {
@@ -41,8 +42,8 @@ impl DirLock {
         Ok(try_lock_as_java(&file, lock_file)?.then_some(Self { lock_file: file, _dir: opened }))
     }
 
-    /// Syncs the files of all replicas. Each file is sent to the drive with a plain `fsync`. Flushing the drive's cache
-    /// is the slow part, so that is done only once, at the end.
+    /// Syncs the files of all replicas. Each file is sent to the drive with a plain `fsync`. Flushing the
+    /// drive's cache is the slow part, so that is done only once, at the end.
     pub(crate) fn sync_logs(&self, dir: &Path) -> Result<(), StorageError> {
         for folder in list(dir)? {
             let kind = folder.file_name().to_str().and_then(PartitionDir::parse);
@@ -60,7 +61,8 @@ fn list(dir: &Path) -> Result<Vec<DirEntry>, StorageError> {
     fs::read_dir(dir).and_then(Iterator::collect).map_err(StorageError::of("list", dir))
 }
 
-/// Sends a file or directory to the drive with a plain `fsync`. Does nothing if it has been deleted in the meantime.
+/// Sends a file or directory to the drive with a plain `fsync`. Does nothing if it has been deleted in the
+/// meantime.
 fn hand_over(path: &Path) -> Result<(), StorageError> {
     match File::open(path) {
         Ok(file) => rustix::fs::fsync(file).map_err(|e| StorageError::of("sync", path)(e.into())),
@@ -69,8 +71,8 @@ fn hand_over(path: &Path) -> Result<(), StorageError> {
     }
 }
 
-/// Always returns true, because there is no cheap and portable way to query the page cache. All reads are therefore
-/// assumed to be fast.
+/// Always returns true, because there is no cheap and portable way to query the page cache. All reads are
+/// therefore assumed to be fast.
 pub(crate) fn is_cached(_file: BorrowedFd<'_>, _position: u64) -> bool {
     true
 }
@@ -80,7 +82,8 @@ pub(crate) fn load(_file: BorrowedFd<'_>, _position: u64, _length: usize) -> io:
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Does nothing. `posix_fallocate` would increase the file's size, but the size must show where the records end.
+/// Does nothing. `posix_fallocate` would increase the file's size, but the size must show where the records
+/// end.
 pub(crate) fn reserve(_file: &File, _bytes: u64) -> io::Result<()> {
     Ok(())
 }

@@ -37,7 +37,8 @@ pub(super) struct AppendState {
     known_epoch: i16,
     known_last_sequence: i32,
     verification: Option<Verification>,
-    /// Where the batches come from. `None` if they are being replayed from the log, in which case they are not checked.
+    /// Where the batches come from. `None` if they are being replayed from the log, in which case they are
+    /// not checked.
     origin: Option<AppendOrigin>,
 }
 
@@ -121,9 +122,10 @@ impl AppendState {
         let offset = header.base_offset;
         let epoch = header.producer_epoch;
 
-        // Reject a late marker from the previous transaction. In transaction version 2, the marker that ends a
-        // transaction has a higher producer epoch than the transaction itself. So a marker with the same epoch as the
-        // open transaction cannot belong to it. The exception is the maximum epoch, which cannot be bumped.
+        // Reject a late marker from the previous transaction. In transaction version 2, the marker that ends
+        // a transaction has a higher producer epoch than the transaction itself. So a marker with the same
+        // epoch as the open transaction cannot belong to it. The exception is the maximum epoch, which cannot
+        // be bumped.
         let is_of_open_transaction =
             epoch == self.entry.producer_epoch && self.entry.current_txn_first_offset.is_some();
         if self.origin == Some(AppendOrigin::MarkerV2) && is_of_open_transaction && epoch < i16::MAX {
@@ -137,7 +139,8 @@ impl AppendState {
             return Err(ProducerError::CoordinatorFenced { producer_id, offset, epoch, current });
         }
 
-        // If the transaction has no data in this partition, its marker does not affect the last stable offset.
+        // If the transaction has no data in this partition, its marker does not affect the last stable
+        // offset.
         let completed = self.entry.current_txn_first_offset.map(|first_offset| CompletedTxn {
             producer_id,
             first_offset,
@@ -178,8 +181,8 @@ impl AppendState {
             })
         };
 
-        // While the transaction is being verified, several of its batches may be waiting. Accept only the earliest one,
-        // so that they are appended in order.
+        // While the transaction is being verified, several of its batches may be waiting. Accept only the
+        // earliest one, so that they are appended in order.
         if let Some(verification) = self.verification {
             let unknown = self.known_last_sequence == NO_SEQUENCE;
             if verification.supports_epoch_bump && sequence != 0 && unknown {
@@ -190,8 +193,8 @@ impl AppendState {
             }
         }
 
-        // A new epoch starts at sequence 0. An unknown producer may start anywhere, because its earlier records may
-        // have been deleted.
+        // A new epoch starts at sequence 0. An unknown producer may start anywhere, because its earlier
+        // records may have been deleted.
         if header.producer_epoch != self.entry.producer_epoch {
             if sequence != 0 && self.entry.producer_epoch != NO_PRODUCER_EPOCH {
                 return out_of_order(NO_SEQUENCE, "expected 0 for a new epoch");
@@ -199,7 +202,8 @@ impl AppendState {
             return Ok(());
         }
 
-        // Within an epoch, the sequence must continue from the last batch. It wraps around to 0 after `i32::MAX`.
+        // Within an epoch, the sequence must continue from the last batch. It wraps around to 0 after
+        // `i32::MAX`.
         let last = if self.entry.retained > 0 {
             self.entry.last_sequence()
         } else if header.producer_epoch == self.known_epoch {

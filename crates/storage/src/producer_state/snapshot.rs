@@ -1,15 +1,16 @@
 //! The content of `.snapshot` files: the state of all producers at one offset.
 //!
-//! The format is big-endian: version (i16, 1), CRC-32C of the bytes after it (u32), number of entries (i32). Each entry
-//! has the producer id (i64), epoch (i16), last sequence (i32), last offset (i64), last offset delta (i32), last
-//! timestamp (i64), coordinator epoch (i32) and first offset of the open transaction (i64, -1 for none).
+//! The format is big-endian: version (i16, 1), CRC-32C of the bytes after it (u32), number of entries (i32).
+//! Each entry has the producer id (i64), epoch (i16), last sequence (i32), last offset (i64), last offset
+//! delta (i32), last timestamp (i64), coordinator epoch (i32) and first offset of the open transaction (i64,
+//! -1 for none).
 //!
-//! minikafka stores the time of the producer's last append in the timestamp field. Both minikafka and Apache Kafka
-//! measure producer expiration from that field.
+//! minikafka stores the time of the producer's last append in the timestamp field. Both minikafka and Apache
+//! Kafka measure producer expiration from that field.
 //!
-//! Apache Kafka stores only the last batch of each producer, so after a clean restart it rejects a retry of an earlier
-//! batch. minikafka writes one entry per retained batch, oldest first. Apache Kafka can still read such a file, because
-//! it uses the last entry of each producer.
+//! Apache Kafka stores only the last batch of each producer, so after a clean restart it rejects a retry of
+//! an earlier batch. minikafka writes one entry per retained batch, oldest first. Apache Kafka can still read
+//! such a file, because it uses the last entry of each producer.
 
 use bytes::{Buf, BufMut};
 use protocol::batch::NO_SEQUENCE;
@@ -92,8 +93,8 @@ fn encode(producers: &[(i64, ProducerEntry)]) -> Vec<u8> {
     out.put_u32(0);
     out.put_i32(count as i32);
 
-    // Write one entry for each retained batch, and at least one entry for each producer. The first offset of an open
-    // transaction is stored only in the producer's last entry.
+    // Write one entry for each retained batch, and at least one entry for each producer. The first offset of
+    // an open transaction is stored only in the producer's last entry.
     for producer in producers {
         let (last, earlier) = match producer.1.batches() {
             [earlier @ .., last] => (Some(last), earlier),
@@ -133,8 +134,9 @@ impl ProducerStates {
         self.map_end_offset > self.snapshot_offset
     }
 
-    /// Encodes the current state as the content of a snapshot file, for the offset [`ProducerStates::map_end_offset`].
-    /// After writing the file, the caller calls [`ProducerStates::set_snapshot_offset`].
+    /// Encodes the current state as the content of a snapshot file, for the offset
+    /// [`ProducerStates::map_end_offset`]. After writing the file, the caller calls
+    /// [`ProducerStates::set_snapshot_offset`].
     pub fn snapshot(&self) -> Vec<u8> {
         encode(&self.producers())
     }
@@ -144,8 +146,8 @@ impl ProducerStates {
         self.snapshot_offset = offset;
     }
 
-    /// Replaces the whole state with the snapshot taken at `offset`, skipping expired producers. Changes nothing if the
-    /// snapshot is invalid.
+    /// Replaces the whole state with the snapshot taken at `offset`, skipping expired producers. Changes
+    /// nothing if the snapshot is invalid.
     pub fn load_snapshot(&mut self, bytes: &[u8], offset: i64, now_ms: i64) -> Result<(), SnapshotError> {
         let producers = decode(bytes)?;
         self.clear(offset);

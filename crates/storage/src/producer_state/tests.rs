@@ -370,9 +370,9 @@ impl Model {
 }
 
 proptest! {
-    /// Producers repeat batches, skip sequence numbers and increase their epochs, near the highest sequence number,
-    /// where the count begins again at 0.
-    /// The random input includes retries, sequence gaps and epoch bumps.
+    /// Producers repeat batches, skip sequence numbers and increase their epochs, near the highest sequence
+    /// number, where the count begins again at 0. The random input includes retries, sequence gaps and epoch
+    /// bumps.
     #[test]
     fn sequence_checks_agree_with_a_reference_model(
         steps in proptest::collection::vec((0i64..3, 0i16..3, -8i32..3, 1i32..4), 1..80),

@@ -9,7 +9,8 @@ use crate::segment_file::SegmentFile;
 
 /// Bytes that are searched in one step.
 const SEARCH_CHUNK: usize = 1 << 20;
-/// Limits the cost of a search. It may read this many times the segment's size to verify the CRCs of candidate batches.
+/// Limits the cost of a search. It may read this many times the segment's size to verify the CRCs of
+/// candidate batches.
 const MAX_READ_FACTOR: u64 = 16;
 
 /// The offsets that a segment may hold.
@@ -33,9 +34,10 @@ impl Bounds {
 
 /// Searches one segment for valid batches after damaged bytes.
 ///
-/// Record data may happen to look like the header of a large batch. Ruling out such a candidate means reading its whole
-/// claimed length to verify the CRC. To bound this cost, the total size of the verified candidates is limited to
-/// [`MAX_READ_FACTOR`] times the segment's size. Once that budget is spent, the search gives up.
+/// Record data may happen to look like the header of a large batch. Ruling out such a candidate means reading
+/// its whole claimed length to verify the CRC. To bound this cost, the total size of the verified candidates
+/// is limited to [`MAX_READ_FACTOR`] times the segment's size. Once that budget is spent, the search gives
+/// up.
 #[derive(Debug)]
 pub(crate) struct Search<'a> {
     file: &'a SegmentFile,
@@ -53,8 +55,8 @@ impl<'a> Search<'a> {
         Search { file, end, bounds, left: end.saturating_mul(MAX_READ_FACTOR), buffer: Vec::new() }
     }
 
-    /// Searches byte by byte from position `from` for a batch with a valid CRC and an offset of at least `next_offset`.
-    /// Returns its position and base offset.
+    /// Searches byte by byte from position `from` for a batch with a valid CRC and an offset of at least
+    /// `next_offset`. Returns its position and base offset.
     pub(crate) fn next_good(&mut self, from: u64, next_offset: i64) -> io::Result<Option<(u64, i64)>> {
         let mut chunk = vec![0; SEARCH_CHUNK.min(self.end.saturating_sub(from) as usize)];
         let mut at = from;
@@ -62,17 +64,18 @@ impl<'a> Search<'a> {
             let read_len = (chunk.len() as u64).min(self.end - at) as usize;
             let filled = self.file.read_at(&mut chunk[..read_len], at)?;
 
-            // Only try the positions that have `needed` bytes left in the chunk. The next chunk starts at the first
-            // untried position, so a header that crosses the boundary is found there. In the last chunk, fewer bytes
-            // are needed, because a message of format 0 or 1 may be shorter than a batch header.
+            // Only try the positions that have `needed` bytes left in the chunk. The next chunk starts at the
+            // first untried position, so a header that crosses the boundary is found there. In the last
+            // chunk, fewer bytes are needed, because a message of format 0 or 1 may be shorter than a batch
+            // header.
             let needed = if filled < SEARCH_CHUNK { batch::MIN_SIZE } else { batch::HEADER_SIZE };
             if filled < needed {
                 return Ok(None);
             }
 
             for start in 0..=filled - needed {
-                // The magic (byte 16) and the length (bytes 8 to 12) cheaply rule out most positions, including runs of
-                // zeros.
+                // The magic (byte 16) and the length (bytes 8 to 12) cheaply rule out most positions,
+                // including runs of zeros.
                 if chunk[start + 16] > 2 || chunk[start + 8..start + 12] == [0; 4] {
                     continue;
                 }
@@ -115,9 +118,9 @@ impl<'a> Search<'a> {
         Ok(RawBatch { position: 0, bytes }.exact_header().ok().map(|header| header.base_offset))
     }
 
-    /// Whether zeros in the damage after `from` may have overwritten the base offset of the batch at `position`. That
-    /// would lower the offset, and the CRC would still match. The zeros must reach the end of either the sector or the
-    /// base offset, because the high bytes of every base offset are zeros.
+    /// Whether zeros in the damage after `from` may have overwritten the base offset of the batch at
+    /// `position`. That would lower the offset, and the CRC would still match. The zeros must reach the end
+    /// of either the sector or the base offset, because the high bytes of every base offset are zeros.
     fn begins_in_zeros(&self, from: u64, position: u64) -> io::Result<bool> {
         let sector_start = position - position % SECTOR_BYTES;
         let start = from.max(sector_start);

@@ -9,8 +9,9 @@ use protocol::batch::{BatchBuilder, batches, patch_crc};
 use super::*;
 use crate::{Log, LogConfig, OpenArgs};
 
-/// Written by Apache Kafka. The offsets 0 to 19 have format 0, and 20 to 44 have format 1. In each format, the first
-/// five are plain, and each further five are a wrapper. The last wrapper has 40, 42 and 44. Offset 45 has format 0 again.
+/// Written by Apache Kafka. The offsets 0 to 19 have format 0, and 20 to 44 have format 1. In each format,
+/// the first five are plain, and each further five are a wrapper. The last wrapper has 40, 42 and 44. Offset
+/// 45 has format 0 again.
 const OLD: &[u8] = include_bytes!("../../../protocol/testdata/old-formats.log");
 /// The timestamps of format 1 are this time and a second for each offset, except in the last wrapper.
 const START: i64 = 1_500_000_000_000;

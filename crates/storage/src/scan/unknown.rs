@@ -1,10 +1,10 @@
 //! Distinguishes a batch that this version cannot read from a damaged one.
 //!
-//! Recovery removes damaged bytes from a log. A batch that a newer version may have written must not be removed, so
-//! opening the log fails instead.
+//! Recovery removes damaged bytes from a log. A batch that a newer version may have written must not be
+//! removed, so opening the log fails instead.
 //!
-//! There is one exception. After a crash, an unknown magic byte above the recovery point is treated as a torn write.
-//! The CRC of an unknown format cannot be verified, so nothing shows that such a batch is intact.
+//! There is one exception. After a crash, an unknown magic byte above the recovery point is treated as a torn
+//! write. The CRC of an unknown format cannot be verified, so nothing shows that such a batch is intact.
 
 use std::error::Error;
 use std::io;
@@ -16,8 +16,8 @@ use protocol::batch::{BatchHeader, LENGTH_OVERHEAD, MAGIC, PREFIX_SIZE, RawBatch
 /// Magic values that future versions of Kafka may use. Any other unknown magic is damage.
 const LATER_MAGICS: RangeInclusive<u8> = 3..=15;
 
-/// Whether a batch with an unknown magic byte is really a format 2 batch with one flipped bit in that byte. The CRC
-/// does not cover the magic byte, so such a batch still has a valid format 2 CRC.
+/// Whether a batch with an unknown magic byte is really a format 2 batch with one flipped bit in that byte.
+/// The CRC does not cover the magic byte, so such a batch still has a valid format 2 CRC.
 ///
 /// A magic of 3 is never treated as a flipped bit, because the next message format may well use the same CRC.
 pub(super) fn has_flipped_magic(batch: &mut [u8]) -> bool {
@@ -52,10 +52,11 @@ struct UnknownFormat {
 }
 
 impl Unknown {
-    /// If `bytes` seems to start with a batch of a newer message format, returns that format and the size of the batch.
+    /// If `bytes` seems to start with a batch of a newer message format, returns that format and the size of
+    /// the batch.
     ///
-    /// The CRC of an unknown format cannot be verified. The batch is considered intact if its base offset is possible
-    /// in this segment, and its length fits into the remaining `left` bytes.
+    /// The CRC of an unknown format cannot be verified. The batch is considered intact if its base offset is
+    /// possible in this segment, and its length fits into the remaining `left` bytes.
     pub(super) fn magic(bytes: &[u8], segment_base_offset: i64, left: u64) -> Option<(Unknown, usize)> {
         let (offset, rest) = bytes.split_first_chunk()?;
         let (length, _) = rest.split_first_chunk()?;

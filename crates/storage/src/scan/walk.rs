@@ -1,11 +1,12 @@
 //! Walks over the batch headers of a segment, checks them against each other, and skips damaged batches.
 //!
-//! A batch's CRC covers neither its length nor its base offset, so corruption of these fields is detected from the
-//! neighbouring batches. After a corrupted length, the following bytes do not parse as a batch, and the walk searches
-//! for the next valid batch. A corrupted base offset is out of order with the previous or the next batch.
+//! A batch's CRC covers neither its length nor its base offset, so corruption of these fields is detected
+//! from the neighbouring batches. After a corrupted length, the following bytes do not parse as a batch, and
+//! the walk searches for the next valid batch. A corrupted base offset is out of order with the previous or
+//! the next batch.
 //!
-//! So the walk returns a batch only after looking at the batch after it. If the two conflict, it uses the CRC and the
-//! offset gaps to decide which of them is damaged.
+//! So the walk returns a batch only after looking at the batch after it. If the two conflict, it uses the CRC
+//! and the offset gaps to decide which of them is damaged.
 
 use std::io;
 
@@ -50,11 +51,11 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Starts a walk over the batch headers at the file position `position`. `next_offset`, if given, is the lowest
-    /// base offset that the first batch may have.
+    /// Starts a walk over the batch headers at the file position `position`. `next_offset`, if given, is the
+    /// lowest base offset that the first batch may have.
     ///
-    /// Batches at or after `ends.trusted_from` are known to be valid, so the walk does not compare them with the
-    /// following batch.
+    /// Batches at or after `ends.trusted_from` are known to be valid, so the walk does not compare them with
+    /// the following batch.
     pub(crate) fn new(
         file: &'a SegmentFile,
         position: u64,
@@ -125,9 +126,9 @@ impl<'a> Walk<'a> {
             Step::Bad(_) => None,
         };
 
-        // Either this batch or the next one is damaged. If there is an offset gap before this batch and the next batch
-        // starts inside that gap, this batch's base offset is corrupted. Otherwise, accept this batch if its CRC is
-        // valid, which shows that its length is correct.
+        // Either this batch or the next one is damaged. If there is an offset gap before this batch and the
+        // next batch starts inside that gap, this batch's base offset is corrupted. Otherwise, accept this
+        // batch if its CRC is valid, which shows that its length is correct.
         let fills_gap =
             following.is_some_and(|following| following >= next_offset && header.base_offset > next_offset);
         Ok(!fills_gap && good_at(self.file, position, self.size)?)

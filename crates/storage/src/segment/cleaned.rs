@@ -1,5 +1,5 @@
-//! A segment that compaction is writing. Its files are named `*.cleaned`, and it is not part of the log until it is
-//! swapped in.
+//! A segment that compaction is writing. Its files are named `*.cleaned`, and it is not part of the log until
+//! it is swapped in.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,8 +18,8 @@ use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
 
 /// Size of the write buffer.
 const WRITE_CHUNK: usize = 256 * 1024;
-/// The file is synced each time this many bytes have been written. This keeps each sync short, so a sync that takes
-/// long indicates a hanging disk.
+/// The file is synced each time this many bytes have been written. This keeps each sync short, so a sync that
+/// takes long indicates a hanging disk.
 const SYNC_CHUNK: u64 = 64 << 20;
 
 /// A cleaned segment that is being written.
@@ -100,7 +100,8 @@ impl CleanedSegment {
         self.appended(header)
     }
 
-    /// Appends a batch that need not fit in memory. `read` fills a chunk with the batch's bytes from a position on.
+    /// Appends a batch that need not fit in memory. `read` fills a chunk with the batch's bytes from a
+    /// position on.
     pub(crate) fn append_in_chunks(
         &mut self,
         header: &BatchHeader,
@@ -140,8 +141,8 @@ impl CleanedSegment {
 
     /// Completes and syncs the files. Returns whether the segment has a transaction index.
     ///
-    /// The modification time of the `.log` file is set to `modified`, because retention uses that time for segments
-    /// without timestamps.
+    /// The modification time of the `.log` file is set to `modified`, because retention uses that time for
+    /// segments without timestamps.
     pub(crate) fn finish(mut self, modified: Option<SystemTime>) -> Result<bool, StorageError> {
         let path = |kind| Self::path(&self.dir, kind, self.base_offset);
         self.indexes.complete(self.base_offset, self.largest)?;
@@ -151,7 +152,8 @@ impl CleanedSegment {
             synced.map_err(StorageError::of("sync", path(kind)))?;
         }
 
-        // Flush the buffer before setting the modification time, because a later write would change that time again.
+        // Flush the buffer before setting the modification time, because a later write would change that time
+        // again.
         self.out.flush().map_err(StorageError::of("write", path(FileKind::Log)))?;
         let file = self.out.get_ref();
         if let Some(modified) = modified {

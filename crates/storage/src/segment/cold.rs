@@ -72,9 +72,9 @@ impl Segment {
         let cold = ColdPart::of_records(&self.file_in(&mut lazy)?, start..end);
 
         if cold.is_none() {
-            // Remember that the bytes `start..end` are cached, so that later reads can skip the check. A read may skip
-            // it only if it stays within those bytes. So find the first index entry from which a read of this size
-            // would pass `end`, and exclude the offsets from that entry on.
+            // Remember that the bytes `start..end` are cached, so that later reads can skip the check. A read
+            // may skip it only if it stays within those bytes. So find the first index entry from which a
+            // read of this size would pass `end`, and exclude the offsets from that entry on.
             let next = match &mut lazy.indexes {
                 Some(indexes) if end < self.size => {
                     let is_inside = |e: &OffsetEntry| u64::from(e.position) + needed <= end;
@@ -84,8 +84,8 @@ impl Segment {
             };
             let end_offset = next.map_or(i64::MAX, |next| i64::from(next.relative) + self.base_offset);
 
-            // Drop the remembered ranges that contain `start`, since this reader has probably moved on from them. If
-            // the list is still full, drop the oldest range.
+            // Drop the remembered ranges that contain `start`, since this reader has probably moved on from
+            // them. If the list is still full, drop the oldest range.
             lazy.warm.retain(|warm| !(warm.bytes.start..=warm.bytes.end).contains(&start));
             if lazy.warm.len() == MAX_TRACKED_READERS {
                 lazy.warm.remove(0);

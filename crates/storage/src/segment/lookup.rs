@@ -19,8 +19,9 @@ pub(crate) struct Found {
     pub(crate) position: u64,
     /// Position after its last byte.
     pub(crate) end: u64,
-    /// The batch's first offset. For a compressed wrapper message of format 0 or 1, the header only gives the last
-    /// offset, and that is stored here instead. [`Segment::locate`] always returns the real first offset.
+    /// The batch's first offset. For a compressed wrapper message of format 0 or 1, the header only gives the
+    /// last offset, and that is stored here instead. [`Segment::locate`] always returns the real first
+    /// offset.
     pub(crate) base_offset: i64,
 }
 
@@ -64,8 +65,8 @@ impl Indexes {
         self.bytes_since_entry += header.size() as u64;
     }
 
-    /// Adds a last time index entry for `largest`, the segment's largest timestamp. Then writes the entries that exist
-    /// only in memory.
+    /// Adds a last time index entry for `largest`, the segment's largest timestamp. Then writes the entries
+    /// that exist only in memory.
     pub(super) fn complete(&mut self, segment_base: i64, largest: Largest) -> Result<(), StorageError> {
         let done = self.times.push(time_entry(segment_base, largest)).and(self.offsets.write());
         done.and(self.times.write()).map_err(|e| StorageError::of("write", self.offsets.path())(e))
@@ -73,8 +74,8 @@ impl Indexes {
 }
 
 impl Segment {
-    /// Finds the first batch whose last offset is at least `offset`; `None` if there is none. `limit` is the base
-    /// offset of the next segment.
+    /// Finds the first batch whose last offset is at least `offset`; `None` if there is none. `limit` is the
+    /// base offset of the next segment.
     pub(crate) fn find(&self, offset: i64, limit: i64) -> Result<Option<Found>, ReadError> {
         // Most reads are near the end of the segment, and need no index.
         if let Some((position, base_offset, end)) = self.tail.find(offset) {
@@ -93,8 +94,8 @@ impl Segment {
         }
     }
 
-    /// Implements [`Segment::find`] with the offset index. Returns `None` if the index entry does not match the log.
-    /// Returns `Some(None)` if the segment has no batch at or after `offset`.
+    /// Implements [`Segment::find`] with the offset index. Returns `None` if the index entry does not match
+    /// the log. Returns `Some(None)` if the segment has no batch at or after `offset`.
     ///
     /// Fails if the batch that contains `offset` is damaged. Batches after a damaged one can still be found.
     fn find_from_index(
@@ -139,10 +140,12 @@ impl Segment {
         }
     }
 
-    /// The index entry at which a search for `offset` starts. This is normally the last entry at or below `offset`.
+    /// The index entry at which a search for `offset` starts. This is normally the last entry at or below
+    /// `offset`.
     ///
-    /// If that entry's batch has not been validated since the log was opened, the entry before it is returned instead.
-    /// The search then also passes the preceding batch, and can detect a base offset that is out of order.
+    /// If that entry's batch has not been validated since the log was opened, the entry before it is returned
+    /// instead. The search then also passes the preceding batch, and can detect a base offset that is out of
+    /// order.
     pub(super) fn entry_before(&self, indexes: &mut Indexes, offset: i64) -> io::Result<Option<OffsetEntry>> {
         let last = indexes.offsets.floor(|e| i64::from(e.relative) + self.base_offset <= offset)?;
         match last {
@@ -155,8 +158,8 @@ impl Segment {
 
     /// Whether `header` is consistent with the offset index entry that points to it.
     ///
-    /// The entry's offset may lie beyond this batch. When several batches are appended together, their index entry has
-    /// the position of the first batch but the last offset of the whole append.
+    /// The entry's offset may lie beyond this batch. When several batches are appended together, their index
+    /// entry has the position of the first batch but the last offset of the whole append.
     fn entry_fits(&self, entry: OffsetEntry, header: &BatchHeader) -> bool {
         let offset = i64::from(entry.relative) + self.base_offset;
         header.base_offset >= self.base_offset && header.last_offset() <= offset
@@ -178,8 +181,8 @@ impl Segment {
         Ok(lazy.largest.unwrap_or(Largest { timestamp: -1, offset: self.base_offset }))
     }
 
-    /// Returns an upper bound for the offsets of all batches that begin before `position`, or `None` if the offset
-    /// index cannot provide one.
+    /// Returns an upper bound for the offsets of all batches that begin before `position`, or `None` if the
+    /// offset index cannot provide one.
     pub(crate) fn offset_bound(&self, position: u64) -> Option<i64> {
         let mut lazy = self.lazy.lock();
         let entry = lazy.indexes.as_mut()?.offsets.ceiling(|e| u64::from(e.position) < position).ok()??;
@@ -223,7 +226,8 @@ impl Segment {
         }
     }
 
-    /// Loads the indexes and determines the largest timestamp, unless that has been done. Rebuilds invalid indexes.
+    /// Loads the indexes and determines the largest timestamp, unless that has been done. Rebuilds invalid
+    /// indexes.
     pub(super) fn load(&self, lazy: &mut Lazy) -> Result<(), ReadError> {
         if lazy.is_loaded() {
             return Ok(());
@@ -248,8 +252,8 @@ impl Segment {
         }
     }
 
-    /// Checks the last entry of each index against the log. Returns the largest timestamp, or `None` if an entry does
-    /// not match.
+    /// Checks the last entry of each index against the log. Returns the largest timestamp, or `None` if an
+    /// entry does not match.
     fn check(&self, file: &Arc<SegmentFile>, indexes: &mut Indexes) -> Result<Option<Largest>, ReadError> {
         let mut largest = Largest { timestamp: -1, offset: self.base_offset };
         if let Some(&entry) = indexes.times.last() {
@@ -285,8 +289,8 @@ impl Segment {
         }
     }
 
-    /// Whether a time index entry matches the log: the batch that contains the entry's offset must have the entry's
-    /// timestamp as its max timestamp.
+    /// Whether a time index entry matches the log: the batch that contains the entry's offset must have the
+    /// entry's timestamp as its max timestamp.
     fn time_entry_fits(&self, file: &SegmentFile, indexes: &mut Indexes, entry: TimeEntry) -> bool {
         let offset = i64::from(entry.relative) + self.base_offset;
         let Ok(floor) = indexes.offsets.floor(|e| e.relative <= entry.relative) else { return false };
@@ -339,8 +343,8 @@ impl Segment {
 
     /// Finds the offset after the last batch, by reading the headers from the last index entry to the end.
     ///
-    /// Returns `None` if the file or its index does not look like the result of a clean shutdown, and so needs
-    /// recovery. Fails if one of those batches has a format that this version cannot read.
+    /// Returns `None` if the file or its index does not look like the result of a clean shutdown, and so
+    /// needs recovery. Fails if one of those batches has a format that this version cannot read.
     pub(crate) fn next_offset(&mut self) -> Result<Option<i64>, StorageError> {
         let index_path = self.path(FileKind::Index);
         let entry = OffsetIndex::last_on_disk(&index_path).map_err(StorageError::of("read", &index_path))?;
@@ -381,10 +385,11 @@ impl Segment {
         }
     }
 
-    /// Truncates the file to the segment's size and rebuilds the indexes. Called after recovery has validated all
-    /// batches.
+    /// Truncates the file to the segment's size and rebuilds the indexes. Called after recovery has validated
+    /// all batches.
     ///
-    /// `is_intact` is false if damaged batches had to stay in the file. Reads then keep checking the batch headers.
+    /// `is_intact` is false if damaged batches had to stay in the file. Reads then keep checking the batch
+    /// headers.
     pub(crate) fn recover(&mut self, is_intact: bool) -> Result<(), StorageError> {
         let file = self.file()?;
         let path = self.path(FileKind::Log);
@@ -403,7 +408,8 @@ impl Segment {
 
     /// Loads the indexes, which an append needs.
     pub(super) fn load_for_append(&mut self) -> Result<(), StorageError> {
-        // This runs for every append, so return early in the common case, before `lazy` is moved out and back below.
+        // This runs for every append, so return early in the common case, before `lazy` is moved out and back
+        // below.
         if self.lazy.get_mut().is_loaded() {
             return Ok(());
         }
@@ -418,16 +424,16 @@ impl Segment {
     pub(super) fn indexes_full(&mut self, segment_index_bytes: u32) -> Result<bool, StorageError> {
         self.load_for_append()?;
 
-        // An offset index entry takes 8 bytes, and a time index entry 12. The time index must keep room for one more
-        // entry, which is added when the segment is sealed.
+        // An offset index entry takes 8 bytes, and a time index entry 12. The time index must keep room for
+        // one more entry, which is added when the segment is sealed.
         let bytes = segment_index_bytes as usize;
         Ok(self.lazy.get_mut().indexes.as_ref().is_some_and(|indexes| {
             indexes.offsets.len() >= bytes / 8 || indexes.times.len() + 1 >= bytes / 12
         }))
     }
 
-    /// Like [`Segment::find`], with two differences. Damage is reported as an IO error, and the base offset is the real
-    /// one even for a compressed wrapper message of format 0 or 1.
+    /// Like [`Segment::find`], with two differences. Damage is reported as an IO error, and the base offset
+    /// is the real one even for a compressed wrapper message of format 0 or 1.
     pub(crate) fn locate(&self, offset: i64) -> Result<Option<Found>, StorageError> {
         let Some(found) = self.find(offset, i64::MAX).map_err(|e| self.as_storage_error(e))? else {
             return Ok(None);
@@ -437,8 +443,8 @@ impl Segment {
         Ok(Some(exact.map_or(found, |header| Found { base_offset: header.base_offset, ..found })))
     }
 
-    /// Like [`StorageError::of`], for a file of this segment. The path is built only if there is an error, because
-    /// building it takes longer than reading a batch header during a scan.
+    /// Like [`StorageError::of`], for a file of this segment. The path is built only if there is an error,
+    /// because building it takes longer than reading a batch header during a scan.
     pub(crate) fn failed(
         &self,
         action: &'static str,

@@ -38,8 +38,8 @@ impl Tail {
 
     /// Finds the first batch whose last offset is at least `offset`.
     ///
-    /// Returns the batch's start position, base offset and end position. The end position is `None` for the newest
-    /// batch, which extends to the end of the segment.
+    /// Returns the batch's start position, base offset and end position. The end position is `None` for the
+    /// newest batch, which extends to the end of the segment.
     ///
     /// Returns `None` if there is no such batch, or if it may be older than the batches in the ring.
     pub(super) fn find(&self, offset: i64) -> Option<(u64, i64, Option<u64>)> {

@@ -1,10 +1,11 @@
 //! Checks batch headers against their neighbours before the batches are first served.
 //!
-//! Consumers verify the CRC of each batch, so the records are not read here. However, the CRC does not cover the base
-//! offset, so only the broker can notice that an offset is corrupted.
+//! Consumers verify the CRC of each batch, so the records are not read here. However, the CRC does not cover
+//! the base offset, so only the broker can notice that an offset is corrupted.
 //!
-//! Batches that were written or recovered since the log was opened need no check. For older batches, the segment
-//! remembers the range that it checked last, so that many readers at the same position cost only one check.
+//! Batches that were written or recovered since the log was opened need no check. For older batches, the
+//! segment remembers the range that it checked last, so that many readers at the same position cost only one
+//! check.
 
 use std::ops::Range;
 
@@ -23,9 +24,9 @@ pub(super) struct Walked {
 }
 
 impl Segment {
-    /// Checks the batch headers from the batch `found` up to the file position `end`, to find out how much may be
-    /// served. Returns the position of the first damaged batch, or `end` if there is none. `limit` is the base offset
-    /// of the next segment.
+    /// Checks the batch headers from the batch `found` up to the file position `end`, to find out how much
+    /// may be served. Returns the position of the first damaged batch, or `end` if there is none. `limit` is
+    /// the base offset of the next segment.
     pub(crate) fn plausible_end(&self, found: &Found, end: u64, limit: i64) -> Result<u64, ReadError> {
         let to = end.min(self.trusted_from);
         if found.position >= to {
@@ -69,8 +70,8 @@ impl Segment {
         Ok(at)
     }
 
-    /// Starts a walk from the batch at `position` to the end of the segment. That batch's offset must be at least
-    /// `next_offset`, if given.
+    /// Starts a walk from the batch at `position` to the end of the segment. That batch's offset must be at
+    /// least `next_offset`, if given.
     pub(crate) fn walk<'a>(
         &self,
         file: &'a SegmentFile,

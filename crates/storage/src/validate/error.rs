@@ -21,7 +21,8 @@ pub enum ValidateError {
     /// The records are malformed, or their number differs from the count in the header (INVALID_RECORD).
     #[error(transparent)]
     Format(#[from] RecordFormatError),
-    /// Individual records are invalid (INVALID_TIMESTAMP if any timestamp is wrong, otherwise INVALID_RECORD).
+    /// Individual records are invalid (INVALID_TIMESTAMP if any timestamp is wrong, otherwise
+    /// INVALID_RECORD).
     #[error("{message}")]
     Records {
         /// The error code.
@@ -45,8 +46,8 @@ pub enum ValidateError {
     #[error("Produce requests with version {0} are not allowed to use ZStandard compression")]
     UnsupportedCompression(i16),
     /// The records cannot be decompressed. Kafka has no specific error code for this, so it is reported as
-    /// UNKNOWN_SERVER_ERROR. If the decompressed size exceeds the limit, it is reported as MESSAGE_TOO_LARGE instead,
-    /// which makes the producer split the batch.
+    /// UNKNOWN_SERVER_ERROR. If the decompressed size exceeds the limit, it is reported as MESSAGE_TOO_LARGE
+    /// instead, which makes the producer split the batch.
     #[error("Failed to decompress record stream: {0}")]
     Decompress(#[from] DecompressError),
 }

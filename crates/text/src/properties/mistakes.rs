@@ -23,7 +23,8 @@ pub(super) fn of(entry: &Entry<'_>, encoding: Encoding) -> Vec<String> {
         return vec![format!("the property name contains the unexpected character U+{:04X}", u32::from(odd))];
     }
     let causes = [comment(entry), quotes(entry), tilde(entry), backslash(entry), accents(entry, encoding)];
-    // A password on a line of its own, with a comment behind it, looks like a key whose value is that comment.
+    // A password on a line of its own, with a comment behind it, looks like a key whose value is that
+    // comment.
     let is_alone = entry.value.starts_with("# ") && !entry.key.contains('.');
     let name = name(if is_alone { "" } else { entry.key });
     causes.into_iter().flatten().map(|cause| format!("the value of {name} {cause}")).collect()

@@ -1,6 +1,7 @@
 //! `kafka-acls`: lists, adds and removes access control lists.
 //!
-//! Java prints the entries of a set in an order of its own, which changes from run to run. Here they are sorted.
+//! Java prints the entries of a set in an order of its own, which changes from run to run. Here they are
+//! sorted.
 
 mod chosen;
 mod in_zookeeper;

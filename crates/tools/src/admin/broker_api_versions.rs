@@ -81,7 +81,8 @@ fn in_java(node: &Node) -> String {
     format!("{}:{} (id: {} rack: {rack} isFenced: false)", node.host, node.port, node.id)
 }
 
-/// The versions of all requests, ordered by their keys. Those of brokers that the node does not have are listed too.
+/// The versions of all requests, ordered by their keys. Those of brokers that the node does not have are
+/// listed too.
 fn table(response: &ApiVersionsResponse, listener: Listener) -> String {
     let latest = |key| Some(*range(listener, key).or_else(|| range(Listener::Broker, key))?.end());
     let known: Vec<(i16, &str, i16)> =

@@ -1,4 +1,5 @@
-//! `kafka-cluster`: the id of the cluster, the addresses and versions of its nodes, and the removal of a node.
+//! `kafka-cluster`: the id of the cluster, the addresses and versions of its nodes, and the removal of a
+//! node.
 
 use client::messages::{BrokerId, UnregisterBrokerRequest, UnregisterControllerRequest};
 use client::{Admin, Target};

@@ -1,5 +1,5 @@
-//! `kafka-configs`: describes and changes the configurations of topics, brokers, groups and client metrics, the quotas of
-//! users, clients and addresses, and the SCRAM credentials of users.
+//! `kafka-configs`: describes and changes the configurations of topics, brokers, groups and client metrics,
+//! the quotas of users, clients and addresses, and the SCRAM credentials of users.
 
 mod entities;
 pub(crate) mod in_zookeeper;

@@ -199,8 +199,8 @@ impl Replica {
     }
 }
 
-/// Compares the batches that all replicas have below their high watermark. Returns where to go on, and what is damaged.
-/// Replicas with other offsets have another history: that is an error.
+/// Compares the batches that all replicas have below their high watermark. Returns where to go on, and what
+/// is damaged. Replicas with other offsets have another history: that is an error.
 fn compare(replicas: &[Replica]) -> Result<(Option<i64>, Vec<String>), String> {
     let [first, others @ ..] = replicas else { return Ok((None, Vec::new())) };
     let (mut next, mut damaged) = (None, Vec::new());

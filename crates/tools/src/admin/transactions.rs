@@ -1,7 +1,8 @@
-//! `kafka-transactions`: lists and describes transactions and producers, and finds and aborts hanging transactions.
+//! `kafka-transactions`: lists and describes transactions and producers, and finds and aborts hanging
+//! transactions.
 //!
-//! A transaction hangs if it is open in a partition, and its coordinator will not write a marker there. Then read_committed
-//! consumers do not get past it.
+//! A transaction hangs if it is open in a partition, and its coordinator will not write a marker there. Then
+//! read_committed consumers do not get past it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -338,7 +339,8 @@ async fn abort(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
     let marker = WritableTxnMarker {
         producer_id,
         producer_epoch,
-        // No coordinator has written a marker of this producer yet. Every coordinator has this epoch or a later one.
+        // No coordinator has written a marker of this producer yet. Every coordinator has this epoch or a
+        // later one.
         coordinator_epoch: coordinator_epoch.max(0),
         topics: vec![WritableTxnMarkerTopic { name, partition_indexes }],
         ..WritableTxnMarker::default()
@@ -463,7 +465,8 @@ async fn terminate(id: &str, admin: &Admin) -> Result<(), Exit> {
         let start = Instant::now();
         loop {
             let code = admin.call(Target::Transaction(id), &request).await?.error_code;
-            // This code says that the markers are on their way. The transaction is over when it no longer comes.
+            // This code says that the markers are on their way. The transaction is over when it no longer
+            // comes.
             if ErrorCode(code) != ErrorCode::CONCURRENT_TRANSACTIONS
                 || start.elapsed() >= config.default_api_timeout
             {

@@ -1,7 +1,8 @@
-//! The arguments of tools that have commands of their own, such as `kafka-cluster unregister --id 1`, with the messages of
-//! argparse4j, which these tools of Apache Kafka use.
+//! The arguments of tools that have commands of their own, such as `kafka-cluster unregister --id 1`, with
+//! the messages of argparse4j, which these tools of Apache Kafka use.
 //!
-//! An option of the tool itself can also follow the subcommand, and a long option can be abbreviated to a unique prefix.
+//! An option of the tool itself can also follow the subcommand, and a long option can be abbreviated to a
+//! unique prefix.
 
 use std::str::FromStr;
 
@@ -13,7 +14,8 @@ use crate::output::advice;
 /// The command line of a tool that has options, and possibly subcommands or positional arguments.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Commands {
-    /// The name that Apache Kafka's tool uses in its error messages. It can differ from the name of the script.
+    /// The name that Apache Kafka's tool uses in its error messages. It can differ from the name of the
+    /// script.
     pub(crate) program: &'static str,
     /// What the tool does.
     pub(crate) about: &'static str,
@@ -360,7 +362,8 @@ mod tests {
         assert!(read("remove -h").unwrap_err().starts_with("Answer(\"usage: tool remove --id ID [OPTIONS]"));
     }
 
-    /// The next option is not taken as the value, but a negative number is. A value for a flag is also rejected.
+    /// The next option is not taken as the value, but a negative number is. A value for a flag is also
+    /// rejected.
     #[test]
     fn missing_option_value_is_rejected() {
         let missing = "tool: error: argument --id/-i: expected one argument";

@@ -1,7 +1,9 @@
-//! The options that a tool was given, with the rules and the messages of joptsimple, which Apache Kafka's tools use.
+//! The options that a tool was given, with the rules and the messages of joptsimple, which Apache Kafka's
+//! tools use.
 //!
-//! `--name value` and `--name=value` mean the same. An option that needs a value takes the next word, whatever it looks
-//! like. Only the tool knows which options can be repeated: it asks for all values, or for the one.
+//! `--name value` and `--name=value` mean the same. An option that needs a value takes the next word,
+//! whatever it looks like. Only the tool knows which options can be repeated: it asks for all values, or for
+//! the one.
 
 use std::str::FromStr;
 
@@ -168,8 +170,8 @@ impl Options {
             // Words that are no options have no meaning for any of the tools.
             let Some(option) = argument.strip_prefix('-').filter(|rest| !rest.is_empty()) else { continue };
             let option = option.strip_prefix('-').unwrap_or(option);
-            // `--topic=` has a value, the empty one. It comes from a variable that is not set, and must not take the
-            // next word, which can be `--dry-run`.
+            // `--topic=` has a value, the empty one. It comes from a variable that is not set, and must not
+            // take the next word, which can be `--dry-run`.
             let (name, value) = option.split_once('=').map_or((option, None), |(n, v)| (n, Some(v)));
             let at = options.known.iter().position(|known| known.name == name).ok_or_else(|| {
                 let forms: Vec<String> = options.known.iter().map(|known| known.long_form()).collect();
@@ -257,7 +259,8 @@ impl Options {
         if values.is_empty() { known.default.into_iter().collect() } else { values }
     }
 
-    /// The same for an option that takes lists, without their empty parts. A list of nothing else is one value.
+    /// The same for an option that takes lists, without their empty parts. A list of nothing else is one
+    /// value.
     pub(crate) fn listed(&self, name: &str) -> Vec<&str> {
         let lists = self.values(name).into_iter().flat_map(|list| {
             let parts: Vec<&str> = list.split(',').filter(|part| !part.is_empty()).collect();
@@ -351,7 +354,8 @@ fn looks_like_an_option(argument: &str) -> bool {
     argument.len() > 1 && argument != "--" && argument.starts_with('-')
 }
 
-/// The parts of a list. As in Java, commas at the end do not count: scripts that build a list in a loop leave one there.
+/// The parts of a list. As in Java, commas at the end do not count: scripts that build a list in a loop leave
+/// one there.
 pub(crate) fn parts(list: &str) -> impl Iterator<Item = &str> {
     list.trim_end_matches(',').split(',')
 }

@@ -1,7 +1,8 @@
-//! Rewrites the options of Apache Kafka 2 and 3 that Kafka 4 has renamed or removed, before the parser sees them.
+//! Rewrites the options of Apache Kafka 2 and 3 that Kafka 4 has renamed or removed, before the parser sees
+//! them.
 //!
-//! The tools declare them with [`Opt::rewritten`]. Options without a current equivalent, such as `--zookeeper`, are
-//! marked with [`Opt::older`] instead, and reach the tool unchanged.
+//! The tools declare them with [`Opt::rewritten`]. Options without a current equivalent, such as
+//! `--zookeeper`, are marked with [`Opt::older`] instead, and reach the tool unchanged.
 
 use super::Syntax;
 use crate::args::option::{Arity, Opt, Origin, Rewrite};

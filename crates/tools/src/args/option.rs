@@ -77,12 +77,13 @@ pub(crate) enum Origin {
     Current,
     /// Kafka 4.2 or later added it.
     Newer,
-    /// Kafka 4.2 or later added it as another name for this option. The tool asks for the old name, and gets the
-    /// values of both.
+    /// Kafka 4.2 or later added it as another name for this option. The tool asks for the old name, and gets
+    /// the values of both.
     NewerNameOf(&'static str),
     /// Only Kafka 2 or 3 has it. The tool implements it, but the help omits it.
     Older,
-    /// Only Kafka 2 or 3 has it. It is rewritten before parsing, so the tool never sees it, and the help omits it.
+    /// Only Kafka 2 or 3 has it. It is rewritten before parsing, so the tool never sees it, and the help
+    /// omits it.
     Rewritten(Rewrite),
 }
 

@@ -38,7 +38,8 @@ impl TopicFilter {
     }
 }
 
-/// Rewrites what only Java knows: a quotation such as `\Qa.b\E`, and a dash that begins no range, as in `[\w-.]`.
+/// Rewrites what only Java knows: a quotation such as `\Qa.b\E`, and a dash that begins no range, as in
+/// `[\w-.]`.
 fn from_java(text: &str) -> String {
     let unquoted = |text: &str| text.replace(r"\w-", r"[\w]-").replace(r"\d-", r"[\d]-");
     let (mut ours, mut rest) = (String::new(), text);

@@ -1,8 +1,9 @@
 //! The properties file of a tool whose group or transactional ID has state in the cluster.
 //!
-//! Java decodes a UTF-8 file as ISO 8859-1, and so did the first release, so a non-ASCII ID may exist under either name. With
-//! the wrong one, a consumer would skip records and a producer would not fence its predecessor. The tools therefore use
-//! Java's name if only that one has state, or only that one is authorized. An ASCII ID costs no request.
+//! Java decodes a UTF-8 file as ISO 8859-1, and so did the first release, so a non-ASCII ID may exist under
+//! either name. With the wrong one, a consumer would skip records and a producer would not fence its
+//! predecessor. The tools therefore use Java's name if only that one has state, or only that one is
+//! authorized. An ASCII ID costs no request.
 
 use client::Client;
 use protocol::ErrorCode;

@@ -287,7 +287,8 @@ impl Output {
         }
     }
 
-    /// Prints the records. If that is not possible, the consumer goes back, so that its group does not lose them.
+    /// Prints the records. If that is not possible, the consumer goes back, so that its group does not lose
+    /// them.
     fn write(&mut self, consumer: &mut Consumer) -> bool {
         let is_written = written(&mut self.bytes);
         if !is_written {

@@ -1,6 +1,7 @@
 //! `kafka-console-producer`: sends the lines of standard input as records.
 //!
-//! Apache Kafka's tool ends with 0 even if lines were not written. This one ends with 1 then, so that a script notices.
+//! Apache Kafka's tool ends with 0 even if lines were not written. This one ends with 1 then, so that a
+//! script notices.
 
 mod input;
 mod lines;
@@ -322,7 +323,8 @@ async fn first_result(open: &mut VecDeque<Sent>) -> client::Result<()> {
     }
 }
 
-/// Options that set a key of the producer. A key that was set by its name keeps its value, unless the option is given.
+/// Options that set a key of the producer. A key that was set by its name keeps its value, unless the option
+/// is given.
 const MERGED: [(&str, &str); 8] = [
     ("timeout", "linger.ms"),
     ("request-required-acks", "acks"),
@@ -353,7 +355,8 @@ fn producer_properties(options: &Options) -> Thrown<Properties> {
             properties.insert(key.to_owned(), value.to_owned());
         }
     }
-    // These options have no default. Apache Kafka's tool retries three times, which does not outlast an election.
+    // These options have no default. Apache Kafka's tool retries three times, which does not outlast an
+    // election.
     for (option, key) in
         [("message-send-max-retries", "retries"), ("socket-buffer-size", "send.buffer.bytes")]
     {

@@ -1,4 +1,5 @@
-//! `kafka-e2e-latency`: how long a record takes from the producer to the consumer. There is one record at a time.
+//! `kafka-e2e-latency`: how long a record takes from the producer to the consumer. There is one record at a
+//! time.
 
 use std::time::{Duration, Instant};
 

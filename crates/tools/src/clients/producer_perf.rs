@@ -1,4 +1,5 @@
-//! `kafka-producer-perf-test`: sends records as fast as possible, or at a fixed rate, and prints how long they took.
+//! `kafka-producer-perf-test`: sends records as fast as possible, or at a fixed rate, and prints how long
+//! they took.
 //!
 //! A task of its own waits for the results, in the order in which the records were sent.
 
@@ -267,8 +268,8 @@ enum Payloads {
     Numbers(String),
 }
 
-/// The first state of the generator. Seeds that are near each other get states that are not, and none gets 0, where the
-/// generator would stay.
+/// The first state of the generator. Seeds that are near each other get states that are not, and none gets 0,
+/// where the generator would stay.
 fn first_random(seed: i64) -> u64 {
     (seed.cast_unsigned().wrapping_mul(0xbf58_476d_1ce4_e5b9) ^ 0x9e37_79b9_7f4a_7c15).max(1)
 }
@@ -338,7 +339,8 @@ struct Sent {
     bytes: usize,
 }
 
-/// Returns the latencies of all records. After a warm-up, also those of the others, and when the first of them was sent.
+/// Returns the latencies of all records. After a warm-up, also those of the others, and when the first of
+/// them was sent.
 async fn count_results(
     mut results: mpsc::UnboundedReceiver<Sent>,
     mut progress: Progress,

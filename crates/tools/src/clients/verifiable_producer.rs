@@ -50,7 +50,8 @@ pub(crate) const COMMANDS: Commands = Commands {
     ],
 };
 
-/// Records whose results are not printed yet. Sending is faster than printing, and the tool only ends after the last one.
+/// Records whose results are not printed yet. Sending is faster than printing, and the tool only ends after
+/// the last one.
 const MAX_PENDING_RECORDS: usize = 10_000;
 
 /// Runs the tool.

@@ -1,5 +1,5 @@
-//! `kafka-avro-console-producer` and its five siblings: the console tools, with JSON on one side and a Schema Registry's
-//! records on the other.
+//! `kafka-avro-console-producer` and its five siblings: the console tools, with JSON on one side and a Schema
+//! Registry's records on the other.
 
 use registry::Format;
 

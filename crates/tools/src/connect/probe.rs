@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// ZooKeeper's status command. Servers of text protocols reject it as a malformed request, and a broker just disconnects.
+/// ZooKeeper's status command. Servers of text protocols reject it as a malformed request, and a broker just
+/// disconnects.
 const PROBE: &[u8] = b"srvr\r\n\r\n";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 

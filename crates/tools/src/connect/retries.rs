@@ -1,7 +1,7 @@
 //! Warns about what the client keeps retrying, so that a tool does not wait in silence.
 //!
-//! The client logs each failed attempt. A failure that lasts is printed once: a failed connection always, as in Apache Kafka's
-//! tools, and anything else only on a terminal.
+//! The client logs each failed attempt. A failure that lasts is printed once: a failed connection always, as
+//! in Apache Kafka's tools, and anything else only on a terminal.
 
 use std::collections::HashMap;
 use std::fmt::Debug;

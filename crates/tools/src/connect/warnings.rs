@@ -1,5 +1,5 @@
-//! Warnings about client properties that a tool ignores. The value of an unknown property is never shown, because it may be a
-//! secret. Neither is a name that may be a line of a multi-line secret.
+//! Warnings about client properties that a tool ignores. The value of an unknown property is never shown,
+//! because it may be a secret. Neither is a name that may be a line of a multi-line secret.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Write, stderr};
@@ -47,8 +47,8 @@ const OF_LIBRDKAFKA: &[(&str, &str)] = &[
     ("topic.metadata.refresh.interval.ms", "metadata.max.age.ms"),
 ];
 
-/// Empties an unknown key that does not look like one. Where a backslash is missing at the end of a line, each further line of a
-/// private key or of a password is read as a key.
+/// Empties an unknown key that does not look like one. Where a backslash is missing at the end of a line,
+/// each further line of a private key or of a password is read as a key.
 pub(super) fn without_secrets(left_out: ConfigError, properties: &BTreeMap<String, String>) -> ConfigError {
     let ConfigError::UnknownKey(key) = &left_out else { return left_out };
     // Base64 ends with `=`.

@@ -1,7 +1,8 @@
 //! CSV files with new offsets, as `--export` writes them, and as spreadsheets and people save them.
 //!
-//! Fields are divided by commas, semicolons or tabs. Spaces around them, empty rows and columns, and lines that begin with `#`
-//! do not count. A header may name the columns in any order, and may have a title above it.
+//! Fields are divided by commas, semicolons or tabs. Spaces around them, empty rows and columns, and lines
+//! that begin with `#` do not count. A header may name the columns in any order, and may have a title above
+//! it.
 //!
 //! Invariant: no other line is left out, and no number is guessed. `1.000` is refused.
 
@@ -90,8 +91,8 @@ pub(crate) fn read(text: &str, path: &str, only: Option<&str>) -> Result<Plan, S
     Err(format!("{path}: Line {number} is not {form}: {shown}"))
 }
 
-/// A plan may have groups that do not move. These are the ones that differ from a group that does only in letter case or
-/// signs, as after a spreadsheet's correction. Each comes with that group.
+/// A plan may have groups that do not move. These are the ones that differ from a group that does only in
+/// letter case or signs, as after a spreadsheet's correction. Each comes with that group.
 pub(crate) fn misspelled<'a>(plan: &'a Plan, moving: &[&'a str]) -> Vec<(&'a str, &'a str)> {
     let plain = |name: &str| name.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
     let by_letters: BTreeMap<String, &str> = moving.iter().map(|name| (plain(name), *name)).collect();

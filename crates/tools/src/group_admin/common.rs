@@ -72,7 +72,8 @@ impl GroupTool {
         Ok(admin.list_groups().await?.into_iter().filter(|group| group.kind == self.kind).collect())
     }
 
-    /// Splits groups into those that can be deleted, and the reasons why the others cannot. `unknown` describes a missing group.
+    /// Splits groups into those that can be deleted, and the reasons why the others cannot. `unknown`
+    /// describes a missing group.
     pub(super) async fn deletable<'a>(
         &self,
         admin: &Admin,

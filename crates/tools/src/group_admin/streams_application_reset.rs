@@ -1,7 +1,8 @@
-//! `kafka-streams-application-reset`: takes a Kafka Streams application back to the beginning, or to another place.
+//! `kafka-streams-application-reset`: takes a Kafka Streams application back to the beginning, or to another
+//! place.
 //!
-//! The group of the application gets new offsets for its input topics, and the topics that the application has created for
-//! itself are deleted. They are known by their names.
+//! The group of the application gets new offsets for its input topics, and the topics that the application
+//! has created for itself are deleted. They are known by their names.
 
 use std::collections::BTreeMap;
 
@@ -302,8 +303,8 @@ fn plan(text: &str, path: &str, group: &str) -> Thrown<Offsets> {
     Ok(plan.remove(group).unwrap_or_default())
 }
 
-/// Refuses a plan for other partitions than those of the input. The state of the application is deleted next, and a
-/// partition that keeps its offset would not bring its part back.
+/// Refuses a plan for other partitions than those of the input. The state of the application is deleted next,
+/// and a partition that keeps its offset would not bring its part back.
 fn check_plan(plan: &Offsets, input: &[TopicPartition]) -> Thrown<()> {
     if let Some(missing) = input.iter().find(|partition| !plan.contains_key(*partition)) {
         return Err(Exception::illegal_argument(format!("The reset plan has no offset for {missing}")));

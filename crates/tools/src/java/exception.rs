@@ -1,7 +1,7 @@
 //! What Apache Kafka's tools say when something fails: the name of a Java class and a message.
 //!
-//! Scripts search for these texts. `exception/errors.tsv` has Kafka's class and message for each error code. The lines
-//! that begin with `at` are missing, because there is no Java code that they could name.
+//! Scripts search for these texts. `exception/errors.tsv` has Kafka's class and message for each error code.
+//! The lines that begin with `at` are missing, because there is no Java code that they could name.
 
 use std::{fmt, io};
 

@@ -1,6 +1,7 @@
 //! The order in which Java's `HashMap` and `HashSet` return their elements.
 //!
-//! Several tools print what is in such a map. People and scripts compare this output, so the order is the same here.
+//! Several tools print what is in such a map. People and scripts compare this output, so the order is the
+//! same here.
 
 use protocol::java;
 

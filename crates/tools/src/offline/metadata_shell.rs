@@ -1,4 +1,5 @@
-//! `kafka-metadata-shell`: the metadata in a snapshot or in a segment of the metadata log, as files in folders.
+//! `kafka-metadata-shell`: the metadata in a snapshot or in a segment of the metadata log, as files in
+//! folders.
 //!
 //! A command after the options is run alone. Without one, the tool reads commands from the terminal.
 

@@ -1,5 +1,5 @@
-//! JSON as Apache Kafka's tools print it: without spaces, and with the fields in the order of a `HashMap`. And files with
-//! JSON that the tools read.
+//! JSON as Apache Kafka's tools print it: without spaces, and with the fields in the order of a `HashMap`.
+//! And files with JSON that the tools read.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,8 @@ fn read<T: DeserializeOwned>(text: &str, path: &str) -> Thrown<T> {
     if let Some(version) = json.get("version").filter(|version| **version != 1) {
         return Err(Exception::operation(format!("Not supported version field value {version}")));
     }
-    // Only the text knows its lines. Only the value takes a field that stands twice, of which the last counts, as in Java.
+    // Only the text knows its lines. Only the value takes a field that stands twice, of which the last
+    // counts, as in Java.
     serde_json::from_str(text).or_else(|error| {
         let read =
             serde_json::from_value(json).map_err(|_| Exception::operation(format!("{path}: {error}")))?;

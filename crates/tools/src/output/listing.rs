@@ -1,7 +1,8 @@
 //! What a tool lists or describes: lines for people, or with `--json` one array for programs.
 //!
-//! Apache Kafka's tools have no such option. With it, standard output has nothing but the array, so that a program can
-//! read it: every remark goes to standard error. A tool that fails prints `{"error": "…"}` instead.
+//! Apache Kafka's tools have no such option. With it, standard output has nothing but the array, so that a
+//! program can read it: every remark goes to standard error. A tool that fails prints `{"error": "…"}`
+//! instead.
 
 use std::fmt::Display;
 

@@ -1,6 +1,7 @@
 //! Standard output and standard error.
 //!
-//! A closed pipe (`| head`) is no reason to fail, so errors of writing are ignored here, as in Apache Kafka's tools.
+//! A closed pipe (`| head`) is no reason to fail, so errors of writing are ignored here, as in Apache Kafka's
+//! tools.
 
 use std::fmt::Display;
 use std::io::{self, Write, stderr, stdout};
@@ -18,7 +19,8 @@ struct Said {
     failure: Option<String>,
     /// The first line of [`err`]. Some tools only tell there why they fail.
     error: Option<String>,
-    /// The first line of [`remark_on_stderr`]. It may only report progress, so it is the last choice for the error.
+    /// The first line of [`remark_on_stderr`]. It may only report progress, so it is the last choice for the
+    /// error.
     remark: Option<String>,
 }
 
@@ -50,8 +52,8 @@ pub(crate) fn remark_on_stderr(line: impl Display) {
     let _ = stderr().write_all(format!("{line}\n").as_bytes());
 }
 
-/// Returns the exit code of a tool that ends with `code`. A program that expects JSON gets a failure as JSON, and as an
-/// exit code even where Apache Kafka's tool ends with 0.
+/// Returns the exit code of a tool that ends with `code`. A program that expects JSON gets a failure as JSON,
+/// and as an exit code even where Apache Kafka's tool ends with 0.
 pub(crate) fn end(code: u8) -> u8 {
     let Some(said) = FOR_PROGRAM.lock().take() else { return code };
     let code = code.max(u8::from(said.failure.is_some()));

@@ -1,5 +1,5 @@
-//! Tables as Apache Kafka's tools print them: each column is as wide as its longest cell. `--json` prints the same rows as
-//! objects.
+//! Tables as Apache Kafka's tools print them: each column is as wide as its longest cell. `--json` prints the
+//! same rows as objects.
 
 use std::iter::once;
 

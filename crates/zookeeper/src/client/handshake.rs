@@ -1,4 +1,5 @@
-//! The steps on a new connection, before it carries the requests of a session: TLS, the session, and the SASL login.
+//! The steps on a new connection, before it carries the requests of a session: TLS, the session, and the SASL
+//! login.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,7 +16,8 @@ use super::security::Tls;
 use crate::jute::{Malformed, Reader, Writer};
 use crate::request::{self, Connect};
 
-/// How long a connection may take. The system repeats a lost attempt with growing pauses, so a new one is faster.
+/// How long a connection may take. The system repeats a lost attempt with growing pauses, so a new one is
+/// faster.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A longer response to the request for a session does not come from ZooKeeper.
 const SESSION_MAX_BYTES: u32 = 256;
@@ -58,8 +60,8 @@ pub(super) enum Login {
 }
 
 impl Connection {
-    /// Connects, and opens or resumes a session. A session timeout of zero means that the session has expired.
-    /// An error of the kind `InvalidData` means that TLS has failed.
+    /// Connects, and opens or resumes a session. A session timeout of zero means that the session has
+    /// expired. An error of the kind `InvalidData` means that TLS has failed.
     pub(super) async fn open(
         (host, address): (&str, SocketAddr),
         tls: Option<&Tls>,

@@ -1,7 +1,7 @@
 //! Recognizes an ensemble that has come back with older data.
 //!
-//! Its zxid does not show that, because the election after a restore raises the zxid's epoch. But the number of changes to a
-//! znode's children only grows, and a child can disappear only by a deletion.
+//! Its zxid does not show that, because the election after a restore raises the zxid's epoch. But the number
+//! of changes to a znode's children only grows, and a child can disappear only by a deletion.
 
 use std::io;
 
@@ -20,7 +20,8 @@ pub(super) struct Progress {
     pub(super) newest: Option<Child>,
 }
 
-/// The newest child that a node has seen. It shows older data even after other changes have made up for the lost ones.
+/// The newest child that a node has seen. It shows older data even after other changes have made up for the
+/// lost ones.
 #[derive(Clone, Debug)]
 pub(super) struct Child {
     /// With the chroot.
@@ -49,7 +50,8 @@ impl Progress {
         self.newest = self.newest.take().into_iter().chain(other.newest).max_by_key(|child| child.czxid);
     }
 
-    /// `child` was read before `parent`. A parent that was created again belongs to other data, not to older data.
+    /// `child` was read before `parent`. A parent that was created again belongs to other data, not to older
+    /// data.
     fn is_ahead_of(&self, parent: &Stat, child: Option<&Stat>) -> bool {
         let has_lost_child = self.newest.as_ref().is_some_and(|seen| {
             child.is_none_or(|child| child.czxid != seen.czxid) && deletions(parent) <= seen.deletions
@@ -57,8 +59,8 @@ impl Progress {
         parent.czxid == self.stat.czxid && (parent.cversion < self.stat.cversion || has_lost_child)
     }
 
-    /// Checks a new connection before it carries other requests. If the ensemble is behind, this closes the session, so
-    /// that its ephemeral znodes do not block the nodes that have accepted the older data.
+    /// Checks a new connection before it carries other requests. If the ensemble is behind, this closes the
+    /// session, so that its ephemeral znodes do not block the nodes that have accepted the older data.
     pub(super) async fn has_seen_data(&self, connection: &mut Connection) -> io::Result<bool> {
         // A follower may merely be lagging.
         connection.call(request::SYNC, Writer::new().string(&self.path)).await?.map_err(io::Error::other)?;

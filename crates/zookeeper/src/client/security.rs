@@ -1,4 +1,5 @@
-//! How a client protects its connections and znodes, read from the settings that Apache Kafka 3.9 has for that.
+//! How a client protects its connections and znodes, read from the settings that Apache Kafka 3.9 has for
+//! that.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -62,7 +63,8 @@ pub(super) struct Tls {
 }
 
 impl Tls {
-    /// Reads the stores again, as ZooKeeper's client does for each connection. While they are unusable, the old ones stay.
+    /// Reads the stores again, as ZooKeeper's client does for each connection. While they are unusable, the
+    /// old ones stay.
     pub(super) fn reloaded(&self) -> &TlsClient {
         if let Err(error) = self.client.replace(&self.settings) {
             tracing::warn!("The old certificates for ZooKeeper stay in use: {error}");
@@ -89,11 +91,13 @@ pub struct Sources<'a> {
 }
 
 impl Security {
-    /// Reads the settings, and the files that they name. `default_acl` applies unless `zookeeper.set.acl` is set.
+    /// Reads the settings, and the files that they name. `default_acl` applies unless `zookeeper.set.acl` is
+    /// set.
     ///
     /// # Errors
     ///
-    /// A keystore or truststore cannot be used, or the settings ask for a protection that the client would not have.
+    /// A keystore or truststore cannot be used, or the settings ask for a protection that the client would
+    /// not have.
     pub fn read(sources: &Sources<'_>, default_acl: SetAcl) -> Result<Self, String> {
         let mut settings = Settings {
             sources,

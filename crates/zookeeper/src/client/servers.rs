@@ -1,7 +1,7 @@
 //! The servers of a connect string, and the search for one that accepts this client.
 //!
-//! As in Apache Kafka, the search tries every address of every name, looks the names up again each time, and never pauses for
-//! much more than a second.
+//! As in Apache Kafka, the search tries every address of every name, looks the names up again each time, and
+//! never pauses for much more than a second.
 
 use std::io;
 use std::net::SocketAddr;
@@ -40,7 +40,8 @@ pub struct Servers {
     pub(super) session_timeout: Duration,
     /// Limits [`Servers::attempt_timeout`].
     max_attempt_timeout: Duration,
-    /// The newest transaction that this node is known to have seen. A server that lacks it refuses the connection.
+    /// The newest transaction that this node is known to have seen. A server that lacks it refuses the
+    /// connection.
     last_zxid: AtomicI64,
     progress: Mutex<Option<Progress>>,
     security: Security,
@@ -216,8 +217,8 @@ impl Servers {
 
     /// Connects to one address, and logs in.
     ///
-    /// Many JAAS files have a `Client` section that their cluster does not need. So if the login has never succeeded, and
-    /// neither the server nor `zookeeper.set.acl` requires it, this client goes on without it.
+    /// Many JAAS files have a `Client` section that their cluster does not need. So if the login has never
+    /// succeeded, and neither the server nor `zookeeper.set.acl` requires it, this client goes on without it.
     async fn open(
         &self,
         server: &Server,
@@ -301,8 +302,8 @@ impl Server {
 
     /// The addresses of the name, IPv4 first.
     ///
-    /// A slow name server must not cost the session, so the last addresses are used after `limit`. Without those, only the
-    /// resolver limits the lookup, or it might never finish.
+    /// A slow name server must not cost the session, so the last addresses are used after `limit`. Without
+    /// those, only the resolver limits the lookup, or it might never finish.
     async fn addresses(&self, limit: Duration) -> Vec<SocketAddr> {
         let last_addresses = || self.last_addresses.lock().unwrap_or_else(PoisonError::into_inner);
         let last = std::mem::take(&mut *last_addresses());

@@ -1,6 +1,7 @@
 //! The task behind a client: it sends requests and pings, delivers responses and events, and reconnects.
 //!
-//! Invariant: the state changes before any request or watch fails, so a caller that sees the failure also sees the new state.
+//! Invariant: the state changes before any request or watch fails, so a caller that sees the failure also
+//! sees the new state.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -34,8 +35,9 @@ pub enum State {
     Connected,
     /// It has lost its connection, and is looking for a server.
     Connecting,
-    /// All requests fail with this error. A client also assumes [`Error::SessionExpired`] when it has not heard from a server
-    /// for 1.4 session timeouts. If the whole ensemble was down, another client can still resume that session.
+    /// All requests fail with this error. A client also assumes [`Error::SessionExpired`] when it has not
+    /// heard from a server for 1.4 session timeouts. If the whole ensemble was down, another client can still
+    /// resume that session.
     Ended(Error),
 }
 

@@ -105,7 +105,8 @@ async fn closed_session_loses_its_ephemeral_znodes_and_cannot_be_resumed() {
     assert_eq!(Client::open(servers(&server), Some(&session)).await.err(), Some(Error::SessionExpired));
 }
 
-/// A client whose server grants a session with this timeout, and then neither responds nor accepts connections.
+/// A client whose server grants a session with this timeout, and then neither responds nor accepts
+/// connections.
 async fn with_frozen_server(timeout_ms: i32) -> (Client, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let servers =

@@ -1,4 +1,5 @@
-//! The watches of a client. A server forgets them when the connection ends, so they are sent again on the next one.
+//! The watches of a client. A server forgets them when the connection ends, so they are sent again on the
+//! next one.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use crate::jute::Writer;
 use crate::tree::EventKind;
 use crate::{path, request};
 
-/// The size at which a SetWatches request is split, as in the Java client. A server disconnects above `jute.maxbuffer`.
+/// The size at which a SetWatches request is split, as in the Java client. A server disconnects above
+/// `jute.maxbuffer`.
 const SET_WATCHES_MAX_BYTES: usize = 128 << 10;
 
 /// What a persistent watch reports.
@@ -128,7 +130,8 @@ impl Watches {
         }
     }
 
-    /// The opcodes and records that restore the watches. The server fires those whose znodes have changed after `last_zxid`.
+    /// The opcodes and records that restore the watches. The server fires those whose znodes have changed
+    /// after `last_zxid`.
     pub(super) fn restore_requests(&mut self, last_zxid: i64) -> Vec<(i32, Writer)> {
         self.0.retain(|_, watches| {
             watches.retain(Watch::has_receiver);

@@ -1,4 +1,5 @@
-//! Random writes against a simple model of the tree. The log and a snapshot must give the same database again.
+//! Random writes against a simple model of the tree. The log and a snapshot must give the same database
+//! again.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,8 @@ use crate::rules::{self, Caller, Rules};
 use crate::transaction::{Header, Transaction};
 use crate::{log_file, snapshot};
 
-/// The model: each node with its version, the number of children that it ever had, and whether it is ephemeral.
+/// The model: each node with its version, the number of children that it ever had, and whether it is
+/// ephemeral.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Model(BTreeMap<String, (i32, i32, bool)>);
 

@@ -124,8 +124,8 @@ impl Server {
         Ok(())
     }
 
-    /// Sets the watches of a client that comes back, and tells it what it has missed. An event that was missed has no
-    /// zxid. What a persistent watch has missed is lost.
+    /// Sets the watches of a client that comes back, and tells it what it has missed. An event that was
+    /// missed has no zxid. What a persistent watch has missed is lost.
     fn set_watches(&mut self, id: ConnectionId, watches: &SetWatches, out: &mut Output) {
         let mut missed = Vec::new();
         let tree = &self.database.tree;

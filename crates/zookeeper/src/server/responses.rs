@@ -73,7 +73,8 @@ pub(super) fn event(zxid: i64, kind: EventKind, path: &str) -> Bytes {
     framed(frame)
 }
 
-/// The response to the first request of a connection. A client without a session learns that its own has expired.
+/// The response to the first request of a connection. A client without a session learns that its own has
+/// expired.
 pub(super) fn connected(session: Option<i64>, timeout: i32, has_read_only: bool) -> Bytes {
     let mut frame = Writer::new();
     frame.int(0).int(0);

@@ -1,5 +1,6 @@
-//! Plays recorded exchanges with ZooKeeper 3.9.6 against the server, and compares every response. Only session ids,
-//! passwords, times and the order of some lists may differ. The clock of the test jumps where the recording waits.
+//! Plays recorded exchanges with ZooKeeper 3.9.6 against the server, and compares every response. Only
+//! session ids, passwords, times and the order of some lists may differ. The clock of the test jumps where
+//! the recording waits.
 
 use std::collections::{HashMap, VecDeque};
 

@@ -39,7 +39,8 @@ impl Server {
         }
     }
 
-    /// Changes several nodes, or none. Each operation sees the ones before it, so they work on a copy of the tree.
+    /// Changes several nodes, or none. Each operation sees the ones before it, so they work on a copy of the
+    /// tree.
     pub(super) fn multi(
         &mut self,
         id: ConnectionId,

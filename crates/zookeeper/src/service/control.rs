@@ -1,4 +1,5 @@
-//! Fault injection for the server that is built into `dev`: stops it, expires a node's sessions, and replaces its data.
+//! Fault injection for the server that is built into `dev`: stops it, expires a node's sessions, and replaces
+//! its data.
 
 use std::io;
 
@@ -12,7 +13,8 @@ use crate::database::Database;
 use crate::server::Output;
 use crate::snapshot;
 
-/// Steers a running server. Each method returns when it has had its effect, and does nothing after the end of the server.
+/// Steers a running server. Each method returns when it has had its effect, and does nothing after the end of
+/// the server.
 #[derive(Clone, Debug)]
 pub struct Control(pub(super) mpsc::Sender<(ControlCommand, Done)>);
 
@@ -29,8 +31,8 @@ pub(super) enum ControlCommand {
 }
 
 impl Control {
-    /// Closes the port and all connections, or opens the port again. As after a restart, the data is still there, and each
-    /// session has its whole time-out again.
+    /// Closes the port and all connections, or opens the port again. As after a restart, the data is still
+    /// there, and each session has its whole time-out again.
     ///
     /// # Errors
     ///
@@ -54,7 +56,8 @@ impl Control {
         self.send_command(ControlCommand::Save).await
     }
 
-    /// Replaces all znodes with the persistent ones of a snapshot file, and ends all sessions. The zxid does not go back.
+    /// Replaces all znodes with the persistent ones of a snapshot file, and ends all sessions. The zxid does
+    /// not go back.
     ///
     /// # Errors
     ///

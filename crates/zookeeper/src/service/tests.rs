@@ -138,7 +138,8 @@ async fn client_receives_every_watch_event_when_one_request_triggers_thousands()
     service.stop().await;
 }
 
-/// When a client gets a response, the change is in the log. Snapshots and the deletion of old files lose nothing.
+/// When a client gets a response, the change is in the log. Snapshots and the deletion of old files lose
+/// nothing.
 #[tokio::test]
 async fn acknowledged_writes_are_on_disk() {
     let dir = tempfile::TempDir::new().unwrap();

@@ -1,6 +1,7 @@
-//! Quotas. A tool creates the node `/zookeeper/quota/PATH/zookeeper_stats`. The server writes into it how many nodes
-//! and bytes PATH and its descendants have: `count=1,bytes=1`. This changes neither the version nor the zxid, and
-//! causes no event. Limits are not enforced, as in a ZooKeeper server with default settings.
+//! Quotas. A tool creates the node `/zookeeper/quota/PATH/zookeeper_stats`. The server writes into it how
+//! many nodes and bytes PATH and its descendants have: `count=1,bytes=1`. This changes neither the version
+//! nor the zxid, and causes no event. Limits are not enforced, as in a ZooKeeper server with default
+//! settings.
 
 use bytes::Bytes;
 

@@ -1,8 +1,9 @@
 //! Lets the image's `server.properties` work with the quick starts of both Kafka 3 and Kafka 4.
 //!
-//! Kafka 3 ships that file for ZooKeeper mode, and Kafka 4 for a dynamic quorum. The image's file has a static
-//! quorum with one placeholder voter, so that `storage format` needs no quorum option. A copy of the file is
-//! treated the same way. A file that the user has mounted, or that lists other voters, is used unchanged.
+//! Kafka 3 ships that file for ZooKeeper mode, and Kafka 4 for a dynamic quorum. The image's file has a
+//! static quorum with one placeholder voter, so that `storage format` needs no quorum option. A copy of the
+//! file is treated the same way. A file that the user has mounted, or that lists other voters, is used
+//! unchanged.
 
 use std::path::Path;
 
@@ -22,8 +23,8 @@ fn is_placeholder(voters: &str) -> bool {
     voters.split_once('@').is_some_and(|(_, address)| address == PRIVATE_CONTROLLER)
 }
 
-/// Drops the placeholder voter if the options of `storage format` request a dynamic quorum. The voters of that
-/// quorum take precedence at startup.
+/// Drops the placeholder voter if the options of `storage format` request a dynamic quorum. The voters of
+/// that quorum take precedence at startup.
 pub(crate) fn allow_dynamic_quorum(config: &mut NodeConfig, options: &FormatOptions) {
     if (options.quorum.standalone || options.quorum.initial_controllers.is_some())
         && config.properties.original(VOTERS).is_some_and(is_placeholder)
@@ -33,7 +34,8 @@ pub(crate) fn allow_dynamic_quorum(config: &mut NodeConfig, options: &FormatOpti
     }
 }
 
-/// Switches `kafka-server-start` to ZooKeeper mode if the file still has the placeholder voter, and no directory is formatted for KRaft.
+/// Switches `kafka-server-start` to ZooKeeper mode if the file still has the placeholder voter, and no
+/// directory is formatted for KRaft.
 pub(crate) fn allow_zookeeper_mode(mut options: StartOptions) -> StartOptions {
     let is_packaged = options.sources == Sources::File && files::is_of_image(&options.file);
     // The startup itself reports a file that cannot be read.

@@ -1,5 +1,6 @@
-//! Checks that a node accepts the properties translated from typical environments. The inputs are the files in
-//! `docker/tests/compose`, which are modelled on popular compose files, and which `cargo xtask docker-test` starts.
+//! Checks that a node accepts the properties translated from typical environments. The inputs are the files
+//! in `docker/tests/compose`, which are modelled on popular compose files, and which `cargo xtask
+//! docker-test` starts.
 
 use std::path::Path;
 
@@ -23,7 +24,8 @@ fn in_container(variables: &Pairs) -> Translation {
     translate(variables, &container_files).unwrap()
 }
 
-/// The environment of a service. Knows only the YAML of these files: two spaces for each level, and one line for each value.
+/// The environment of a service. Knows only the YAML of these files: two spaces for each level, and one line
+/// for each value.
 fn environment(file: &str, service: &str) -> Pairs {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/tests/compose").join(file);
     let text = std::fs::read_to_string(path).unwrap();
@@ -274,7 +276,8 @@ fn variables_about_client_certificates_take_effect_or_are_reported() {
     }
 }
 
-/// These are misspelled variables and variables of other images. A mounted properties file has the same effect.
+/// These are misspelled variables and variables of other images. A mounted properties file has the same
+/// effect.
 #[test]
 fn unexpected_variables_disable_bitnamis_default_password() {
     let listeners = "LISTENERS=PLAINTEXT://:9092,SASL_PLAINTEXT://:9094";
@@ -296,7 +299,8 @@ fn unexpected_variables_disable_bitnamis_default_password() {
     }
 }
 
-/// The mechanisms of the listeners `ONE` and `TWO` beside a JAAS file with this text, or why the node does not start.
+/// The mechanisms of the listeners `ONE` and `TWO` beside a JAAS file with this text, or why the node does
+/// not start.
 fn mechanisms_beside(text: &str, more: &[(&str, &str)]) -> Result<[String; 2], String> {
     let package = "org.apache.kafka.common.security";
     let text = text.replace("PLAIN", &format!("{package}.plain.PlainLoginModule required user_a=\"b\";"));

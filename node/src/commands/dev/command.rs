@@ -1,4 +1,5 @@
-//! The parts of `minikafka dev` that an embedded cluster must not run: signal handling and use of the standard streams.
+//! The parts of `minikafka dev` that an embedded cluster must not run: signal handling and use of the
+//! standard streams.
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -73,8 +74,8 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
         }
     })?;
 
-    // Dropping the cluster stops it. After a signal, request a clean shutdown, except with several controllers:
-    // the last ones to stop would wait for a quorum that no longer exists.
+    // Dropping the cluster stops it. After a signal, request a clean shutdown, except with several
+    // controllers: the last ones to stop would wait for a quorum that no longer exists.
     if is_signalled && options.controllers == 1 {
         cluster.stop_cleanly();
     }

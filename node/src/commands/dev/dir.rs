@@ -1,12 +1,13 @@
 //! The temporary data directory of `minikafka dev`, which is deleted on exit.
 //!
-//! A killed process leaves its directory behind, and the next process to start deletes it. A directory is locked
-//! while it is in use, so the directory of a running process is never deleted. Three more rules make this safe:
+//! A killed process leaves its directory behind, and the next process to start deletes it. A directory is
+//! locked while it is in use, so the directory of a running process is never deleted. Three more rules make
+//! this safe:
 //!
-//! - A directory is deleted only if it has a generated name and a marker file, because users may choose similar
-//!   names for their own directories.
-//! - A process locks its new directory before writing to it. If another process deletes the directory before it
-//!   is locked, the process creates a new one.
+//! - A directory is deleted only if it has a generated name and a marker file, because users may choose
+//!   similar names for their own directories.
+//! - A process locks its new directory before writing to it. If another process deletes the directory before
+//!   it is locked, the process creates a new one.
 //! - A directory is renamed before it is deleted, so the remains of an interrupted deletion are recognizable.
 
 use std::fs::{self, DirBuilder, File};
@@ -41,8 +42,8 @@ pub(crate) struct TemporaryDir {
 }
 
 impl TemporaryDir {
-    /// Creates a directory in the system's temporary directory, and returns it with its lock. The leftovers of killed
-    /// processes are deleted in the background, so that they do not delay the startup.
+    /// Creates a directory in the system's temporary directory, and returns it with its lock. The leftovers
+    /// of killed processes are deleted in the background, so that they do not delay the startup.
     ///
     /// # Errors
     ///
@@ -78,9 +79,9 @@ impl TemporaryDir {
         Self { _unsynced: ThrowAway::at(&path), _in_use: in_use, path, sweeper: None, remover: None }
     }
 
-    /// Starts a shell that deletes the directory if this process exits without doing so, as a test does on Ctrl-C.
-    /// The shell runs in its own process group, and waits for a pipe from this process to close. If no shell is
-    /// available, the next run deletes the directory.
+    /// Starts a shell that deletes the directory if this process exits without doing so, as a test does on
+    /// Ctrl-C. The shell runs in its own process group, and waits for a pipe from this process to close. If
+    /// no shell is available, the next run deletes the directory.
     pub(crate) fn remove_after_a_kill(&mut self) {
         let mut shell = Command::new("sh");
         shell.args(["-c", r#"read -r line; rm -rf -- "$0""#]).arg(&self.path).process_group(0);

@@ -27,7 +27,8 @@ pub(super) fn checked(requested: &str) -> Result<String, String> {
     })
 }
 
-/// Returns the bare IP address or host name, or `None` for anything else, such as a URL, a list or `host:port`.
+/// Returns the bare IP address or host name, or `None` for anything else, such as a URL, a list or
+/// `host:port`.
 fn without_brackets(requested: &str) -> Option<&str> {
     let inner = requested.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(requested);
     if inner.parse::<IpAddr>().is_ok() {

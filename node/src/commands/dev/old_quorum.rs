@@ -1,13 +1,15 @@
 //! Converts a `dev` data directory with three voters, as earlier releases created, so that the first node is
 //! the only voter.
 //!
-//! Any of the three voters may lack committed records. The first node therefore gets the most complete metadata
-//! log ([`choice`]), and the other nodes fetch it from the first. The old logs are kept in `metadata.old`.
+//! Any of the three voters may lack committed records. The first node therefore gets the most complete
+//! metadata log ([`choice`]), and the other nodes fetch it from the first. The old logs are kept in
+//! `metadata.old`.
 //!
 //! The steps are ordered so that the process can be killed at any point:
 //!
 //! 1. Write the new log to `metadata.tmp`. After an interruption, the next run deletes it and starts over.
-//! 2. Rename that directory to `metadata.new`. After an interruption from here on, the next run resumes at step 3.
+//! 2. Rename that directory to `metadata.new`. After an interruption from here on, the next run resumes at
+//!    step 3.
 //! 3. Move the logs of all nodes to `metadata.old`.
 //! 4. Move the new log to the first node.
 
@@ -115,7 +117,8 @@ pub(super) fn is_only_voter(node: &Path) -> bool {
 }
 
 /// Whether a node's quorum state, or the first epoch in its log, has several voters. This is the only cost
-/// for a directory that needs no migration. Read errors are ignored, because the node reports them at startup.
+/// for a directory that needs no migration. Read errors are ignored, because the node reports them at
+/// startup.
 fn had_several_voters(node: &Path) -> bool {
     let Ok(log) = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)) else { return false };
     let mut voters = None;
@@ -176,8 +179,8 @@ fn history(log: &StoredLog, first_id: i32) -> io::Result<History> {
     Ok(History::new(entries, log.snapshot_before(i64::MAX), log.quorum_state()?))
 }
 
-/// Whether the rival's log replaces the first node's. If the first node has already run as the only voter, the
-/// logs have diverged, and the log with client activity wins. Fails if both have client activity.
+/// Whether the rival's log replaces the first node's. If the first node has already run as the only voter,
+/// the logs have diverged, and the log with client activity wins. Fails if both have client activity.
 fn rival_wins(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool, MigrationError> {
     let Some(alone) = rival.first_alone else { return Ok(true) };
     let (common, _) = replay(first, rival.common_end)?;
@@ -185,8 +188,9 @@ fn rival_wins(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool,
         return Ok(true);
     }
 
-    // The first node's log has client activity, so check the rival's. Newer records on other brokers count only
-    // if those brokers never followed the first node, because they could have fetched the records from it.
+    // The first node's log has client activity, so check the rival's. Newer records on other brokers count
+    // only if those brokers never followed the first node, because they could have fetched the records from
+    // it.
     if rival.has_changes || !alone.has_followers && has_newer_records(&dirs[1..], &common)? {
         let (first, other) = (dirs[0].path().to_owned(), dirs[rival.node].path().to_owned());
         return Err(MigrationError::Conflict { first, other });
@@ -214,8 +218,8 @@ fn has_newer_records(dirs: &[LogDir], image: &MetadataImage) -> Result<bool, Mig
     Ok(has_newer)
 }
 
-/// Replays the records below `end`, up to the first batch that contradicts the earlier ones. Returns the metadata, and the
-/// offset after the last good batch.
+/// Replays the records below `end`, up to the first batch that contradicts the earlier ones. Returns the
+/// metadata, and the offset after the last good batch.
 fn replay(log: &StoredLog, end: i64) -> Result<(MetadataImage, i64), StorageError> {
     let replayed = || {
         let (mut delta, mut reached) = (MetadataDelta::new(MetadataImage::empty()), 0);

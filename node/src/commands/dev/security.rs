@@ -1,6 +1,7 @@
 //! `dev --security-protocol`: generates the users, the certificate and the matching client properties.
 //!
-//! Secrets are generated at each startup and never written to a file or the log. Only the control API reveals them.
+//! Secrets are generated at each startup and never written to a file or the log. Only the control API reveals
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,7 +92,8 @@ pub(super) fn protect(
         access.authority = Some(authority);
     }
 
-    // For SASL, generate two users. One JAAS entry holds both the brokers' own login and the accepted passwords.
+    // For SASL, generate two users. One JAAS entry holds both the brokers' own login and the accepted
+    // passwords.
     if protocol != SecurityProtocol::Ssl {
         let [user, admin] = [USER, ADMIN]
             .map(|name| Login { username: name.to_owned(), password: random_id().simple().to_string() });
@@ -105,8 +107,8 @@ pub(super) fn protect(
             ),
         ]);
         if properties.contains_key("authorizer.class.name") {
-            // Nodes are anonymous on the controller listener. It is the only listener without authentication, and
-            // is bound to the loopback interface.
+            // Nodes are anonymous on the controller listener. It is the only listener without authentication,
+            // and is bound to the loopback interface.
             let others =
                 properties.remove("super.users").map(|users| format!(";{users}")).unwrap_or_default();
             generated.push(("super.users", format!("User:{ADMIN};User:ANONYMOUS{others}")));
@@ -146,7 +148,8 @@ pub(super) fn denies_anonymous(properties: &BTreeMap<String, String>) -> bool {
     has("authorizer.class.name") && !has("super.users") && !has("allow.everyone.if.no.acl.found")
 }
 
-/// Generates a CA, and returns its certificate, the brokers' certificate and the brokers' private key, as PEM.
+/// Generates a CA, and returns its certificate, the brokers' certificate and the brokers' private key, as
+/// PEM.
 fn certificates<'a>(hosts: impl Iterator<Item = &'a str>) -> Result<(String, String, String), rcgen::Error> {
     let mut authority = CertificateParams::default();
     authority.distinguished_name.push(DnType::CommonName, "minikafka dev authority");

@@ -28,8 +28,8 @@ pub(super) async fn running(config: &NodeConfig) -> Option<String> {
     None
 }
 
-/// Returns the address if a KRaft controller may be listening on it. An open port is not enough, because a broker
-/// in ZooKeeper mode may use the same port.
+/// Returns the address if a KRaft controller may be listening on it. An open port is not enough, because a
+/// broker in ZooKeeper mode may use the same port.
 async fn is_controller(host: String, port: u16) -> Option<String> {
     let limits = ClientLimits { connect_timeout: RESPONSE_TIMEOUT, ..ClientLimits::default() };
     timeout(RESPONSE_TIMEOUT, net::tcp::connect(&host, port)).await.ok()?.ok()?;

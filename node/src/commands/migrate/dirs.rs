@@ -1,8 +1,8 @@
 //! A node's directories during the conversion between ZooKeeper mode and KRaft mode.
 //!
-//! The version of `meta.properties` determines the mode: 0 for ZooKeeper and 1 for KRaft. A node starts only if all
-//! its directories have the same version. After an interrupted conversion, it therefore starts in neither mode
-//! until the command is run again.
+//! The version of `meta.properties` determines the mode: 0 for ZooKeeper and 1 for KRaft. A node starts only
+//! if all its directories have the same version. After an interrupted conversion, it therefore starts in
+//! neither mode until the command is run again.
 
 use std::fs;
 use std::path::Path;
@@ -107,7 +107,8 @@ impl<'a> Dirs<'a> {
     }
 }
 
-/// Whether a node has opened the metadata log. Before that, the directory has only the snapshot from ZooKeeper.
+/// Whether a node has opened the metadata log. Before that, the directory has only the snapshot from
+/// ZooKeeper.
 fn has_started(path: &Path) -> Result<bool, StorageError> {
     let metadata_dir = path.join(CLUSTER_METADATA_DIR);
     if !metadata_dir.exists() {

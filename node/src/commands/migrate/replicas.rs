@@ -1,5 +1,5 @@
-//! A broker's replica directories. Before the migration, none may be missing, and each needs its topic id, because
-//! Apache Kafka treats a log without a topic id as a stray log.
+//! A broker's replica directories. Before the migration, none may be missing, and each needs its topic id,
+//! because Apache Kafka treats a log without a topic id as a stray log.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -86,7 +86,8 @@ pub(super) fn remove_derived_ids<'a>(dirs: impl IntoIterator<Item = &'a LogDir>)
     Ok(())
 }
 
-/// Returns the directories of current replicas, and of future replicas that are moving between log directories.
+/// Returns the directories of current replicas, and of future replicas that are moving between log
+/// directories.
 fn replicas(dir: &LogDir) -> Result<Vec<(PathBuf, TopicPartition)>, DirError> {
     let dirs = dir.partition_dirs()?.into_iter();
     let replicas = dirs.filter_map(|(path, kind)| match kind {

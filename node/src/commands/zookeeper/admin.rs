@@ -26,8 +26,8 @@ pub(super) fn port(properties: &Pairs) -> Result<Option<u16>, String> {
         .map_err(|_| format!("Invalid value {port:?} for admin.serverPort: expected a port number"))
 }
 
-/// Serves requests until the future is dropped. A failure to bind is only a warning, because clients do not need
-/// this port.
+/// Serves requests until the future is dropped. A failure to bind is only a warning, because clients do not
+/// need this port.
 pub(super) async fn serve(port: Option<u16>) -> Infallible {
     if let Some(port) = port {
         match TcpListener::bind(("0.0.0.0", port)).await {

@@ -1,6 +1,7 @@
 //! `zkServer.sh`, `zkCli.sh` and `zookeeper-shell`.
 //!
-//! `zkServer.sh` reads the container's variables itself, so that the server and the status check agree on the port.
+//! `zkServer.sh` reads the container's variables itself, so that the server and the status check agree on the
+//! port.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

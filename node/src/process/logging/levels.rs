@@ -1,5 +1,5 @@
-//! Log levels. They are parsed at startup from a filter such as `warn,kafka.request.logger=debug`, and can be changed at
-//! runtime like the levels of Kafka's loggers.
+//! Log levels. They are parsed at startup from a filter such as `warn,kafka.request.logger=debug`, and can be
+//! changed at runtime like the levels of Kafka's loggers.
 //!
 //! Invariant: no filter turns off errors, because only they explain why a node has exited.
 
@@ -16,8 +16,8 @@ pub(super) const TARGET: &str = "minikafka.log";
 /// The target of the ZooKeeper client's debug messages.
 const ZOOKEEPER_CLIENT: &str = "zookeeper_client";
 
-/// The loggers that are listed even if they have no level of their own, because Kafka's tools change only listed
-/// loggers. These are minikafka's loggers, and the Apache Kafka loggers that scripts often name.
+/// The loggers that are listed even if they have no level of their own, because Kafka's tools change only
+/// listed loggers. These are minikafka's loggers, and the Apache Kafka loggers that scripts often name.
 const WELL_KNOWN: &str = "minikafka minikafka_broker minikafka_controller minikafka_metadata minikafka_net minikafka_raft \
     minikafka_steering minikafka_storage minikafka_zookeeper kafka kafka.authorizer.logger kafka.cluster.Partition \
     kafka.controller kafka.coordinator.group.GroupCoordinator kafka.coordinator.transaction.TransactionCoordinator \
@@ -29,7 +29,8 @@ const WELL_KNOWN: &str = "minikafka minikafka_broker minikafka_controller minika
     org.apache.kafka.coordinator.group.GroupMetadataManager org.apache.kafka.raft.KafkaNetworkChannel \
     org.apache.kafka.raft.KafkaRaftClient org.apache.kafka.storage.internals.log.LogCleaner org.apache.zookeeper \
     state.change.logger";
-/// The limit on the number of loggers and on the length of a logger's name. Each event is compared with every logger.
+/// The limit on the number of loggers and on the length of a logger's name. Each event is compared with every
+/// logger.
 const MAX_LOGGERS: usize = 256;
 
 /// The filter of the running process.
@@ -80,8 +81,8 @@ impl LogLevels for Running {
     }
 }
 
-/// Parses a filter, and returns its levels and its invalid entries. An entry without a target sets the default level,
-/// which is INFO otherwise.
+/// Parses a filter, and returns its levels and its invalid entries. An entry without a target sets the
+/// default level, which is INFO otherwise.
 pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
     let (mut default, mut own, mut ignored) = (LevelFilter::INFO, Vec::new(), Vec::new());
     for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
@@ -94,7 +95,8 @@ pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
         }
     }
 
-    // Add the renamed modules first, so that an entry with a module's current name overrides one with its old name.
+    // Add the renamed modules first, so that an entry with a module's current name overrides one with its old
+    // name.
     let mut levels = Targets::new().with_default(default);
     for (target, level) in &own {
         levels = levels.with_targets(successors(target).map(|successor| (successor, *level)));

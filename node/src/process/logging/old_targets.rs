@@ -1,4 +1,5 @@
-//! The log targets of earlier releases. A filter that names an old target also applies to the module that replaced it.
+//! The log targets of earlier releases. A filter that names an old target also applies to the module that
+//! replaced it.
 
 /// The crate, the old module, and the new one.
 const MOVED: &[(&str, &str, &str)] = &[
@@ -45,7 +46,8 @@ const MOVED: &[(&str, &str, &str)] = &[
     ("minikafka", "zookeeper", "commands::zookeeper"),
 ];
 
-/// Returns the current names of the modules whose old name starts with `target`, but whose current name does not.
+/// Returns the current names of the modules whose old name starts with `target`, but whose current name does
+/// not.
 pub(super) fn successors(target: &str) -> impl Iterator<Item = String> {
     MOVED.iter().filter_map(move |(krate, old, new)| {
         let module = target.strip_prefix(krate)?.strip_prefix("::")?;

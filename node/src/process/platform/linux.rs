@@ -22,8 +22,8 @@ pub(crate) fn open_files_limit() -> Option<u64> {
 /// The number of open files.
 pub(crate) fn open_files() -> Option<usize> {
     match fs::metadata("/proc/self/fd").ok()?.len() {
-        // Since Linux 6.2, the directory's size is the count. On older kernels, count the entries, excluding the
-        // descriptor that is reading the directory.
+        // Since Linux 6.2, the directory's size is the count. On older kernels, count the entries, excluding
+        // the descriptor that is reading the directory.
         0 => Some(fs::read_dir("/proc/self/fd").ok()?.count().saturating_sub(1)),
         count => usize::try_from(count).ok(),
     }
@@ -49,7 +49,8 @@ pub(crate) fn memory_in_use() -> Option<(u64, u64)> {
     bytes.next().zip(bytes.next())
 }
 
-/// The memory that this process may use, in bytes: that of the machine, or the lower limit of a control group.
+/// The memory that this process may use, in bytes: that of the machine, or the lower limit of a control
+/// group.
 pub(crate) fn memory_limit() -> u64 {
     let info = rustix::system::sysinfo();
     #[expect(clippy::useless_conversion, reason = "32 bits on some machines")]
@@ -61,8 +62,8 @@ pub(crate) fn memory_limit() -> u64 {
     limit.map_or(machine, |limit| limit.min(machine))
 }
 
-/// Configures glibc's allocator, except for parameters that are set in its environment variables. Returns false with
-/// another C library.
+/// Configures glibc's allocator, except for parameters that are set in its environment variables. Returns
+/// false with another C library.
 pub(crate) fn tune_heap() -> bool {
     #[cfg(target_env = "gnu")]
     {
@@ -85,7 +86,8 @@ pub(crate) fn tune_heap() -> bool {
     cfg!(target_env = "gnu")
 }
 
-/// Returns the allocator's free memory to the system. On its own, glibc releases only the memory at the top of a heap.
+/// Returns the allocator's free memory to the system. On its own, glibc releases only the memory at the top
+/// of a heap.
 pub(crate) fn trim_heap() {
     #[cfg(target_env = "gnu")]
     #[expect(unsafe_code, reason = "the standard library has no call for this")]

@@ -17,8 +17,8 @@ pub(crate) struct OtherProcess {
 }
 
 impl OtherProcess {
-    /// Resolves a path from the process's command line against its working directory. Without `/proc`, the path is
-    /// returned unchanged, so both processes must have the same working directory.
+    /// Resolves a path from the process's command line against its working directory. Without `/proc`, the
+    /// path is returned unchanged, so both processes must have the same working directory.
     pub(crate) fn resolve(&self, path: &Path) -> PathBuf {
         if HAS_PROC { Path::new(&format!("/proc/{}/cwd", self.pid)).join(path) } else { path.to_owned() }
     }
@@ -60,7 +60,8 @@ fn strings(pid: i32, file: &str) -> Vec<OsString> {
     strings.map(|string| OsString::from_vec(string.to_vec())).collect()
 }
 
-/// Lists the processes with `ps`. It joins the arguments with spaces, so an argument that contains a space gets split.
+/// Lists the processes with `ps`. It joins the arguments with spaces, so an argument that contains a space
+/// gets split.
 fn from_ps() -> Vec<OtherProcess> {
     let output = Command::new("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output();
     let process = |line: &str| {

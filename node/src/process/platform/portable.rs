@@ -4,8 +4,9 @@ use std::fs;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// The open file limits to try, in order. On macOS, a process starts with 256 and has no hard limit. However, some
-/// versions reject an unlimited value, and older ones reject values far above `OPEN_MAX`, which is 10,240.
+/// The open file limits to try, in order. On macOS, a process starts with 256 and has no hard limit. However,
+/// some versions reject an unlimited value, and older ones reject values far above `OPEN_MAX`, which is
+/// 10,240.
 const OPEN_FILES: [u64; 2] = [1 << 20, 10_240];
 
 /// Raises the limit of open files as far as the system allows. Returns the limit, if there is one.
@@ -20,7 +21,8 @@ pub(crate) fn raise_open_files() -> Option<u64> {
     open_files_limit()
 }
 
-/// Returns the open file limit. Unlike `getrlimit` on macOS, this call never reports more than `kern.maxfilesperproc`.
+/// Returns the open file limit. Unlike `getrlimit` on macOS, this call never reports more than
+/// `kern.maxfilesperproc`.
 #[expect(unsafe_code, reason = "neither the standard library nor rustix has this call")]
 pub(crate) fn open_files_limit() -> Option<u64> {
     // SAFETY: the call has no arguments, and changes nothing.

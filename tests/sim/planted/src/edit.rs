@@ -1,7 +1,7 @@
 //! Text edits that plant a bug in a source file.
 //!
-//! An edit finds its place by a short piece of code, and ignores whitespace. Unlike a patch, it has no context
-//! lines, so it survives reformatting and changes to the code and comments around it.
+//! An edit finds its place by a short piece of code, and ignores whitespace. Unlike a patch, it has no
+//! context lines, so it survives reformatting and changes to the code and comments around it.
 
 /// One change to one file.
 #[derive(Clone, Debug)]

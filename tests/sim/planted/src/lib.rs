@@ -15,8 +15,8 @@ pub use table::Bug;
 /// Whether this is a build of the edited copy. In any other build, planting a bug would have no effect.
 pub const IS_APPLIED: bool = cfg!(feature = "applied");
 
-/// Tests that need the planted bugs. Each pair is a test file, and a file in `searches/` that becomes its child
-/// module in the copy. The names of the tests contain `planted_bug`.
+/// Tests that need the planted bugs. Each pair is a test file, and a file in `searches/` that becomes its
+/// child module in the copy. The names of the tests contain `planted_bug`.
 pub const SEARCHES: [(&str, &str); 3] = [
     ("crates/coordinator/src/group/shard/tests/readers.rs", "groups.rs"),
     ("crates/coordinator/src/transaction/tests/histories.rs", "transactions.rs"),

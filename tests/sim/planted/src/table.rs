@@ -1,4 +1,5 @@
-//! The table of deliberate bugs. Each row has the bug's name on the command line, and the edits that plant it.
+//! The table of deliberate bugs. Each row has the bug's name on the command line, and the edits that plant
+//! it.
 
 use crate::edit::{Edit, before, insert, instead};
 

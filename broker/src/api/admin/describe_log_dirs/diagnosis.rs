@@ -1,8 +1,9 @@
-//! The optional response fields for `minikafka cluster`: reserved space, stray logs, and the peers that this broker
-//! cannot reach.
+//! The optional response fields for `minikafka cluster`: reserved space, stray logs, and the peers that this
+//! broker cannot reach.
 //!
-//! The metadata does not reveal unreachable peers: a follower that cannot reach its leader stays in the ISR of an idle
-//! partition, and a broker that has lost its ZooKeeper connection stays registered until its session expires.
+//! The metadata does not reveal unreachable peers: a follower that cannot reach its leader stays in the ISR
+//! of an idle partition, and a broker that has lost its ZooKeeper connection stays registered until its
+//! session expires.
 
 use std::collections::HashSet;
 use std::pin::Pin;
@@ -38,8 +39,9 @@ impl DiagnosisFields {
     }
 
     pub(super) async fn write(self, response: &mut DescribeLogDirsResponse) {
-        // In ZooKeeper mode, if a topic was deleted while this broker was down, its log is not renamed as a stray.
-        // Find those topics, so that their logs are reported as strays. A topic whose znode is merely damaged is not one.
+        // In ZooKeeper mode, if a topic was deleted while this broker was down, its log is not renamed as a
+        // stray. Find those topics, so that their logs are reported as strays. A topic whose znode is merely
+        // damaged is not one.
         let mut deleted = HashSet::new();
         if let Some(source) = self.zookeeper {
             let topics: HashSet<_> =
@@ -59,7 +61,8 @@ impl DiagnosisFields {
     }
 }
 
-/// Adds the reserved space and the stray logs to each online directory. The logs of `deleted` topics become strays.
+/// Adds the reserved space and the stray logs to each online directory. The logs of `deleted` topics become
+/// strays.
 async fn add_details(
     replicas: &ReplicaManager,
     deleted: &HashSet<Arc<str>>,
@@ -101,8 +104,8 @@ fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
     async move {
         let mut probes = JoinSet::new();
         for id in ids.into_iter().filter(|id| *id != peers.node_id) {
-            // If two brokers advertise the same address, a connection would succeed but reach only one of them. Treat
-            // both as unreachable.
+            // If two brokers advertise the same address, a connection would succeed but reach only one of
+            // them. Treat both as unreachable.
             let own = endpoints.iter().find(|endpoint| endpoint.node_id == id);
             let users = endpoints
                 .iter()
@@ -132,7 +135,8 @@ async fn can_follow(peers: &Peers, id: i32, has_acls: bool) -> bool {
         return true;
     }
 
-    // Probe the ACLs with an invalid topic name. The fetch returns no data, and its error shows whether it was authorized.
+    // Probe the ACLs with an invalid topic name. The fetch returns no data, and its error shows whether it
+    // was authorized.
     let topic = FetchTopic::default()
         .with_topic(TopicName("health check".into()))
         .with_partitions(vec![FetchPartition::default()]);

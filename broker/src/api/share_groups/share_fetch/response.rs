@@ -1,4 +1,5 @@
-//! The response to a ShareFetch. It is written field by field, so that the records go directly from the file to the socket.
+//! The response to a ShareFetch. It is written field by field, so that the records go directly from the file
+//! to the socket.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,8 @@ impl PartitionResult {
         self.acquired.iter().map(|range| range.last - range.first + 1).sum()
     }
 
-    /// Whether this result has records or an error, so that the response should be sent without further waiting.
+    /// Whether this result has records or an error, so that the response should be sent without further
+    /// waiting.
     pub(super) fn has_records_or_error(&self) -> bool {
         !self.acquired.is_empty() || self.read.error != ErrorCode::NONE
     }
@@ -85,7 +87,8 @@ pub(super) fn encode(
         topics.entry(*topic).or_default().entry(*partition).or_default().1 = *error;
     }
 
-    // The top-level fields are: throttle time, error code, error message, lock timeout and the number of topics.
+    // The top-level fields are: throttle time, error code, error message, lock timeout and the number of
+    // topics.
     let mark = begin_response(out, head.0, true);
     let mut w = FieldWriter::new(out.buffer(), true);
     w.i32(0);
@@ -149,7 +152,8 @@ fn encode_partition(
     w.i32(leader.map_or(-1, |leader| leader.epoch));
     w.no_tags();
 
-    // If the file cannot be read, report no acquired records. They stay locked, and are delivered again when the lock expires.
+    // If the file cannot be read, report no acquired records. They stay locked, and are delivered again when
+    // the lock expires.
     let written = match found {
         Some(found) => encode_records(&found.read, out, true),
         None => {

@@ -15,8 +15,8 @@ pub(super) struct FoundBatch {
     len: usize,
 }
 
-/// Lists the batches of a slice, until they cover `max_records` offsets starting at `from`. Control batches and the batches
-/// of `aborted` transactions are marked as void, because they must not be delivered.
+/// Lists the batches of a slice, until they cover `max_records` offsets starting at `from`. Control batches
+/// and the batches of `aborted` transactions are marked as void, because they must not be delivered.
 pub(super) fn batches(
     slice: &LogSlice,
     from: i64,
@@ -27,7 +27,8 @@ pub(super) fn batches(
     let end = slice.position + slice.len as u64;
     let mut position = slice.position;
 
-    // The slice may end in the middle of a batch, which ends the scan. The log has already validated the complete batches.
+    // The slice may end in the middle of a batch, which ends the scan. The log has already validated the
+    // complete batches.
     while position < end
         && let Some(header) = slice.segment.header_at(position, end)?
     {

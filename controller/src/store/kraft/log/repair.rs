@@ -1,18 +1,19 @@
-//! Repairs the metadata log after a power loss, or after it was copied from a running node. This runs only if the log
-//! fails to open. The "synced end" is the offset up to which the log was synced, according to its checkpoint file.
+//! Repairs the metadata log after a power loss, or after it was copied from a running node. This runs only if
+//! the log fails to open. The "synced end" is the offset up to which the log was synced, according to its
+//! checkpoint file.
 //!
-//! - If an old segment is invalid or missing, but the newest snapshot covers it, all segments that the snapshot covers
-//!   are removed. Retention may have deleted a segment while the directory was being copied.
-//! - If a batch at or above the synced end is invalid or missing, the log is truncated there, even if valid batches
-//!   follow. Unsynced pages and segments reach the disk in any order.
-//! - The last segment may end below the synced end, because it may have been copied before the checkpoint file was. But
-//!   it must then end with a complete batch. An incomplete batch is not accepted, because it looks the same as a synced
-//!   batch with a corrupt length.
-//! - As in Kafka, a log without any segment starts at its newest snapshot. If there is no snapshot either, it starts
-//!   empty.
+//! - If an old segment is invalid or missing, but the newest snapshot covers it, all segments that the
+//!   snapshot covers are removed. Retention may have deleted a segment while the directory was being copied.
+//! - If a batch at or above the synced end is invalid or missing, the log is truncated there, even if valid
+//!   batches follow. Unsynced pages and segments reach the disk in any order.
+//! - The last segment may end below the synced end, because it may have been copied before the checkpoint
+//!   file was. But it must then end with a complete batch. An incomplete batch is not accepted, because it
+//!   looks the same as a synced batch with a corrupt length.
+//! - As in Kafka, a log without any segment starts at its newest snapshot. If there is no snapshot either, it
+//!   starts empty.
 //!
-//! Removed bytes are kept in `.quarantined` files. Any other damage counts as corruption: the repair fails, and no file
-//! is changed.
+//! Removed bytes are kept in `.quarantined` files. Any other damage counts as corruption: the repair fails,
+//! and no file is changed.
 
 use std::fs::{self, File};
 use std::io;
@@ -46,9 +47,9 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
         last += 1;
     };
 
-    // If the valid batches end below the offset that was synced, records are missing. That is tolerated only if the log
-    // is not empty and has no invalid bytes, so that its last segment ends with a complete batch. Anything else is
-    // corruption.
+    // If the valid batches end below the offset that was synced, records are missing. That is tolerated only
+    // if the log is not empty and has no invalid bytes, so that its last segment ends with a complete batch.
+    // Anything else is corruption.
     let rest = &bytes[valid_bytes..];
     let later = &segments[last + 1..];
     if end < synced_end && (end == 0 || !later.is_empty() || !rest.is_empty()) {
@@ -57,10 +58,10 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
 
     // Remove everything after the valid part.
     if !rest.is_empty() {
-        // Keep a copy of the invalid bytes, and report that records may have been lost. The storage layer removes an
-        // ordinary torn write by itself, so this is some other damage. The bytes may even be committed records: the
-        // stored offset up to which the log was synced can be too low after a power loss, or after Apache Kafka has
-        // used the directory.
+        // Keep a copy of the invalid bytes, and report that records may have been lost. The storage layer
+        // removes an ordinary torn write by itself, so this is some other damage. The bytes may even be
+        // committed records: the stored offset up to which the log was synced can be too low after a power
+        // loss, or after Apache Kafka has used the directory.
         let segment = path(segments[last]);
         let copy = quarantine_path(&segment, valid_bytes as u64);
         let cause = format!(
@@ -75,8 +76,8 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
     }
     quarantine(dir, later, "follow an incomplete write")?;
 
-    // Check the old segments, whose records are all covered by the snapshot. If any of them is damaged, remove all of
-    // them.
+    // Check the old segments, whose records are all covered by the snapshot. If any of them is damaged,
+    // remove all of them.
     for pair in segments[..=first].windows(2) {
         let bytes = fs::read(path(pair[0]))?;
         if valid_prefix(&bytes, pair[0]) != (bytes.len(), pair[1]) {
@@ -87,12 +88,12 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
     Ok(Some(end))
 }
 
-/// Logs that the metadata log may have lost records that this node has acknowledged. Also sets the flag `is_newcomer`
-/// in `quorum-state`.
+/// Logs that the metadata log may have lost records that this node has acknowledged. Also sets the flag
+/// `is_newcomer` in `quorum-state`.
 ///
-/// With its shorter log, this node could vote for a candidate that lacks those records. The flag makes it vote as
-/// cautiously as a node with an empty disk, until it has caught up. Only a static quorum has this protection, because
-/// the `quorum-state` file of a dynamic quorum cannot store the flag.
+/// With its shorter log, this node could vote for a candidate that lacks those records. The flag makes it
+/// vote as cautiously as a node with an empty disk, until it has caught up. Only a static quorum has this
+/// protection, because the `quorum-state` file of a dynamic quorum cannot store the flag.
 pub(super) fn report_lost_records(dir: &Path, cause: &str) -> Result<(), OpenError> {
     tracing::error!(
         "The metadata log in {} {cause}. The missing records are fetched from the quorum's leader. They are lost if this is \
@@ -100,8 +101,8 @@ pub(super) fn report_lost_records(dir: &Path, cause: &str) -> Result<(), OpenErr
         dir.display()
     );
 
-    // If there is no `quorum-state` file yet, create one. Setting `current_voters` selects the file format of a static
-    // quorum, the only format that can store `is_newcomer`.
+    // If there is no `quorum-state` file yet, create one. Setting `current_voters` selects the file format of
+    // a static quorum, the only format that can store `is_newcomer`.
     let unknown = || QuorumState { current_voters: Some(Vec::new()), ..QuorumState::default() };
     let state = QuorumState { is_newcomer: true, ..read_quorum_state(dir)?.unwrap_or_else(unknown) };
     Ok(durable::replace(&dir.join(raft::quorum_state::FILE_NAME), state.encode().as_bytes())?)

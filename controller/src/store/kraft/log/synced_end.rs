@@ -1,15 +1,16 @@
-//! A checkpoint file with the "synced end": the offset up to which the metadata log is synced. At startup, an invalid
-//! batch below that offset is corruption, whereas an invalid batch above it is a torn write.
+//! A checkpoint file with the "synced end": the offset up to which the metadata log is synced. At startup, an
+//! invalid batch below that offset is corruption, whereas an invalid batch above it is a torn write.
 //!
-//! The log alone cannot distinguish an acknowledged record that was lost from one that was never written completely.
-//! The file has the name and format of Kafka's `recovery-point-offset-checkpoint`, which Kafka ignores in this
-//! directory.
+//! The log alone cannot distinguish an acknowledged record that was lost from one that was never written
+//! completely. The file has the name and format of Kafka's `recovery-point-offset-checkpoint`, which Kafka
+//! ignores in this directory.
 //!
 //! The stored offset may be too low, but must never be too high. The file is overwritten in place:
 //!
-//! - Raising the offset is not synced. After a power loss, the offset may therefore be too low, so [`super::repair`]
-//!   does not rely on it alone.
-//! - Creating the file is synced. Lowering the offset, which happens before the log is truncated, is synced too.
+//! - Raising the offset is not synced. After a power loss, the offset may therefore be too low, so
+//!   [`super::repair`] does not rely on it alone.
+//! - Creating the file is synced. Lowering the offset, which happens before the log is truncated, is synced
+//!   too.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -50,8 +51,8 @@ impl SyncedEnd {
         Ok(offset)
     }
 
-    /// Opens the file for writing, and creates it if necessary. `stored` is the result of [`SyncedEnd::read`]. If that
-    /// offset is above `log_end`, it is lowered to `log_end`.
+    /// Opens the file for writing, and creates it if necessary. `stored` is the result of
+    /// [`SyncedEnd::read`]. If that offset is above `log_end`, it is lowered to `log_end`.
     pub(super) fn open(dir: &Path, stored: Option<i64>, log_end: i64) -> Result<SyncedEnd, StorageError> {
         let path = dir.join(FILE_NAME);
         let offset = stored.unwrap_or(0).min(log_end);
@@ -64,8 +65,8 @@ impl SyncedEnd {
             return Ok(SyncedEnd { file, offset });
         }
 
-        // The file is missing, has other content, or cannot be opened for writing. Replace it, which works even if
-        // another user owns it.
+        // The file is missing, has other content, or cannot be opened for writing. Replace it, which works
+        // even if another user owns it.
         durable::replace(&path, content.as_bytes())?;
         Ok(SyncedEnd { file: open().map_err(StorageError::of("open", &path))?, offset })
     }

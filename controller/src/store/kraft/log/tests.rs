@@ -78,7 +78,8 @@ fn three_segments() -> (tempfile::TempDir, [PathBuf; 3]) {
     (temporary, [0, 2, 4].map(|base_offset| log.dir().join(format!("{base_offset:020}.log"))))
 }
 
-/// The log end after a start, and whether the node is a newcomer. Also checks that the log can grow and be opened again.
+/// The log end after a start, and whether the node is a newcomer. Also checks that the log can grow and be
+/// opened again.
 fn restart(dir: &Path) -> (i64, bool) {
     let mut log = KraftLog::open(dir, config()).unwrap();
     let end = log.log_end_offset();

@@ -1,13 +1,13 @@
-//! The controller election. The node that creates `/controller` wins, and increments `/controller_epoch` in the same
-//! multi.
+//! The controller election. The node that creates `/controller` wins, and increments `/controller_epoch` in
+//! the same multi.
 
 /// The owner of `/controller`, from a candidate's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holder {
     /// The znode does not exist.
     Nobody,
-    /// This candidate's own session owns the znode. Either the candidate won the election but lost the response, or it
-    /// has stepped down because the outcome of a write is unknown.
+    /// This candidate's own session owns the znode. Either the candidate won the election but lost the
+    /// response, or it has stepped down because the outcome of a write is unknown.
     ThisNode {
         /// The version of the znode.
         version: i32,
@@ -34,10 +34,11 @@ pub(super) enum Step {
     Wait,
     /// Creates `/controller_epoch` with the epoch 0.
     CreateEpoch,
-    /// Tries to win the election, with a multi that takes ownership of `/controller` and changes `/controller_epoch`
-    /// from `before` to `after`.
+    /// Tries to win the election, with a multi that takes ownership of `/controller` and changes
+    /// `/controller_epoch` from `before` to `after`.
     Claim {
-        /// The version of `/controller` if this node already owns that znode. `None` if the znode must be created.
+        /// The version of `/controller` if this node already owns that znode. `None` if the znode must be
+        /// created.
         held: Option<i32>,
         before: Epoch,
         after: Epoch,
@@ -59,8 +60,9 @@ impl Holder {
 
 /// Chooses a candidate's next step in the election.
 ///
-/// A node claims a new controller epoch even if it already owns `/controller`. It may have sent writes in the old epoch
-/// whose outcome is unknown. Those writes check the epoch, so they cannot be applied any more once it has changed.
+/// A node claims a new controller epoch even if it already owns `/controller`. It may have sent writes in the
+/// old epoch whose outcome is unknown. Those writes check the epoch, so they cannot be applied any more once
+/// it has changed.
 pub(super) fn next_step(holder: Holder, epoch: Option<Epoch>) -> Step {
     let held = match holder {
         Holder::Other => return Step::Wait,

@@ -1,8 +1,8 @@
-//! The state machine of the keeper, the task that talks to ZooKeeper for the controller. It chooses the next ZooKeeper
-//! request. It does no IO.
+//! The state machine of the keeper, the task that talks to ZooKeeper for the controller. It chooses the next
+//! ZooKeeper request. It does no IO.
 //!
-//! One request is in flight at a time. New work begins only at [`Input::Tick`], so the driver can first deliver all pending
-//! inputs.
+//! One request is in flight at a time. New work begins only at [`Input::Tick`], so the driver can first
+//! deliver all pending inputs.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -54,7 +54,8 @@ pub(crate) struct Elected {
     pub(in crate::store::zookeeper) multi_builder: MultiBuilder,
     /// All metadata.
     pub(crate) tree: Tree,
-    /// The change notification znodes that already existed when the metadata was read. They need not be processed.
+    /// The change notification znodes that already existed when the metadata was read. They need not be
+    /// processed.
     pub(crate) notifications: Notifications,
 }
 
@@ -131,7 +132,8 @@ enum Work {
     Idle,
     /// Writing a sequence of multis. The first one in the queue is in flight.
     Writing(VecDeque<Vec<Op>>),
-    /// Listing the children of the znode that the first multi could not delete with the operation at this index.
+    /// Listing the children of the znode that the first multi could not delete with the operation at this
+    /// index.
     Listing(VecDeque<Vec<Op>>, usize),
     Reading(Vec<Target>),
 }
@@ -142,10 +144,11 @@ pub(crate) struct KeeperRules {
     session: i64,
     stage: Stage,
     commands: VecDeque<Command>,
-    /// The events for the store. The task that runs this state machine takes them from here, and forwards them.
+    /// The events for the store. The task that runs this state machine takes them from here, and forwards
+    /// them.
     pub(super) events: Vec<KeeperEvent>,
-    /// Why this node has just stepped down or restarted the election. The task that runs this state machine must take
-    /// the value, and then discard all ZooKeeper watches.
+    /// Why this node has just stepped down or restarted the election. The task that runs this state machine
+    /// must take the value, and then discard all ZooKeeper watches.
     pub(super) restart_reason: Option<String>,
     /// The watches that are set and have not fired.
     armed: BTreeSet<Target>,
@@ -157,8 +160,8 @@ pub(crate) struct KeeperRules {
     holder: Option<i32>,
     /// The session that owns `/controller`.
     owner: i64,
-    /// The session id of a controller that looks dead. It is kept until `/controller` has been read again, so that the
-    /// deletion of that znode can be retried.
+    /// The session id of a controller that looks dead. It is kept until `/controller` has been read again, so
+    /// that the deletion of that znode can be retried.
     dead_owner: Option<i64>,
     request: Option<KeeperRequest>,
     /// The watch mode of each read in flight.
@@ -188,8 +191,8 @@ impl KeeperRules {
         }
     }
 
-    /// Handles an input. Afterwards, [`KeeperRules::ask`] returns the next ZooKeeper request, and `events` has any new
-    /// events for the store.
+    /// Handles an input. Afterwards, [`KeeperRules::next_request`] returns the next ZooKeeper request, and
+    /// `events` has any new events for the store.
     pub(super) fn step(&mut self, input: Input, now: i64) {
         match (input, &self.stage) {
             (Input::Connected(session), _) => {
@@ -207,16 +210,17 @@ impl KeeperRules {
             (Input::Fired(target), _) => self.fired.extend(self.armed.take(&target)),
             (Input::Replied(Reply::Read(results)), _) => self.on_read_reply(now, results),
             (Input::Replied(Reply::Written(result)), _) => self.on_write_reply(now, result),
-            // If the connection was lost during a read, simply repeat the read. A write cannot be repeated, because it
-            // may already have been applied. The following match arms handle that case by backing off or waiting.
+            // If the connection was lost during a read, simply repeat the read. A write cannot be repeated,
+            // because it may already have been applied. The following match arms handle that case by backing
+            // off or waiting.
             (Input::ConnectionLost, Stage::Leading(_, Work::Reading(targets))) => self.read(&targets.clone()),
             (Input::ConnectionLost | Input::Failed(_), Stage::DeletingController) => {
                 self.stage = Stage::Standby(Epoch::default(), None);
             }
             (Input::ConnectionLost, _) => self.back_off(now, "the connection has ended"),
             (Input::Failed(why), _) => self.back_off(now, &why),
-            // Queue a command only if it is from the current controller epoch. The last match arm drops all other
-            // commands.
+            // Queue a command only if it is from the current controller epoch. The last match arm drops all
+            // other commands.
             (Input::Command(of_epoch, command), Stage::Leading(epoch, _)) if of_epoch == epoch.epoch => {
                 self.commands.push_back(command);
             }
@@ -239,8 +243,8 @@ impl KeeperRules {
         }
     }
 
-    /// The broker id of the active controller, if this node is on standby. This node monitors that broker, so that it
-    /// can take over if the broker dies.
+    /// The broker id of the active controller, if this node is on standby. This node monitors that broker, so
+    /// that it can take over if the broker dies.
     pub(crate) fn waits_for(&self) -> Option<i32> {
         if let Stage::Standby(_, holder) = self.stage { holder } else { None }
     }
@@ -281,9 +285,9 @@ impl KeeperRules {
         self.stage = Stage::BackingOff(now + RETRY_BACKOFF_MS);
     }
 
-    /// Starts the active controller's next piece of work. There are three kinds: stepping down because `/controller`
-    /// has changed, reading znodes whose watches have fired, and running a command from the store. If several kinds are
-    /// due, one is chosen at random, so that none can starve the others.
+    /// Starts the active controller's next piece of work. There are three kinds: stepping down because
+    /// `/controller` has changed, reading znodes whose watches have fired, and running a command from the
+    /// store. If several kinds are due, one is chosen at random, so that none can starve the others.
     fn work(&mut self, now: i64, epoch: Epoch) {
         while self.request.is_none()
             && (self.has_holder_changed || !self.fired.is_empty() || !self.commands.is_empty())
@@ -291,9 +295,9 @@ impl KeeperRules {
             match self.rng.below(3) {
                 0 if self.has_holder_changed => return self.back_off(now, "/controller has changed"),
                 1 if !self.fired.is_empty() => {
-                    // A list of children or an admin znode must be read on its own, so take one of those first. If
-                    // there is none, read all changed znodes in one batch, because thousands of topics may have changed
-                    // together.
+                    // A list of children or an admin znode must be read on its own, so take one of those
+                    // first. If there is none, read all changed znodes in one batch, because thousands of
+                    // topics may have changed together.
                     let alone = self.fired.extract_if(.., |target| !target.is_plain()).next();
                     let targets = match alone {
                         Some(alone) => vec![alone],
@@ -334,8 +338,8 @@ impl KeeperRules {
 
     /// Converts the results of a batch of reads, and adds each target that got a new watch to `armed`.
     ///
-    /// A target that already had a watch did not get a new one, so it is not added. Adding it would be wrong, because
-    /// its older watch may have fired while the read was in flight.
+    /// A target that already had a watch did not get a new one, so it is not added. Adding it would be wrong,
+    /// because its older watch may have fired while the read was in flight.
     fn found(&mut self, targets: &[Target], results: Vec<ReadResult>) -> Vec<Found> {
         let reads = targets.iter().zip(&self.watches).zip(results);
         let found = reads.map(|((target, watch), result)| {
@@ -405,9 +409,10 @@ impl KeeperRules {
     fn take_step(&mut self, now: i64, step: Step, epoch: Epoch) {
         let is_dead = self.dead_owner.take() == Some(self.owner);
         match step {
-            // The session that looked dead still owns `/controller`, so try to delete that znode again. The first
-            // deletion failed its check of `/controller_epoch`, because the controller had claimed a new epoch. This
-            // node had missed the new epoch, since it watches only `/controller`, which had not changed.
+            // The session that looked dead still owns `/controller`, so try to delete that znode again. The
+            // first deletion failed its check of `/controller_epoch`, because the controller had claimed a
+            // new epoch. This node had missed the new epoch, since it watches only `/controller`, which had
+            // not changed.
             Step::Wait if is_dead => self.delete_dead_controller(epoch),
             Step::Wait => self.stage = Stage::Standby(epoch, self.holder),
             Step::Reject => self.events.push(KeeperEvent::Failed(MIGRATED.to_owned())),
@@ -456,8 +461,8 @@ impl KeeperRules {
                 self.stage = stage;
                 self.back_off(now, "the chroot does not exist");
             }
-            // Restart the election whether or not the write has succeeded. The election begins by reading the znodes,
-            // so it continues from their actual state.
+            // Restart the election whether or not the write has succeeded. The election begins by reading the
+            // znodes, so it continues from their actual state.
             Stage::CreatingEpoch | Stage::DeletingController => self.start_election(),
             Stage::Claiming(epoch) if result.is_ok() => {
                 self.stage = Stage::CreatingFeatures(epoch);
@@ -473,12 +478,13 @@ impl KeeperRules {
                 if let Err((at, error)) = result
                     && let Some(multi) = multis.front_mut()
                 {
-                    // A multi sometimes has to guess whether a znode exists. If it was rejected for a wrong guess,
-                    // correct it and send it again. Any other rejection usually means that another node is the
-                    // controller, so step down.
+                    // A multi sometimes has to guess whether a znode exists. If it was rejected for a wrong
+                    // guess, correct it and send it again. Any other rejection usually means that another
+                    // node is the controller, so step down.
                     let path = multi.get(at).map(|op| op.path().to_owned()).unwrap_or_default();
                     if error == OpError::NotEmpty && path.starts_with("/brokers/topics/") {
-                        // A deleted topic can have znodes that the metadata lacks, for example after an edit by hand.
+                        // A deleted topic can have znodes that the metadata lacks, for example after an edit
+                        // by hand.
                         let children = ZnodeRead { path, at_children: true, watch: Watch::No };
                         self.request = Some(KeeperRequest::Read(vec![children]));
                         self.stage = Stage::Leading(epoch, Work::Listing(multis, at));
@@ -520,8 +526,8 @@ mod tests {
         rules.next_request()
     }
 
-    /// Replies that broker 2 is the controller, with session 7 and this version of the epoch. Returns the candidate's
-    /// next request.
+    /// Replies that broker 2 is the controller, with session 7 and this version of the epoch. Returns the
+    /// candidate's next request.
     fn find_controller(rules: &mut KeeperRules, version: i32) -> Option<KeeperRequest> {
         let data = ControllerZnode { broker_id: 2, timestamp_ms: 0, kraft_epoch: -1 }.encode();
         reply(

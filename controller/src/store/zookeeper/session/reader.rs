@@ -34,8 +34,8 @@ impl Reader {
         Self { sets_watches: false, ..Self::new(client) }
     }
 
-    /// Makes a configuration, credential or ACL that this client may not read look as if it did not exist, so that it
-    /// does not hide the others. [`Reader::take_denied`] tells the difference.
+    /// Makes a configuration, credential or ACL that this client may not read look as if it did not exist, so
+    /// that it does not hide the others. [`Reader::take_denied`] tells the difference.
     pub(crate) fn skipping_denied_settings(self) -> Self {
         Self { denied: Some(Vec::new()), ..self }
     }
@@ -128,8 +128,8 @@ impl Reader {
         }
     }
 
-    /// Returns the target whose watch has fired, given the result of the task that waited for that watch. Returns
-    /// `None` if a newer watch on the same target has replaced it.
+    /// Returns the target whose watch has fired, given the result of the task that waited for that watch.
+    /// Returns `None` if a newer watch on the same target has replaced it.
     fn disarm(&mut self, joined: Result<(Id, Target), JoinError>) -> Option<Target> {
         let (id, target) = joined.ok()?;
         if self.armed.get(&target)?.id() != id {
@@ -142,8 +142,8 @@ impl Reader {
 
 /// Performs one read, and sets its watch.
 ///
-/// ZooKeeper sets no watch if the znode does not exist. With [`Watch::Always`], a second request then sets a watch for
-/// the znode's creation.
+/// ZooKeeper sets no watch if the znode does not exist. With [`Watch::Always`], a second request then sets a
+/// watch for the znode's creation.
 async fn read_or_watch_creation(
     client: &Client,
     look: &ZnodeRead,

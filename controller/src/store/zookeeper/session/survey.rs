@@ -1,10 +1,11 @@
 //! The order in which a new controller loads the metadata from ZooKeeper. This module does no IO.
 //!
-//! The existing change notifications are listed first, and the metadata afterwards. A writer changes a configuration
-//! before it creates the notification, so the load includes every change whose notification was listed.
+//! The existing change notifications are listed first, and the metadata afterwards. A writer changes a
+//! configuration before it creates the notification, so the load includes every change whose notification was
+//! listed.
 //!
-//! The load takes several batches of reads, and is not a consistent snapshot. Watches report anything that changes in
-//! between.
+//! The load takes several batches of reads, and is not a consistent snapshot. Watches report anything that
+//! changes in between.
 
 use std::collections::VecDeque;
 
@@ -64,7 +65,8 @@ impl Survey {
         Self { steps, current: None, tree: Tree::default(), notifications: Notifications::default() }
     }
 
-    /// The next batch of targets, which are either all data or all children. `None` when the load is complete.
+    /// The next batch of targets, which are either all data or all children. `None` when the load is
+    /// complete.
     pub(crate) fn next(&mut self) -> Option<Vec<Target>> {
         loop {
             let step = self.steps.pop_front()?;
@@ -85,7 +87,8 @@ impl Survey {
         }
     }
 
-    /// Stores the results of the reads that [`Survey::next`] last returned. `found` is in the same order as `targets`.
+    /// Stores the results of the reads that [`Survey::next`] last returned. `found` is in the same order as
+    /// `targets`.
     pub(crate) fn take(&mut self, targets: Vec<Target>, found: Vec<Found>) {
         let mut below = Vec::new();
         for (target, found) in targets.into_iter().zip(found) {
@@ -99,8 +102,8 @@ impl Survey {
             }
         }
 
-        // Read the data of the listed children next. If this step loads a whole subtree, list their own children after
-        // that.
+        // Read the data of the listed children next. If this step loads a whole subtree, list their own
+        // children after that.
         if let Some(Step::Below(_)) = self.current {
             self.steps.push_front(Step::Below(below.iter().filter(|path| !is_leaf(path)).cloned().collect()));
         }
@@ -124,8 +127,8 @@ fn partition_states(tree: &Tree) -> Vec<String> {
     paths
 }
 
-/// Whether the znode's children need not be listed. These znodes never have children that matter, and there can be many
-/// of them, so skipping them saves many requests.
+/// Whether the znode's children need not be listed. These znodes never have children that matter, and there
+/// can be many of them, so skipping them saves many requests.
 fn is_leaf(path: &str) -> bool {
     path.starts_with("/config/topics/") || path.starts_with("/config/changes")
 }

@@ -1,10 +1,10 @@
 //! The znodes that the controller watches, because tools and brokers may change them.
 //!
-//! A ZooKeeper watch fires only once. Each read of a watched znode therefore sets the watch again, so that no change is
-//! missed.
+//! A ZooKeeper watch fires only once. Each read of a watched znode therefore sets the watch again, so that no
+//! change is missed.
 //!
-//! Configurations, ACLs and delegation tokens are not watched directly. Whoever changes one of them also creates a
-//! notification znode, and the controller watches for new notifications.
+//! Configurations, ACLs and delegation tokens are not watched directly. Whoever changes one of them also
+//! creates a notification znode, and the controller watches for new notifications.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,8 +87,8 @@ impl Target {
         if at_children { Self::Children(path.to_owned()) } else { Self::Data(path.to_owned()) }
     }
 
-    /// Builds the read for this target. If `may_watch` is true and the target is one that the controller watches, the
-    /// read also sets a watch.
+    /// Builds the read for this target. If `may_watch` is true and the target is one that the controller
+    /// watches, the read also sets a watch.
     pub(crate) fn look(&self, may_watch: bool) -> ZnodeRead {
         let at_children = matches!(self, Self::Children(_));
         let watch = if !may_watch {
@@ -117,14 +117,14 @@ impl Target {
         }
     }
 
-    /// Whether this target may be read in one batch with other targets. That is true for the data of a znode, except
-    /// for admin znodes. It is never true for a list of children.
+    /// Whether this target may be read in one batch with other targets. That is true for the data of a znode,
+    /// except for admin znodes. It is never true for a list of children.
     pub(crate) fn is_plain(&self) -> bool {
         matches!(self, Self::Data(_)) && !self.is_awaited()
     }
 
-    /// Whether this target is an admin znode that exists only while a request is pending, such as a request for a
-    /// reassignment. The controller must watch for the creation of such a znode.
+    /// Whether this target is an admin znode that exists only while a request is pending, such as a request
+    /// for a reassignment. The controller must watch for the creation of such a znode.
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
             Self::Data(path) => {
@@ -169,9 +169,9 @@ pub(crate) fn is_overwritten(target: &Target, multis: &[Vec<Op>]) -> bool {
 pub(crate) struct Notifications(BTreeMap<String, BTreeSet<String>>);
 
 impl Notifications {
-    /// Given the current children `names` of the znode `folder`, returns those that need to be read. If the children
-    /// are change notifications, only the ones that are new since the previous call are returned. Otherwise all names
-    /// are returned.
+    /// Given the current children `names` of the znode `parent_path`, returns those that need to be read. If
+    /// the children are change notifications, only the ones that are new since the previous call are
+    /// returned. Otherwise all names are returned.
     pub(crate) fn unread<'a>(&mut self, parent: &str, names: &'a [String]) -> Vec<&'a str> {
         let all = names.iter().map(String::as_str);
         if !NOTIFICATIONS.contains(&parent) {
@@ -183,17 +183,17 @@ impl Notifications {
     }
 }
 
-/// When this node first saw each notification znode. A notification is not deleted when it is read, because other nodes
-/// must read it too. The controller deletes it once it is old enough.
+/// When this node first saw each notification znode. A notification is not deleted when it is read, because
+/// other nodes must read it too. The controller deletes it once it is old enough.
 #[derive(Debug, Default)]
 pub(crate) struct NotificationAges(BTreeMap<String, i64>);
 
 impl NotificationAges {
-    /// How long a change notification znode is kept, as in Apache Kafka. A node that was disconnected for longer does
-    /// not miss changes, because it reloads everything.
+    /// How long a change notification znode is kept, as in Apache Kafka. A node that was disconnected for
+    /// longer does not miss changes, because it reloads everything.
     const RETENTION_MS: i64 = 15 * 60 * 1000;
 
-    /// Takes the current notifications in `folder`, and returns the paths of those that have expired.
+    /// Takes the current notifications in `parent_path`, and returns the paths of those that have expired.
     pub(crate) fn outdated(&mut self, parent_path: &str, names: &[String], now_ms: i64) -> Vec<String> {
         let paths: BTreeSet<String> = names.iter().map(|name| format!("{parent_path}/{name}")).collect();
         let is_parent = |path: &str| path.rsplit_once('/').is_some_and(|(parent, _)| parent == parent_path);

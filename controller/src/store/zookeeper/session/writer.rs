@@ -15,8 +15,8 @@ pub(crate) enum WriteError {
     Rejected { path: String, error: OpError },
 }
 
-/// Sends a multi once, without retries. If the multi creates `/controller`, that znode is ephemeral. If ZooKeeper
-/// rejects the multi, the inner error has the index of the operation that failed.
+/// Sends a multi once, without retries. If the multi creates `/controller`, that znode is ephemeral. If
+/// ZooKeeper rejects the multi, the inner error has the index of the operation that failed.
 pub(crate) async fn write_as_candidate(
     client: &Client,
     multi: &[Op],
@@ -24,11 +24,12 @@ pub(crate) async fn write_as_candidate(
     send(client, multi, ControllerZnode::PATH).await
 }
 
-/// Sends a multi. Some of its operations assume that a znode exists, or that it does not. If ZooKeeper rejects the
-/// multi because such an assumption was wrong, the multi is corrected and sent again ([`op::correct`]).
+/// Sends a multi. Some of its operations assume that a znode exists, or that it does not. If ZooKeeper
+/// rejects the multi because such an assumption was wrong, the multi is corrected and sent again
+/// ([`op::correct`]).
 ///
-/// If another writer has created a znode with data in the meantime, that znode is not overwritten, and this returns an
-/// error.
+/// If another writer has created a znode with data in the meantime, that znode is not overwritten, and this
+/// returns an error.
 pub(crate) async fn write_unless_changed(client: &Client, mut multi: Vec<Op>) -> Result<(), WriteError> {
     loop {
         let Err((at, error)) = send(client, &multi, "").await? else { return Ok(()) };

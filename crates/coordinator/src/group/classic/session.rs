@@ -156,7 +156,8 @@ impl ClassicGroup {
         self.prepare_rebalance(now, settings, out);
     }
 
-    /// Checks whether this sender may commit offsets. `generation` is negative for a sender outside of the group.
+    /// Checks whether this sender may commit offsets. `generation` is negative for a sender outside of the
+    /// group.
     pub fn check_commit(
         &self,
         member_id: &str,

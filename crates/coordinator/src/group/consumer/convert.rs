@@ -49,8 +49,8 @@ pub(crate) struct Upgrade {
 }
 
 impl ConsumerGroup {
-    /// A group without members. As in Apache Kafka, it starts with an empty assignment at epoch 1, so the first member that
-    /// subscribes to a topic gets epoch 2.
+    /// A group without members. As in Apache Kafka, it starts with an empty assignment at epoch 1, so the
+    /// first member that subscribes to a topic gets epoch 2.
     pub(crate) fn empty(id: Arc<str>) -> Upgrade {
         let group = Self { epoch: 1, assignment_epoch: 1, ..Self::new(id) };
         let records = vec![group.epoch_record(1, group.metadata_hash), group.assignment_record(1)];

@@ -1,5 +1,5 @@
-//! The three steps after a heartbeat or JoinGroup: bump the group epoch if the subscriptions have changed, compute a new
-//! target assignment if one is due, and reconcile the member.
+//! The three steps after a heartbeat or JoinGroup: bump the group epoch if the subscriptions have changed,
+//! compute a new target assignment if one is due, and reconcile the member.
 
 use std::borrow::Cow;
 use std::cell::LazyCell;

@@ -77,7 +77,8 @@ impl ConsumerGroup {
 
         records.push(self.epoch_record(self.epoch + 1, hash));
         if gone.len() == self.members.len() {
-            // An empty group has nothing to assign, and its next member does not wait for the assignment interval.
+            // An empty group has nothing to assign, and its next member does not wait for the assignment
+            // interval.
             records.push(self.assignment_record(self.epoch + 1));
             soft.assigned_ms = None;
         }

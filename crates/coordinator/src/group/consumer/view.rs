@@ -1,4 +1,5 @@
-//! Read-only queries of a consumer group: its state, ConsumerGroupDescribe, and the checks for OffsetCommit and OffsetFetch.
+//! Read-only queries of a consumer group: its state, ConsumerGroupDescribe, and the checks for OffsetCommit
+//! and OffsetFetch.
 
 use metadata::image::TopicsImage;
 use protocol::ErrorCode;

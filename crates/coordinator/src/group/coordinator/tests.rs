@@ -57,7 +57,8 @@ impl TopicLog for MemoryLog {
         if *self.held.lock() {
             return Ok(Appended { base_offset, end_offset, high_watermark: 0 });
         }
-        // A partition with one replica may do the same: it reports the high watermark before the append returns.
+        // A partition with one replica may do the same: it reports the high watermark before the append
+        // returns.
         if let Some(coordinator) = self.coordinator.get().and_then(std::sync::Weak::upgrade) {
             coordinator.on_high_watermark(partition, end_offset);
         }

@@ -21,8 +21,8 @@ use crate::dev::connections::Connected;
 use crate::group::modern::MemberTimer;
 use crate::runtime::Coordinator;
 
-/// The control API can suspend session timeouts. When they resume, members get a grace period to send a heartbeat:
-/// the shortest configured session timeout, but at least this long.
+/// The control API can suspend session timeouts. When they resume, members get a grace period to send a
+/// heartbeat: the shortest configured session timeout, but at least this long.
 const MIN_GRACE_MS: i64 = 10;
 
 /// Which members of a shard are running. Empty except under `dev`.

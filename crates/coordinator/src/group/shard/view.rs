@@ -133,7 +133,8 @@ impl Shard {
         kinds.into_iter().find_map(|(kind, is_it)| is_it.then_some(kind))
     }
 
-    /// The topics that the members of a classic group or a consumer group subscribe to, also during a rebalance.
+    /// The topics that the members of a classic group or a consumer group subscribe to, also during a
+    /// rebalance.
     pub(crate) fn subscribed_topics(&self, group_id: &str) -> Vec<String> {
         if let Some(entry) = self.consumers.get(group_id) {
             let metadata = self.cluster.topics.metadata();

@@ -250,7 +250,8 @@ impl ShareGroup {
 
         let mut soft = self.soft;
         if self.members.len() == 1 {
-            // An empty group has nothing left to assign, and its next member need not wait for the assignment interval.
+            // An empty group has nothing left to assign, and its next member need not wait for the assignment
+            // interval.
             records.push(self.assignment_record(self.epoch + 1));
             soft.assigned_ms = None;
         }

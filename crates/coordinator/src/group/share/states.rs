@@ -1,7 +1,7 @@
 //! Tracks for which partitions of a share group the share coordinator has a state.
 //!
-//! The group coordinator logs its intent before it asks the share coordinator to initialize or delete a state, so that a new
-//! group coordinator can finish the operation.
+//! The group coordinator logs its intent before it asks the share coordinator to initialize or delete a
+//! state, so that a new group coordinator can finish the operation.
 
 use std::collections::BTreeSet;
 

@@ -51,7 +51,8 @@ impl StreamsGroup {
         records.push(self.epoch_record(self.epoch + 1, self.inputs));
         let mut soft = self.soft.clone();
         if self.members.len() == 1 {
-            // An empty group has nothing to assign, and its next member does not wait for the assignment interval.
+            // An empty group has nothing to assign, and its next member does not wait for the assignment
+            // interval.
             records.push(self.assignment_record(self.epoch + 1));
             soft.assigned_ms = None;
         }

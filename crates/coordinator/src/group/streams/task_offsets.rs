@@ -1,4 +1,5 @@
-//! The task offsets that a member reports: which tasks have state on its disk, and how far that state is restored.
+//! The task offsets that a member reports: which tasks have state on its disk, and how far that state is
+//! restored.
 //!
 //! They change constantly, so they are kept only in memory.
 

@@ -1,5 +1,5 @@
-//! Random histories: producers, partitions, markers that arrive late, and coordinators that die at any step. With transactions
-//! v2, a marker may also arrive once more, much later.
+//! Random histories: producers, partitions, markers that arrive late, and coordinators that die at any step.
+//! With transactions v2, a marker may also arrive once more, much later.
 //!
 //! Checked of every transaction, in all of its partitions:
 //! - It ends in the same way everywhere, and as the client was told.

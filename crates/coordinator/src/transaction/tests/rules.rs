@@ -110,7 +110,8 @@ fn commit_with_transactions_v1_does_not_bump_the_producer_epoch() {
     assert_eq!(world.add("b", producer, 0, 1), Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
 }
 
-/// The table of KIP-890: the state, whether the client repeats its last request or begins a new one, and the result.
+/// The table of KIP-890: the state, whether the client repeats its last request or begins a new one, and the
+/// result.
 #[test]
 fn transactions_v2_distinguish_retries_from_new_requests() {
     const FENCED: Result<(), ErrorCode> = Err(ErrorCode::PRODUCER_FENCED);
@@ -216,7 +217,8 @@ fn producer_is_given_a_new_id_when_its_epochs_are_exhausted() {
     assert!(new.id > producer.id && new.epoch == 0);
 }
 
-/// With the highest epoch, the next timeout could not fence the producer, and it would commit half a transaction.
+/// With the highest epoch, the next timeout could not fence the producer, and it would commit half a
+/// transaction.
 #[test]
 fn producer_is_given_a_new_id_after_a_transaction_timeout_in_its_last_epoch() {
     for aborts in [true, false] {

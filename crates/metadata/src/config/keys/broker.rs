@@ -13,7 +13,8 @@ keys! {
 pub struct BrokerConfig;
 
 const KEYS = [
-    // Keys of the process itself: roles, quorum, metadata log, listeners, and limits for the network and for requests.
+    // Keys of the process itself: roles, quorum, metadata log, listeners, and limits for the network and for
+    // requests.
     string("advertised.listeners").shown_as_list()
         .does("Addresses that clients and other nodes use to connect, one per listener. Defaults to \
                listeners."),

@@ -1,6 +1,7 @@
 //! Builds a batch from the records of another one, without ever holding all of them uncompressed.
 //!
-//! Invariant: besides the batch that it builds, a copier holds at most [`BUFFER_BYTES`] twice, however large a record is.
+//! Invariant: besides the batch that it builds, a copier holds at most [`BUFFER_BYTES`] twice, however large
+//! a record is.
 
 use bytes::{BufMut, BytesMut};
 
@@ -12,7 +13,8 @@ use crate::batch::{
 };
 use crate::compress::{Codec, Compressor, with_decompressor};
 
-/// Records are compressed once this many bytes are waiting. Most batches are smaller, and are compressed in one step.
+/// Records are compressed once this many bytes are waiting. Most batches are smaller, and are compressed in
+/// one step.
 const BUFFER_BYTES: usize = 2 * 1024 * 1024;
 
 /// A [`BatchBuilder`] that takes its records from a [`RecordStream`], and compresses them as they arrive.
@@ -37,7 +39,8 @@ impl BatchCopier {
         Self { builder, compressor: None, flushed_bytes: 0, limit }
     }
 
-    /// Copies the next record. `offset_and_timestamp` gets its offset delta and timestamp delta, and returns the copy's offset and timestamp.
+    /// Copies the next record. `offset_and_timestamp` gets its offset delta and timestamp delta, and returns
+    /// the copy's offset and timestamp.
     pub fn copy(
         &mut self,
         records: &mut RecordStream<'_, '_>,
@@ -46,7 +49,8 @@ impl BatchCopier {
         records.next_into(&mut RecordCopy { copier: self, offset_and_timestamp })
     }
 
-    /// Completes the batch. If it exceeds the limit, the error is the size that it had reached when the copier gave up.
+    /// Completes the batch. If it exceeds the limit, the error is the size that it had reached when the
+    /// copier gave up.
     pub fn build(mut self) -> Result<BytesMut, usize> {
         let batch = match self.compressor.take() {
             None => self.builder.build(),
@@ -68,7 +72,8 @@ impl BatchCopier {
         if batch.len() > self.limit { Err(batch.len()) } else { Ok(batch) }
     }
 
-    /// Compresses the waiting bytes if there are enough of them. Once the batch is too large, it discards them instead.
+    /// Compresses the waiting bytes if there are enough of them. Once the batch is too large, it discards
+    /// them instead.
     fn flush_if_full(&mut self) {
         let BatchBuilder { codec, level, bytes, .. } = &mut self.builder;
         if bytes.len() < BUFFER_BYTES {

@@ -37,7 +37,8 @@ pub trait KeySource: Send + Sync {
     /// The current keys.
     fn keys(&self) -> Arc<KeySet>;
 
-    /// Called when a token names a key that is not in the set. The issuer may have added the key since the set was loaded.
+    /// Called when a token names a key that is not in the set. The issuer may have added the key since the
+    /// set was loaded.
     fn lacks(&self, _id: &str) {}
 }
 
@@ -46,9 +47,11 @@ pub trait KeySource: Send + Sync {
 pub struct SignedTokens {
     /// The issuer's keys.
     pub keys: Arc<dyn KeySource>,
-    /// `sasl.oauthbearer.expected.audience`: the token must name one of these. If the list is empty, the token must have no audience.
+    /// `sasl.oauthbearer.expected.audience`: the token must name one of these. If the list is empty, the
+    /// token must have no audience.
     pub audience: Vec<String>,
-    /// `sasl.oauthbearer.allow.unverified.audience`: if `audience` is empty, accept a token with any audience.
+    /// `sasl.oauthbearer.allow.unverified.audience`: if `audience` is empty, accept a token with any
+    /// audience.
     pub allows_any_audience: bool,
     /// `sasl.oauthbearer.expected.issuer`.
     pub issuer: Option<String>,
@@ -75,8 +78,8 @@ pub enum KeySetError {
 }
 
 impl KeySet {
-    /// Parses a JWKS. Keys of unsupported types, and keys that are not for signatures, are skipped. An empty set is valid,
-    /// because an issuer publishes one to revoke all its keys.
+    /// Parses a JWKS. Keys of unsupported types, and keys that are not for signatures, are skipped. An empty
+    /// set is valid, because an issuer publishes one to revoke all its keys.
     ///
     /// # Errors
     ///
@@ -102,7 +105,8 @@ impl KeySet {
         self.0.iter().any(|key| key.id.as_deref() == Some(id))
     }
 
-    /// Whether the signature was made with the key `id`. Without an id, any key that supports the algorithm is accepted.
+    /// Whether the signature was made with the key `id`. Without an id, any key that supports the algorithm
+    /// is accepted.
     fn is_signed(&self, id: Option<&str>, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
         let named = self.0.iter().filter(|key| id.is_none() || key.id.as_deref() == id);
         named.into_iter().any(|key| key.material.has_signed(algorithm, message, signature))
@@ -121,7 +125,9 @@ impl Key {
         let url_safe = |text: &str| text.replace('+', "-").replace('/', "_").replace(['=', '\n', '\r'], "");
         let bytes = |name: &str| URL_SAFE_NO_PAD.decode(url_safe(key[name].as_str()?)).ok();
 
-        // Normalize leading zeros. Some issuers add a zero as a sign byte, and others omit the leading zeros of a coordinate. An EC point is encoded in uncompressed form: the byte 4, then both coordinates at full length.
+        // Normalize leading zeros. Some issuers add a zero as a sign byte, and others omit the leading zeros
+        // of a coordinate. An EC point is encoded in uncompressed form: the byte 4, then both coordinates at
+        // full length.
         let number =
             |name: &str| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
         let padded =
@@ -173,8 +179,8 @@ fn rsa(algorithm: &str) -> Option<&'static RsaParameters> {
 }
 
 impl SignedTokens {
-    /// Checks the token's signature, audience and issuer. `token` is the whole token, and `signature` is its last part. The
-    /// error is meant for the log.
+    /// Checks the token's signature, audience and issuer. `token` is the whole token, and `signature` is its
+    /// last part. The error is meant for the log.
     pub(super) fn check(
         &self,
         token: &str,
@@ -184,7 +190,8 @@ impl SignedTokens {
     ) -> Result<(), String> {
         self.check_signature(token, signature, header)?;
 
-        // The audience shows that the token was issued for this cluster. It is either an array or a single string.
+        // The audience shows that the token was issued for this cluster. It is either an array or a single
+        // string.
         let audience: Vec<&str> = match &claims["aud"] {
             Value::Array(all) => all.iter().filter_map(Value::as_str).collect(),
             one => one.as_str().into_iter().collect(),
@@ -215,7 +222,8 @@ impl SignedTokens {
             return Err("its header has critical extensions".to_owned());
         }
 
-        // If the key is unknown, notify the key source so that it can reload the set. This attempt still fails.
+        // If the key is unknown, notify the key source so that it can reload the set. This attempt still
+        // fails.
         let (id, keys) = (header["kid"].as_str(), self.keys.keys());
         if id.map_or(keys.is_empty(), |id| !keys.has(id)) {
             self.keys.lacks(id.unwrap_or_default());

@@ -134,8 +134,8 @@ fn sasl_exchanges_match_those_recorded_from_kafka() {
     for line in include_str!("../../../testdata/sasl.jsonl").lines() {
         let case: Value = serde_json::from_str(line).unwrap();
         let name = case["case"].as_str().unwrap();
-        // Frames that are too large never come here, and neither do requests after the end of a session. The first line about
-        // a delegation token is how it was made.
+        // Frames that are too large never come here, and neither do requests after the end of a session. The
+        // first line about a delegation token is how it was made.
         let others = ["HTTP", "max.receive.size", "a request after"];
         if name == "delegation token" || others.iter().any(|other| name.contains(other)) {
             continue;

@@ -55,7 +55,8 @@ impl Cluster {
             replicas.extend([partition.leader].into_iter().chain(followers).map(|node| (node, index, end)));
         }
 
-        // Let each replica catch up with the leader's high watermark before it compacts, so that all compact the same records.
+        // Let each replica catch up with the leader's high watermark before it compacts, so that all compact
+        // the same records.
         let mut records_removed = 0;
         for (node, index, end) in replicas {
             let key = (topic.id, index);

@@ -8,7 +8,8 @@ pub(super) fn describe(
     changes: &[GroupChange<'_>],
     cause: ChangeCause<'_>,
 ) -> Vec<(&'static str, String)> {
-    // The other changes in the same call distinguish cases with the same cause, such as a new member and a rejoin.
+    // The other changes in the same call distinguish cases with the same cause, such as a new member and a
+    // rejoin.
     let has_joined = changes.iter().any(|change| matches!(change, GroupChange::Joined { .. }));
     let has_left = changes.iter().any(|change| matches!(change, GroupChange::Left { .. }));
     let reason_suffix = match cause {

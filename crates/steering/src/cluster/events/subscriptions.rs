@@ -23,7 +23,8 @@ struct Topics {
 }
 
 impl Subscriptions {
-    /// Records a change of a group's members. A join clears the former topics, because tests often reuse a group id for other topics.
+    /// Records a change of a group's members. A join clears the former topics, because tests often reuse a
+    /// group id for other topics.
     pub(super) fn record(&mut self, group: &str, changes: &[GroupChange<'_>], current: Vec<String>) {
         self.changes += 1;
         let topics = self.groups.entry(group.to_owned()).or_default();
@@ -33,7 +34,8 @@ impl Subscriptions {
         if changes.iter().any(|change| matches!(change, GroupChange::Joined { .. })) {
             topics.former.clear();
         } else if changes.iter().any(|change| matches!(change, GroupChange::Left { .. })) {
-            // Add all earlier topics, even those that are still in `current`. A static member stays subscribed after it leaves, and no change is reported when its session ends.
+            // Add all earlier topics, even those that are still in `current`. A static member stays
+            // subscribed after it leaves, and no change is reported when its session ends.
             topics.former.extend(before);
         }
 

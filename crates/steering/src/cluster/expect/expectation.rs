@@ -146,7 +146,8 @@ pub(super) struct Found {
 impl Expectation {
     /// Returns the subject of this expectation. Rejects invalid combinations of fields.
     pub(super) fn subject(&self) -> Result<Subject<'_>, Problem> {
-        // For each kind of subject: the fields that identify it, the fields that can be checked, and its valid states. `group` comes first, because a group condition can also have a `topic`.
+        // For each kind of subject: the fields that identify it, the fields that can be checked, and its
+        // valid states. `group` comes first, because a group condition can also have a `topic`.
         let (subject, naming, checks, states): (_, &[&str], &[&str], &[&str]) = match self {
             Self { group: Some(id), .. } => (
                 Subject::Group(id),
@@ -176,7 +177,8 @@ impl Expectation {
             }
         };
 
-        // Serializing lists the fields that are set, by their names in the API. At least one must be an expected value, and all must apply to this subject.
+        // Serializing lists the fields that are set, by their names in the API. At least one must be an
+        // expected value, and all must apply to this subject.
         let fields = json!(self);
         let set_fields = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
         let set_fields: Vec<&str> =

@@ -14,7 +14,8 @@ fn last<T>(all: &[T]) -> &[T] {
 }
 
 impl Cluster {
-    /// Returns the latest requests about a subject, the other requests that come closest to matching it, and the latest events.
+    /// Returns the latest requests about a subject, the other requests that come closest to matching it, and
+    /// the latest events.
     pub(super) fn explain(&self, subject: Subject<'_>) -> Value {
         let conditions = match subject {
             Subject::Topic(topic) => json!({"topic": topic}),
@@ -25,12 +26,14 @@ impl Cluster {
             Subject::Rule(id) => self.rule(id).map_or_else(|_| json!({}), |rule| json!(rule.when)),
         };
         let mut conditions = conditions.as_object().cloned().unwrap_or_default();
-        // The request log does not store record keys, so show all Produce requests that meet the other conditions.
+        // The request log does not store record keys, so show all Produce requests that meet the other
+        // conditions.
         if conditions.remove("key").is_some() {
             conditions.insert("api".to_owned(), json!("Produce"));
         }
 
-        // Each condition also becomes a filter of its own, so that the other requests can be ranked by how many they meet.
+        // Each condition also becomes a filter of its own, so that the other requests can be ranked by how
+        // many they meet.
         let filter = |conditions| serde_json::from_value::<RequestFilter>(conditions).unwrap_or_default();
         let each: Vec<_> = conditions.iter().map(|(name, value)| filter(json!({name: value}))).collect();
         let [requests, nearest] = self.requests_near(&filter(conditions.into()), &each, MAX_SHOWN);

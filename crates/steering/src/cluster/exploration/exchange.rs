@@ -1,8 +1,10 @@
 //! The files through which `minikafka explore` and the clusters of one run communicate.
 //!
-//! The directory contains the [`Plan`], and a log of [`Entry`] lines for each cluster. A cluster locks its log while it runs.
+//! The directory contains the [`Plan`], and a log of [`Entry`] lines for each cluster. A cluster locks its
+//! log while it runs.
 //!
-//! Both sides are from the same release, so these types are not a stable interface. The exception is [`Event::Failed`], which a test kit writes to its own log if a test fails after its cluster has stopped.
+//! Both sides are from the same release, so these types are not a stable interface. The exception is
+//! [`Event::Failed`], which a test kit writes to its own log if a test fails after its cluster has stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +17,8 @@ use crate::cluster::rules::Rule;
 pub const VARIABLE: &str = "MINIKAFKA_EXPLORE";
 /// The file name of the plan.
 pub const PLAN_FILE: &str = "plan.json";
-/// If a file with this name exists, tests that share a cluster are ignored, and the whole command counts as one test.
+/// If a file with this name exists, tests that share a cluster are ignored, and the whole command counts as
+/// one test.
 pub const WHOLE_COMMAND_FILE: &str = "whole-command";
 /// The file extension of the logs.
 pub const LOG_EXTENSION: &str = "jsonl";
@@ -36,7 +39,8 @@ pub struct Injection {
     pub recovery: Duration,
     /// How far the test gets without a fault.
     pub baseline: Progress,
-    /// The commits and members of the groups that are still running at the end of the test, in a run without a fault.
+    /// The commits and members of the groups that are still running at the end of the test, in a run without
+    /// a fault.
     pub running: Progress,
 }
 

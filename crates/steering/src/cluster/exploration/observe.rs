@@ -41,7 +41,8 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// Merges in a later count. The later count lacks anything that was deleted in between, so the higher numbers are kept.
+    /// Merges in a later count. The later count lacks anything that was deleted in between, so the higher
+    /// numbers are kept.
     pub(super) fn update(&mut self, later: Self) {
         for (topic, written) in later.topics {
             if self.topics.get(&topic).is_none_or(|earlier| earlier.records <= written.records) {
@@ -122,7 +123,8 @@ impl Cluster {
         let (entries, _) = self.journal.find(&Query { since: origin.next_request, ..Query::default() });
         let entries: BTreeMap<u64, &Entry> = entries.iter().map(|entry| (entry.seq, entry)).collect();
 
-        // The request log has only Kafka requests. Add one entry that stands for all schema reads from the Schema Registry.
+        // The request log has only Kafka requests. Add one entry that stands for all schema reads from the
+        // Schema Registry.
         let has_read_schema = self.schemas.reads.load(Ordering::Relaxed) > origin.schema_reads;
         let read = has_read_schema
             .then(|| Request { api: RegistryApi::GetSchema.name().to_owned(), ..Request::default() });
@@ -155,7 +157,8 @@ impl Cluster {
     }
 }
 
-/// Returns the sum of a group's committed offsets. A client can commit any number, so each is capped at the end of its log.
+/// Returns the sum of a group's committed offsets. A client can commit any number, so each is capped at the
+/// end of its log.
 fn committed(group: &GroupView) -> i64 {
     group.offsets.iter().filter_map(|at| Some(at.committed?.min(at.end?).max(0))).sum()
 }

@@ -1,8 +1,12 @@
-//! Decides whether a group is reading, so that it cannot miss the next record even with `auto.offset.reset=latest`.
+//! Decides whether a group is reading, so that it cannot miss the next record even with
+//! `auto.offset.reset=latest`.
 //!
-//! Even in a stable group, a member must first look up its positions. A successful fetch after the assignment proves that it has done so.
+//! Even in a stable group, a member must first look up its positions. A successful fetch after the assignment
+//! proves that it has done so.
 //!
-//! Fetch requests do not name a group, so they are matched by client id. Unrelated consumers often share a default client id, so if N groups have assigned a partition to the same client id, N open connections must have fetched it.
+//! Fetch requests do not name a group, so they are matched by client id. Unrelated consumers often share a
+//! default client id, so if N groups have assigned a partition to the same client id, N open connections must
+//! have fetched it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +27,8 @@ pub(in crate::cluster) enum Reading {
     Yes,
     /// The group is not reading, for this reason.
     No(String),
-    /// The group is not reading yet, for this reason. The coordinator will assign partitions with the next heartbeats.
+    /// The group is not reading yet, for this reason. The coordinator will assign partitions with the next
+    /// heartbeats.
     Assigning(String),
     /// The group is stable, but subscribes to no existing topic.
     NoTopics,
@@ -40,7 +45,8 @@ impl Cluster {
         partition: Option<i32>,
     ) -> Result<Reading, Problem> {
         let (coordinator, mut seen) = self.seen_group(id).await?;
-        // Only an assignment by the coordinator is sure to come. The assignor of a classic group may leave partitions unassigned permanently, and a streams group that is `NotReady` may lack its topics.
+        // Only an assignment by the coordinator is sure to come. The assignor of a classic group may leave
+        // partitions unassigned permanently, and a streams group that is `NotReady` may lack its topics.
         let will_assign = seen.kind != "classic" && seen.state != "NotReady";
         let unassigned = if will_assign { Reading::Assigning } else { Reading::No };
         if seen.state != "Stable" {
@@ -73,7 +79,8 @@ impl Cluster {
             return self.fetched_since(id, needed, seen.assigned_at).await;
         }
 
-        // The broker keeps the positions of a share group, so it is enough that each partition has a start offset.
+        // The broker keeps the positions of a share group, so it is enough that each partition has a start
+        // offset.
         let described = self.share_offsets(coordinator, id, &mut seen).await;
         described.ok_or_else(|| Problem::conflict("a share coordinator is unavailable"))?;
         let unset = needed
@@ -85,9 +92,11 @@ impl Cluster {
         }))
     }
 
-    /// Checks that the consumers in `needed` have fetched their partitions since the request with the sequence number `since`.
+    /// Checks that the consumers in `needed` have fetched their partitions since the request with the
+    /// sequence number `since`.
     async fn fetched_since(&self, id: &str, mut needed: Readers, since: u64) -> Result<Reading, Problem> {
-        // Another group's consumer with the same client id and partition looks the same in the log, so require one more connection for each.
+        // Another group's consumer with the same client id and partition looks the same in the log, so
+        // require one more connection for each.
         for other in self.group_ids().await.into_iter().filter(|other| other != id) {
             let seen = self.seen_group(&other).await.ok().filter(|(_, seen)| seen.kind != "share");
             for reader in seen.iter().flat_map(|(_, seen)| assigned(seen)) {
@@ -129,7 +138,9 @@ fn assigned(group: &SeenGroup) -> impl Iterator<Item = (String, i32, String)> {
     })
 }
 
-/// Counts, for each partition and client id, the open connections whose latest fetch of that partition succeeded. An error cancels earlier successes, because the consumer may have to look up its position again, for example after its topic was deleted.
+/// Counts, for each partition and client id, the open connections whose latest fetch of that partition
+/// succeeded. An error cancels earlier successes, because the consumer may have to look up its position
+/// again, for example after its topic was deleted.
 fn connections(fetches: &[Entry]) -> Readers {
     let is_served = |fetch: &Entry| fetch.ending.is_some() || fetch.is_parked();
     let mut by_node = BTreeMap::<_, BTreeSet<_>>::new();
@@ -145,7 +156,8 @@ fn connections(fetches: &[Entry]) -> Readers {
         }
     }
 
-    // Take the maximum over the nodes, not the sum. A consumer has a connection to each node, and would be counted twice after a leader change.
+    // Take the maximum over the nodes, not the sum. A consumer has a connection to each node, and would be
+    // counted twice after a leader change.
     let mut readers = Readers::new();
     for ((topic, index, client, _), connections) in by_node {
         let most = readers.entry((topic.to_owned(), index, client.to_owned())).or_default();

@@ -85,7 +85,8 @@ impl When {
             partition: self.partition,
         };
 
-        // Restrict the selector to the APIs that have each field. If none is left, no request could ever match.
+        // Restrict the selector to the APIs that have each field. If none is left, no request could ever
+        // match.
         let mut require = |field, is_set: bool, has: fn(i16) -> bool| {
             if !is_set || narrow_apis(&mut selector, has) {
                 return Ok(());

@@ -1,7 +1,7 @@
 //! Waits until the partitions have working leaders again after a node has gone down or come back.
 //!
-//! Being elected is not enough. After an unclean election, a leader first compares its log with those of the other replicas, and
-//! may pass the leadership on. A coordinator first loads its partition.
+//! Being elected is not enough. After an unclean election, a leader first compares its log with those of the
+//! other replicas, and may pass the leadership on. A coordinator first loads its partition.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const OBSTRUCTED_TIMEOUT: Duration = Duration::from_secs(7);
 
 impl Cluster {
-    /// Waits for the failover that started at `began`. If other faults prevent it, which the test may intend, this returns a warning instead of an error.
+    /// Waits for the failover that started at `began`. If other faults prevent it, which the test may intend,
+    /// this returns a warning instead of an error.
     pub(super) async fn wait_for_failover(&self, began: Instant) -> Result<Option<String>, Problem> {
         let mut changes = Changes::within(self, FAILOVER_TIMEOUT);
         while self.brokers().next().is_some() && !self.has_failed_over() {
@@ -64,7 +65,8 @@ impl Cluster {
     }
 }
 
-/// Whether the metadata shows a node as up or down, according to `is_up`, and includes the resulting leader elections. In ZooKeeper mode, the elections can come in a later change.
+/// Whether the metadata shows a node as up or down, according to `is_up`, and includes the resulting leader
+/// elections. In ZooKeeper mode, the elections can come in a later change.
 pub(super) fn reflects(image: &MetadataImage, node: i32, is_up: bool) -> bool {
     let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
     broker::is_in_metadata(image, node) == is_up

@@ -179,7 +179,8 @@ impl Batching<'_> {
         };
         check_partition(self.topic, partition)?;
 
-        // The size is an upper bound, computed with the largest offset and timestamp deltas. A record that exceeds the limit by itself gets its own batch, and the leader decides whether to accept it.
+        // The size is an upper bound, computed with the largest offset and timestamp deltas. A record that
+        // exceeds the limit by itself gets its own batch, and the leader decides whether to accept it.
         let data = RecordData { key: key.as_deref(), value: value.as_deref(), headers: &headers };
         let (size, batches) =
             (record_size(i32::MAX, i64::MAX, &data), self.batches.entry(partition).or_default());
@@ -197,7 +198,8 @@ impl Batching<'_> {
 impl Cluster {
     /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the `context` of the problem has the outcome of each record. A problem without a `context` means that nothing was written.
     pub async fn produce(&self, topic: &str, records: &[NewRecord]) -> Result<Produced, Problem> {
-        // Keep rules from moving the topic's leaders during the write. Read the metadata again afterwards, because a move may have been in progress.
+        // Keep rules from moving the topic's leaders during the write. Read the metadata again afterwards,
+        // because a move may have been in progress.
         let topic_id = topic_in(&*self.newest_metadata()?, topic)?.id;
         let _no_moves = self.leader_moves.prevent([topic_id].into()).await;
         let configs = self.newest_broker()?.topic_configs(topic);
@@ -206,7 +208,8 @@ impl Cluster {
             return Err(Problem::invalid("topic", "cannot produce to an internal topic"));
         }
 
-        // Build all batches before sending any, so that an invalid record fails the request before anything is written.
+        // Build all batches before sending any, so that an invalid record fails the request before anything
+        // is written.
         let limits =
             configs.iter().filter(|config| matches!(&*config.name, "max.message.bytes" | "segment.bytes"));
         let batch_bytes =
@@ -287,7 +290,8 @@ impl Cluster {
         let request =
             ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data]);
 
-        // Once the request is sent, the outcome of a failure is unknown, unless the error is one of `REJECTIONS`.
+        // Once the request is sent, the outcome of a failure is unknown, unless the error is one of
+        // `REJECTIONS`.
         let unknown = |problem| (Outcome::Unknown, problem);
         let response = self.request_at(leader, 9, request).await.map_err(unknown)?;
         let result = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();

@@ -1,6 +1,7 @@
 //! Recognizes a request body that tries to restrict a destructive route to a part of its target.
 //!
-//! Routes without a body ignore one, and released clients rely on that. But ignoring `{"id":"r1"}` would delete every rule.
+//! Routes without a body ignore one, and released clients rely on that. But ignoring `{"id":"r1"}` would
+//! delete every rule.
 
 use serde_json::Value;
 
@@ -11,7 +12,8 @@ use crate::problem::Problem;
 pub(crate) struct Narrowing {
     /// Field names, in lower case and singular.
     pub(crate) fields: &'static [&'static str],
-    /// Returns the names of the parts, such as rule ids. Such a name counts as a selection anywhere in a body.
+    /// Returns the names of the parts, such as rule ids. Such a name counts as a selection anywhere in a
+    /// body.
     pub(crate) names: fn(&Cluster) -> Vec<String>,
     /// What the route destroys, and what to call instead.
     pub(crate) remedy: &'static str,
@@ -45,7 +47,8 @@ impl Narrowing {
         Err(Problem::new(400, format!("this route takes no body, and {}", self.remedy)))
     }
 
-    /// Whether the body selects a part. A non-empty array always does, even if its items name nothing that exists.
+    /// Whether the body selects a part. A non-empty array always does, even if its items name nothing that
+    /// exists.
     fn is_narrowed(&self, body: &Value, names: &[String]) -> bool {
         body.as_array().is_some_and(|items| !items.is_empty()) || self.names_part(body, names)
     }

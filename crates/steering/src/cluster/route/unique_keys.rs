@@ -1,4 +1,5 @@
-//! Finds duplicate keys in JSON. Serde rejects them in a struct, but in a map it silently keeps the last value.
+//! Finds duplicate keys in JSON. Serde rejects them in a struct, but in a map it silently keeps the last
+//! value.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +8,8 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// Deserializes any JSON value, but fails if an object has two different values for one key. It keeps only scalar values, so a repeated key with an object or an array always fails.
+/// Deserializes any JSON value, but fails if an object has two different values for one key. It keeps only
+/// scalar values, so a repeated key with an object or an array always fails.
 pub(super) struct UniqueKeys(Option<Value>);
 
 impl<'de> Deserialize<'de> for UniqueKeys {

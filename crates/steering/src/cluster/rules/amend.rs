@@ -9,7 +9,9 @@ use protocol::response_parts::{Part, Scope};
 use protocol::versions::ApiKey;
 use protocol::{Encodable, ErrorCode, Request, guard};
 
-/// Fails the selected partitions in `response`, which begins with its size field. Returns `None` and leaves the response unchanged if the API does not support a partial failure, or if the version is too old for the codec.
+/// Fails the selected partitions in `response`, which begins with its size field. Returns `None` and leaves
+/// the response unchanged if the API does not support a partial failure, or if the version is too old for the
+/// codec.
 pub(super) fn fail_partitions(
     header: &HeaderView,
     response: &mut [u8],
@@ -50,7 +52,8 @@ pub(super) fn fail_partitions(
     }
 }
 
-/// Decodes the response, applies `change`, and encodes it again in place. `change` must set only fixed-size fields, so that the length stays the same.
+/// Decodes the response, applies `change`, and encodes it again in place. `change` must set only fixed-size
+/// fields, so that the length stays the same.
 fn amend<Q: Request<Response: Encodable>>(
     version: i16,
     response: &mut [u8],

@@ -1,9 +1,11 @@
 //! Applies rules to the requests of one connection.
 //!
-//! A request that is delayed at `arrival` stays in the connection's buffer ([`RequestOutcome::Early`]). A request that a rule may hit at `answer` is handled first, and then parked as an exclusive request. In both cases, later requests on the connection wait, which preserves their order.
+//! A request that is delayed at `arrival` stays in the connection's buffer ([`RequestOutcome::Early`]). A
+//! request that a rule may hit at `answer` is handled first, and then parked as an exclusive request. In both
+//! cases, later requests on the connection wait, which preserves their order.
 //!
-//! Invariant: if the client disconnects while a rule blocks its request, the request is discarded. The exceptions are a rule
-//! with `serveAbandoned`, and a Produce with acks=0, whose sender expects no response.
+//! Invariant: if the client disconnects while a rule blocks its request, the request is discarded. The
+//! exceptions are a rule with `serveAbandoned`, and a Produce with acks=0, whose sender expects no response.
 
 use std::future::{pending, poll_fn, ready};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,7 +42,8 @@ pub(in crate::cluster) struct Requester {
 }
 
 impl Requester {
-    /// Creates the state for a connection to the broker of `node`. `from` is the node that opened the connection, or `None` for a client.
+    /// Creates the state for a connection to the broker of `node`. `from` is the node that opened the
+    /// connection, or `None` for a client.
     pub(in crate::cluster) fn new(
         cluster: Arc<Cluster>,
         broker: Arc<BrokerService>,
@@ -58,12 +61,14 @@ impl Requester {
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
-        // Hold this lock until a client's fetch is completed or parked, so that a new rule can find the fetches that it has missed.
+        // Hold this lock until a client's fetch is completed or parked, so that a new rule can find the
+        // fetches that it has missed.
         let api = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
         let is_fetch = !self.is_node && matches!(api, Some(ApiKey::FETCH | ApiKey::SHARE_FETCH));
         let _arriving = is_fetch.then(|| self.cluster.rules.arriving_fetches.read());
 
-        // Match each request only once, although a delayed request is passed in again. First finish with the previous request, whose rule may have muted the connection.
+        // Match each request only once, although a delayed request is passed in again. First finish with the
+        // previous request, whose rule may have muted the connection.
         let has_rules = self.last.is_some() || self.cluster.rules.has_any.load(Ordering::Relaxed);
         if has_rules && !self.recorder.is_redispatch(frame) {
             if let Some(throttled) = self.last.as_ref().filter(|last| last.mutes()) {
@@ -81,7 +86,8 @@ impl Requester {
         self.recorder.call(connection, frame, out, self.last.clone().map(|last| last as Arc<dyn Interceptor>))
     }
 
-    /// Implements [`Service::closes_with_reset`]. A bootstrap outage resets the connection, because after an orderly close, kafkajs would not try its next bootstrap server.
+    /// Implements [`Service::closes_with_reset`]. A bootstrap outage resets the connection, because after an
+    /// orderly close, kafkajs would not try its next bootstrap server.
     pub(in crate::cluster) fn closes_with_reset(&self) -> bool {
         let fired = self.last.as_ref().and_then(|last| last.fired.get());
         fired.is_some_and(|(rule, _)| {
@@ -105,11 +111,13 @@ impl Requester {
         }
     }
 
-    /// Matches a request against the rules. `Err` means that the request must wait, and then be matched again.
+    /// Matches a request against the rules. `Err` means that the request must wait, and then be matched
+    /// again.
     fn intercept(&self, frame: &[u8]) -> Result<Option<Arc<Intercepted>>, RequestOutcome> {
         let Ok(header) = HeaderView::parse(frame) else { return Ok(None) };
         let (api, node, client) = (header.api_key, self.node, header.client_id(frame).unwrap_or_default());
-        // A fetch of only the high watermark replicates nothing, so it would use up a rule without the effect that the test expects.
+        // A fetch of only the high watermark replicates nothing, so it would use up a rule without the effect
+        // that the test expects.
         if self.is_node && client.ends_with(broker::HIGH_WATERMARK_CLIENT) {
             return Ok(None);
         }
@@ -128,7 +136,8 @@ impl Requester {
             return Ok(None);
         }
 
-        // Discard the request if the peer disconnects, unless its rules only throttle, a rule has `serveAbandoned`, or the sender expects no response.
+        // Discard the request if the peer disconnects, unless its rules only throttle, a rule has
+        // `serveAbandoned`, or the sender expects no response.
         let ends_with_peer = matches.rules().any(|rule| !matches!(rule.effect, Effect::Throttle(_)))
             && !matches.rules().any(|rule| rule.rule.serve_abandoned)
             && awaits_response(&header, frame);
@@ -176,7 +185,8 @@ impl Interceptor for Intercepted {
         self.matches.reserved_by
     }
 
-    /// Applies the rules to the request. This is called again after each [`RequestOutcome::Early`], whether a rule or the broker returned it.
+    /// Applies the rules to the request. This is called again after each [`RequestOutcome::Early`], whether a
+    /// rule or the broker returned it.
     fn serve(
         self: Arc<Self>,
         seq: u64,
@@ -188,7 +198,8 @@ impl Interceptor for Intercepted {
             return RequestOutcome::Close(LEFT.to_owned());
         }
 
-        // Apply the rule at `arrival`. Effects that delay the request start only in the first call. In the next call, the request goes on to the broker.
+        // Apply the rule at `arrival`. Effects that delay the request start only in the first call. In the
+        // next call, the request goes on to the broker.
         let is_first = !self.has_arrived.swap(true, Ordering::Relaxed);
         if let Some(taken) = &self.matches.at_arrival {
             match taken.rule.effect {
@@ -221,7 +232,8 @@ impl Interceptor for Intercepted {
                     if weak_acks(&self.header, frame).is_none() {
                         return RequestOutcome::Close(format!("rule {} says so", taken.rule.id));
                     }
-                    // With acks=0 or acks=1, report success without appending the records, as if the lost leader had acknowledged but not replicated them.
+                    // With acks=0 or acks=1, report success without appending the records, as if the lost
+                    // leader had acknowledged but not replicated them.
                     let only: Partitions<'_> = &|topic, index| taken.has_partition(topic, index);
                     return self.broker.inject_error(connection, frame, out, ErrorCode::NONE, Some(only));
                 }
@@ -234,7 +246,8 @@ impl Interceptor for Intercepted {
             }
         }
 
-        // A rule may act on the response. Save what it will need from the request now, because the frame is not available by then.
+        // A rule may act on the response. Save what it will need from the request now, because the frame is
+        // not available by then.
         let may_fail = self.matches.rules().any(|rule| matches!(rule.effect, Effect::Error(_)));
         let error_response = may_fail.then(|| self.broker.deferred_error(connection, frame));
         let may_shorten = self.matches.rules().any(ActiveRule::shortens_fetches);
@@ -280,7 +293,8 @@ impl Intercepted {
             }
         }
 
-        // The throttle time is part of the response, so it is applied here even if its rule took the request at `arrival`.
+        // The throttle time is part of the response, so it is applied here even if its rule took the request
+        // at `arrival`.
         let throttle = self.matches.at_arrival.as_ref().filter(|taken| {
             matches!(taken.rule.effect, Effect::Throttle(_)) && !taken.rule.deleted.is_cancelled()
         });
@@ -324,7 +338,8 @@ impl Intercepted {
         }
     }
 
-    /// Causes an incident, and delays the request until that is done. The rule fires only if the incident is possible.
+    /// Causes an incident, and delays the request until that is done. The rule fires only if the incident is
+    /// possible.
     fn cause(self: Arc<Self>, seq: u64, cause: Cause, taken: Arc<Match>, frame: &[u8]) -> RequestOutcome {
         let mut affected = Affected::default();
         let is_selected = |topic: &str, index| taken.has_partition(topic, index);
@@ -338,7 +353,8 @@ impl Intercepted {
         RequestOutcome::Early(Box::pin(async move { drop(incident.await) }))
     }
 
-    /// Removes the sender from its group, whose coordinator may be another broker. The rule fires only if the sender was still a member.
+    /// Removes the sender from its group, whose coordinator may be another broker. The rule fires only if the
+    /// sender was still a member.
     async fn remove_member(self: Arc<Self>, seq: u64, taken: Arc<Match>) {
         let runtime = self.cluster.runtime.clone();
         // Use a separate task, so that the removal is counted even if the connection closes in the meantime.
@@ -402,7 +418,8 @@ impl Intercepted {
     }
 }
 
-/// Runs `serve`, and returns its response as a future, whether or not it is ready. Any other outcome is returned as `Err`.
+/// Runs `serve`, and returns its response as a future, whether or not it is ready. Any other outcome is
+/// returned as `Err`.
 fn into_pending(
     serve: impl FnOnce(&mut Outbox) -> RequestOutcome,
 ) -> Result<PendingResponse, RequestOutcome> {

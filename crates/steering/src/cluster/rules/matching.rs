@@ -1,6 +1,8 @@
 //! Decides which rule fires for a request.
 //!
-//! A rule at `arrival` counts a request immediately. A rule at `answer` is only a candidate until the response is known. It then counts the request, unless the rule applies only to successful requests and this one failed.
+//! A rule at `arrival` counts a request immediately. A rule at `answer` is only a candidate until the
+//! response is known. It then counts the request, unless the rule applies only to successful requests and
+//! this one failed.
 //!
 //! A candidate that expects to fire reserves the request, so that later rules at `arrival` cannot take it.
 
@@ -98,7 +100,8 @@ impl Match {
     }
 
     fn acts_at_arrival(&self, api: i16) -> bool {
-        // These requests have no side effects, so failing them at `arrival` is equivalent to failing them at `answer`. It also keeps a fetch session from seeing the request twice.
+        // These requests have no side effects, so failing them at `arrival` is equivalent to failing them at
+        // `answer`. It also keeps a fetch session from seeing the request twice.
         let only_reads = match api {
             ApiKey::FETCH | ApiKey::LIST_OFFSETS => true,
             ApiKey::METADATA => self.names_partitions(),
@@ -167,7 +170,8 @@ pub(super) struct Matches {
 }
 
 impl Matches {
-    /// Selects from `rules`, whose selectors all match the request. `Err` means that the request must wait, and then be matched again.
+    /// Selects from `rules`, whose selectors all match the request. `Err` means that the request must wait,
+    /// and then be matched again.
     pub(super) fn new(rules: &[&Arc<ActiveRule>], request: &Arrival<'_>) -> Result<Self, RequestOutcome> {
         let mut all: Vec<_> = rules.iter().filter_map(|rule| Match::new(rule, request)).collect();
 
@@ -179,7 +183,8 @@ impl Matches {
             all.retain(|found| found.with_key.as_ref().is_none_or(|topics| !topics.is_empty()));
         }
 
-        // Go through the rules in order. The first rule at `arrival` that takes the request ends the search, but it cannot take a request that an earlier candidate has reserved.
+        // Go through the rules in order. The first rule at `arrival` that takes the request ends the search,
+        // but it cannot take a request that an earlier candidate has reserved.
         let mut matches = Self::default();
         for found in all {
             if !found.acts_at_arrival(request.request.api) {

@@ -1,4 +1,5 @@
-//! Applies rules to the requests of the Schema Registry. Such a rule names a registry API instead of a Kafka API.
+//! Applies rules to the requests of the Schema Registry. Such a rule names a registry API instead of a Kafka
+//! API.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use crate::problem::{Problem, unknown};
 
 /// The prefix of all registry API names.
 const PREFIX: &str = "Registry";
-/// The length of an outage. It outlasts the usual retries of Confluent's clients, so that the application sees the error.
+/// The length of an outage. It outlasts the usual retries of Confluent's clients, so that the application
+/// sees the error.
 const OUTAGE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,7 +134,8 @@ impl Cluster {
         }
     }
 
-    /// Applies a rule's effect. Returns `None` if the rule only delays the request, `Some(None)` if it closes the connection, and otherwise the response to send instead.
+    /// Applies a rule's effect. Returns `None` if the rule only delays the request, `Some(None)` if it closes
+    /// the connection, and otherwise the response to send instead.
     async fn inject(&self, rule: &Arc<ActiveRule>) -> Option<Option<Response>> {
         match rule.effect {
             Effect::Wait(time) => {

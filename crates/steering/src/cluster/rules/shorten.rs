@@ -35,7 +35,8 @@ impl Positions {
         Self(positions)
     }
 
-    /// Returns a copy of `response` in which the selected partitions together have only one record. Returns `None` if they have no records, or if the version is too old for the codec.
+    /// Returns a copy of `response` in which the selected partitions together have only one record. Returns
+    /// `None` if they have no records, or if the version is too old for the codec.
     pub(super) fn shorten(
         &self,
         response: &Outbox,
@@ -47,7 +48,8 @@ impl Positions {
         let (_, start) = parse_response_header(ApiKey::FETCH, version, &frame).ok()?;
         let mut body = guard::decode_response::<FetchRequest>(version, frame.slice(start..)).ok()?;
 
-        // The first selected partition that has a record keeps only that record, and the later ones are emptied.
+        // The first selected partition that has a record keeps only that record, and the later ones are
+        // emptied.
         let mut has_record = false;
         for topic in &mut body.responses {
             let name = image.topics.by_id(topic.topic_id).map_or(&*topic.topic, |known| &known.name);
@@ -69,7 +71,8 @@ impl Positions {
     }
 }
 
-/// Truncates `records` after the first record at or after the offset `from`. Earlier batches, such as transaction markers, are kept, and that record gets a batch of its own.
+/// Truncates `records` after the first record at or after the offset `from`. Earlier batches, such as
+/// transaction markers, are kept, and that record gets a batch of its own.
 fn up_to_first_record(records: &[u8], from: i64) -> Option<Vec<u8>> {
     batches(records).map_while(Result::ok).find_map(|batch| {
         let single = first_record(&batch, from)?;

@@ -1,4 +1,5 @@
-//! A snapshot as a tar file. Apart from the first two entries, it is a Kafka log directory with one replica of each partition.
+//! A snapshot as a tar file. Apart from the first two entries, it is a Kafka log directory with one replica
+//! of each partition.
 //!
 //! ```text
 //!   minikafka-snapshot.json, clock
@@ -7,7 +8,8 @@
 //!   replication-offset-checkpoint …
 //! ```
 //!
-//! An archive is read into memory, and never extracted to disk. Each entry must be a regular file with one of these names.
+//! An archive is read into memory, and never extracted to disk. Each entry must be a regular file with one of
+//! these names.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -38,7 +40,8 @@ use crate::cluster::events::Subscriptions;
 const MANIFEST: &str = "minikafka-snapshot.json";
 const CLOCK: &str = "clock";
 const ZNODES: &str = "zookeeper/version-2/snapshot.0";
-/// The maximum size of an archive: the limit for the logs, plus the same amount for the metadata and the tar headers.
+/// The maximum size of an archive: the limit for the logs, plus the same amount for the metadata and the tar
+/// headers.
 const ARCHIVE_MAX: u64 = 2 * BYTES_MAX;
 /// The size limit of the manifest, and of the headers of one entry, which the `tar` crate reads into memory.
 const HEADER_MAX: u64 = 1024 * 1024;
@@ -180,7 +183,8 @@ fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, ArchiveEr
             return Err(format!("{path} is not a regular file").into());
         }
 
-        // Check the declared size before reading, and then let the reader consume only this entry and the next headers.
+        // Check the declared size before reading, and then let the reader consume only this entry and the
+        // next headers.
         let (size, limit) = (entry.size(), if path == MANIFEST { HEADER_MAX } else { ARCHIVE_MAX });
         if entry.raw_file_position().saturating_add(size) > limit {
             return Err(
@@ -217,7 +221,8 @@ fn check_version(manifest: &[u8]) -> Result<(), ArchiveError> {
     }
 }
 
-/// Rejects an invalid cluster id, a topic name that could escape a node's directory, and a log whose partition is not in the metadata.
+/// Rejects an invalid cluster id, a topic name that could escape a node's directory, and a log whose
+/// partition is not in the metadata.
 fn check(
     manifest: &Manifest,
     image: &MetadataImage,
@@ -236,7 +241,8 @@ fn check(
     }
 }
 
-/// Rejects a log whose records are corrupt or missing. A node would not check them, because it finds a clean shutdown marker.
+/// Rejects a log whose records are corrupt or missing. A node would not check them, because it finds a clean
+/// shutdown marker.
 fn check_records(log: &SavedLog) -> Result<(), ArchiveError> {
     let mut end = 0;
     for (name, file) in &log.files {

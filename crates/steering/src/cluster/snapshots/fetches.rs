@@ -1,6 +1,8 @@
 //! The last step of a reset: waits until the group members have rejoined and are fetching.
 //!
-//! A member that has its assignment must still fetch its offsets, and it may first back off because of errors during the reset. A record that is produced in the meantime is delivered late, or missed with `auto.offset.reset=latest`. A fetch proves that the member is past these steps.
+//! A member that has its assignment must still fetch its offsets, and it may first back off because of errors
+//! during the reset. A record that is produced in the meantime is delivered late, or missed with
+//! `auto.offset.reset=latest`. A fetch proves that the member is past these steps.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,11 +17,13 @@ use crate::problem::Problem;
 
 /// How long a coordinator may take to assign all partitions: three heartbeats at the default interval.
 const ASSIGN_TIMEOUT: Duration = Duration::from_secs(16);
-/// How long members may take to fetch after the assignment. The wait is short, because a paused partition is never fetched.
+/// How long members may take to fetch after the assignment. The wait is short, because a paused partition is
+/// never fetched.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Cluster {
-    /// Waits until the members have rejoined, and returns their groups. Parked fetches are completed early in the meantime, because kafkajs sends heartbeats and joins only between two fetches.
+    /// Waits until the members have rejoined, and returns their groups. Parked fetches are completed early in
+    /// the meantime, because kafkajs sends heartbeats and joins only between two fetches.
     pub(super) async fn wait_for_members(&self) -> BTreeSet<String> {
         let began = Instant::now();
         let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
@@ -42,7 +46,8 @@ impl Cluster {
         for group in groups {
             loop {
                 match self.reading(group, None, None).await {
-                    // The group may not exist yet, because a member whose join got NOT_COORDINATOR may retry only with its next heartbeat.
+                    // The group may not exist yet, because a member whose join got NOT_COORDINATOR may retry
+                    // only with its next heartbeat.
                     Ok(Reading::Assigning(_)) | Err(Problem { status: 404, .. })
                         if began.elapsed() < ASSIGN_TIMEOUT =>
                     {
@@ -59,7 +64,8 @@ impl Cluster {
     }
 }
 
-/// How long a fetch stays parked before it is ended early. The client fetches again at once, so this limits its request rate.
+/// How long a fetch stays parked before it is ended early. The client fetches again at once, so this limits
+/// its request rate.
 fn fetch_interval(began: Instant) -> Duration {
     (began.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(200))
 }

@@ -55,7 +55,8 @@ impl SeenEpochs {
             }
         }
 
-        // Remember the ids of new topics. An id from before the last reset may be reused only once, so remove it from `reset_epochs`.
+        // Remember the ids of new topics. An id from before the last reset may be reused only once, so remove
+        // it from `reset_epochs`.
         for topic in delta.changes.topics_created.iter().filter_map(|id| image.topics.by_id(*id)) {
             if state.topic_ids.len() >= NAMES_MAX {
                 state.topic_ids.clear();
@@ -65,7 +66,8 @@ impl SeenEpochs {
         }
     }
 
-    /// Bumps the leader epoch, and returns the values with which the cluster restarts from `image`. All nodes must be down, and must then start together.
+    /// Bumps the leader epoch, and returns the values with which the cluster restarts from `image`. All nodes
+    /// must be down, and must then start together.
     pub(super) fn bump_epochs(&self, image: &MetadataImage, nodes: usize) -> Highest {
         self.record(&MetadataDelta::between(MetadataImage::empty(), image.clone()));
         let mut state = self.0.lock();

@@ -1,6 +1,8 @@
 //! Writes the nodes' log directories from a snapshot, as if after a clean shutdown.
 //!
-//! The metadata contains no broker registrations, so that starting a node does not change any partition. Each partition has its leader from the snapshot, all replicas in sync, and a leader epoch above all earlier ones. Its partition epoch is 0, so a replica without a directory is not considered to have lost records.
+//! The metadata contains no broker registrations, so that starting a node does not change any partition. Each
+//! partition has its leader from the snapshot, all replicas in sync, and a leader epoch above all earlier
+//! ones. Its partition epoch is 0, so a replica without a directory is not considered to have lost records.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -39,7 +41,8 @@ pub(super) fn checkpoint<'a>(
 }
 
 impl Snapshot {
-    /// Adds an empty `__transaction_state` if that topic was created after the snapshot. A running producer does not look up its coordinator again, so nothing else would recreate the topic.
+    /// Adds an empty `__transaction_state` if that topic was created after the snapshot. A running producer
+    /// does not look up its coordinator again, so nothing else would recreate the topic.
     ///
     /// `last` and `now` are the cluster's latest metadata image and znodes.
     pub(super) fn keep_transactions_topic(
@@ -61,7 +64,8 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Prepares the snapshot's znodes for a restore. The counters that must never decrease are copied from `now`, and each partition gets its new state.
+    /// Prepares the snapshot's znodes for a restore. The counters that must never decrease are copied from
+    /// `now`, and each partition gets its new state.
     pub(super) fn renew_znodes(&self, mut znodes: Znodes, now: &Znodes, highest: Highest) -> Znodes {
         for counter in [ControllerEpochZnode::PATH, ProducerIdBlockZnode::PATH] {
             znodes.take_from(now, counter);
@@ -99,12 +103,14 @@ impl Snapshot {
             }
         }
 
-        // Continue from the highest offset and epoch so far, so that broker and controller epochs do not decrease.
+        // Continue from the highest offset and epoch so far, so that broker and controller epochs do not
+        // decrease.
         let after = (highest.metadata_offset, highest.controller_epoch);
         controller::kraft::format::encode_snapshot(&records, version, after, net::wall_ms())
     }
 
-    /// Replaces the contents of a node's directory. In KRaft mode, `metadata` is the result of [`Self::metadata_file`].
+    /// Replaces the contents of a node's directory. In KRaft mode, `metadata` is the result of
+    /// [`Self::metadata_file`].
     pub(super) fn write_node(
         &self,
         node: i32,
@@ -151,7 +157,8 @@ impl Snapshot {
 
     /// Returns the state of a partition after a reset.
     fn renewed(&self, old: &PartitionRegistration, highest: Highest) -> PartitionRegistration {
-        // Replicas that a reassignment is still adding stay out of the ISR. The reassignment completes only when the leader proposes the last of them.
+        // Replicas that a reassignment is still adding stay out of the ISR. The reassignment completes only
+        // when the leader proposes the last of them.
         let is_in_sync = |id: &i32| old.isr.contains(id) || !old.adding_replicas.contains(id);
         let isr: Vec<i32> = old
             .replicas
@@ -173,7 +180,8 @@ impl Snapshot {
     }
 }
 
-/// Returns `image` with `__transaction_state` added, as configured in `from`. Its leaders are cleared, so that the preferred replicas lead.
+/// Returns `image` with `__transaction_state` added, as configured in `from`. Its leaders are cleared, so
+/// that the preferred replicas lead.
 fn with_topic(image: &MetadataImage, topic: &TopicImage, from: &MetadataImage) -> io::Result<MetadataImage> {
     let mut records = vec![Record::Topic(TopicRecord { name: topic.name.to_string(), topic_id: topic.id })];
     records.extend(topic.partitions.iter().map(|(index, partition)| {

@@ -1,10 +1,16 @@
 //! Tracks group members across a reset, by watching their requests.
 //!
-//! A member learns of a reset only from the response to its next heartbeat. Until then it continues from its old position, and would get the first records of the next test twice. A reset therefore waits until the connected members have rejoined.
+//! A member learns of a reset only from the response to its next heartbeat. Until then it continues from its
+//! old position, and would get the first records of the next test twice. A reset therefore waits until the
+//! connected members have rejoined.
 //!
-//! The heartbeats and commits of a removed member get UNKNOWN_MEMBER_ID before they reach the broker, on any node. The broker itself might have stopped being the coordinator, or might return GROUP_ID_NOT_FOUND, which is fatal for a consumer.
+//! The heartbeats and commits of a removed member get UNKNOWN_MEMBER_ID before they reach the broker, on any
+//! node. The broker itself might have stopped being the coordinator, or might return GROUP_ID_NOT_FOUND,
+//! which is fatal for a consumer.
 //!
-//! After that error, aiokafka forgets its member id and commits its old positions without one, which an empty group would accept. Such a commit is recognized by its connection, or by its client id if the consumer has reconnected.
+//! After that error, aiokafka forgets its member id and commits its old positions without one, which an empty
+//! group would accept. Such a commit is recognized by its connection, or by its client id if the consumer has
+//! reconnected.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::SocketAddr;
@@ -18,11 +24,14 @@ use protocol::wire::{Form, Reader};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a reset waits for a member's next heartbeat. Clients send one every 3 s, or every 5 s with KIP-848.
+/// How long a reset waits for a member's next heartbeat. Clients send one every 3 s, or every 5 s with
+/// KIP-848.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(6);
-/// How long a member may take to rejoin after it got UNKNOWN_MEMBER_ID. franz-go backs off longer each time, up to 5 s.
+/// How long a member may take to rejoin after it got UNKNOWN_MEMBER_ID. franz-go backs off longer each time,
+/// up to 5 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(6);
-/// The maximum number of tracked members, and the maximum length of their ids. Other members learn of a reset from the broker.
+/// The maximum number of tracked members, and the maximum length of their ids. Other members learn of a reset
+/// from the broker.
 const MEMBERS_MAX: usize = 10_000;
 const ID_BYTES: usize = 1024;
 
@@ -39,7 +48,8 @@ struct Seen {
 /// A consumer that was removed from its group, and still has its old positions.
 struct Stale {
     client: String,
-    /// Until this time, the consumer is also recognized by its client id. The time is limited because other clients may have the same id.
+    /// Until this time, the consumer is also recognized by its client id. The time is limited because other
+    /// clients may have the same id.
     until: Instant,
 }
 
@@ -48,7 +58,8 @@ struct State {
     current: HashMap<Ids, Seen>,
     /// The members that a reset has removed, and that do not know it yet.
     former: HashMap<Ids, Seen>,
-    /// The members that have got UNKNOWN_MEMBER_ID since the last reset. They are remembered because the Java client sends further heartbeats before it reads the first response.
+    /// The members that have got UNKNOWN_MEMBER_ID since the last reset. They are remembered because the Java
+    /// client sends further heartbeats before it reads the first response.
     rejected: HashSet<Ids>,
     /// For each group, the members for which the last reset waits, and until when.
     awaited: HashMap<String, HashMap<String, Instant>>,
@@ -72,7 +83,8 @@ enum Activity {
 }
 
 impl Members {
-    /// Records a member's request. Returns whether it must be rejected because a reset has removed that member.
+    /// Records a member's request. Returns whether it must be rejected because a reset has removed that
+    /// member.
     pub(super) fn hear(&self, peer: SocketAddr, frame: &[u8]) -> bool {
         let Some((header, ids, activity)) = read(frame) else { return false };
         let client = header.client_id(frame).unwrap_or_default();
@@ -82,7 +94,8 @@ impl Members {
         is_former
     }
 
-    /// Marks the members of a group as stale before they are removed without a reset, so that they cannot commit their old positions.
+    /// Marks the members of a group as stale before they are removed without a reset, so that they cannot
+    /// commit their old positions.
     pub(super) fn mark_stale(&self, group: &str) {
         let (mut state, until) = (self.state.lock(), Instant::now() + HEARTBEAT_TIMEOUT);
         let members = state.current.iter().filter(|(ids, _)| ids.0 == group);
@@ -91,7 +104,8 @@ impl Members {
         }
     }
 
-    /// Marks all members as removed by a reset. The reset will wait for those whose connection passes `is_open`. `paused` extends their deadlines, because no heartbeats were handled for that long.
+    /// Marks all members as removed by a reset. The reset will wait for those whose connection passes
+    /// `is_open`. `paused` extends their deadlines, because no heartbeats were handled for that long.
     pub(super) fn remove_all(&self, is_open: impl Fn(SocketAddr) -> bool, paused: Duration) {
         let state = &mut *self.state.lock();
         if state.former.len() >= MEMBERS_MAX {
@@ -114,7 +128,8 @@ impl Members {
         }
     }
 
-    /// Waits until each group has as many members as before, or until the deadlines of the missing members have passed. Returns the groups that at least one member has rejoined.
+    /// Waits until each group has as many members as before, or until the deadlines of the missing members
+    /// have passed. Returns the groups that at least one member has rejoined.
     pub(super) async fn wait_for_return(&self) -> BTreeSet<String> {
         loop {
             let mut changed = pin!(self.changed.notified());
@@ -127,10 +142,12 @@ impl Members {
 }
 
 impl State {
-    /// Updates the state for a request. Returns whether its sender acts as a member although a reset has removed it.
+    /// Updates the state for a request. Returns whether its sender acts as a member although a reset has
+    /// removed it.
     fn record(&mut self, ids: Ids, activity: Activity, seen: Seen) -> bool {
         if let Some(known) = self.current.get_mut(&ids).filter(|_| activity != Activity::Leaves) {
-            // Some clients send commits and heartbeats on different connections. Track the connection of the heartbeats.
+            // Some clients send commits and heartbeats on different connections. Track the connection of the
+            // heartbeats.
             if activity != Activity::Commits {
                 *known = seen;
             }
@@ -162,7 +179,8 @@ impl State {
             return false;
         }
 
-        // The consumer has joined or left, so it is not stale any more. Also stop recognizing stale consumers by its client id.
+        // The consumer has joined or left, so it is not stale any more. Also stop recognizing stale consumers
+        // by its client id.
         self.stale.remove(&(ids.0.clone(), seen.peer));
         let same_client = self
             .stale
@@ -206,7 +224,8 @@ impl State {
         groups.filter(|group| self.awaited.contains_key(*group)).cloned().collect()
     }
 
-    /// Returns the latest deadline among the groups that have fewer members than before the reset, or `None` if there is no such group.
+    /// Returns the latest deadline among the groups that have fewer members than before the reset, or `None`
+    /// if there is no such group.
     fn deadline(&self) -> Option<Instant> {
         let mut back = HashMap::<&str, usize>::new();
         self.current.keys().for_each(|(group, _)| *back.entry(group).or_default() += 1);
@@ -217,7 +236,8 @@ impl State {
     }
 }
 
-/// Parses the group id, the member id and the activity from a request. Returns `None` for other APIs, and for a malformed request, which the broker will reject.
+/// Parses the group id, the member id and the activity from a request. Returns `None` for other APIs, and for
+/// a malformed request, which the broker will reject.
 fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Activity)> {
     let is_classic = match i16::from_be_bytes(*frame.first_chunk()?) {
         ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP | ApiKey::LEAVE_GROUP | ApiKey::OFFSET_COMMIT => true,

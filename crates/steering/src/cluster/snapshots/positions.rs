@@ -1,8 +1,12 @@
 //! Keeps a consumer that uses `assign()` from committing its old position after a reset.
 //!
-//! Such a consumer has no member id to reject, but its commit carries the leader epoch of the last record that it read. If the reset has removed that record, the committed offset is lowered to the end of the snapshot's log, where the consumer resumes (KIP-320). Returning an error instead would also fail the commit's other partitions, on every retry.
+//! Such a consumer has no member id to reject, but its commit carries the leader epoch of the last record
+//! that it read. If the reset has removed that record, the committed offset is lowered to the end of the
+//! snapshot's log, where the consumer resumes (KIP-320). Returning an error instead would also fail the
+//! commit's other partitions, on every retry.
 //!
-//! A commit without a leader epoch is recognized by its client id. It is lowered if that client was reading beyond the end of the snapshot's log at the reset, and has not fetched the partition successfully since.
+//! A commit without a leader epoch is recognized by its client id. It is lowered if that client was reading
+//! beyond the end of the snapshot's log at the reset, and has not fetched the partition successfully since.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -65,7 +69,8 @@ impl Positions {
         *self.0.lock() = Some(restored);
     }
 
-    /// Lowers committed offsets that point at records removed by the reset, in place. This applies only to an OffsetCommit without a member id.
+    /// Lowers committed offsets that point at records removed by the reset, in place. This applies only to an
+    /// OffsetCommit without a member id.
     pub(in crate::cluster) fn truncate(&self, peer: SocketAddr, frame: &mut [u8], journal: &Journal) {
         if frame.starts_with(&ApiKey::OFFSET_COMMIT.to_be_bytes())
             && let Ok(header @ HeaderView { api_version: 2.., .. }) = HeaderView::parse(frame)
@@ -80,7 +85,8 @@ impl Positions {
 }
 
 impl Restored {
-    /// Returns the byte position in the frame of each offset to lower, and its new value. The request is parsed by hand, because decoding it would lose the positions.
+    /// Returns the byte position in the frame of each offset to lower, and its new value. The request is
+    /// parsed by hand, because decoding it would lose the positions.
     fn removed_offsets(
         &mut self,
         header: &HeaderView,
@@ -117,7 +123,8 @@ impl Restored {
                 let (epoch, _metadata) =
                     (if version >= 6 { body.i32()? } else { -1 }, body.nullable_string(form)?);
 
-                // A lower leader epoch shows that the offset is from before the reset. Without a reliable epoch, compare the offset with the position that the client had at the reset.
+                // A lower leader epoch shows that the offset is from before the reset. Without a reliable
+                // epoch, compare the offset with the position that the client had at the reset.
                 let end = self.snapshot.logs.get(&TopicPartition::new(topic, index)).map_or(0, |log| log.end);
                 let is_old = if version >= FIRST_VERSION_WITH_RELIABLE_EPOCH && epoch >= 0 {
                     epoch < self.leader_epoch

@@ -1,7 +1,7 @@
 //! Replaces the nodes behind the listeners with new nodes that have the data of a snapshot.
 //!
-//! Invariants: no client is served from the first step until every node is ready again. A directory is written only after all
-//! threads of its node have ended.
+//! Invariants: no client is served from the first step until every node is ready again. A directory is
+//! written only after all threads of its node have ended.
 
 use std::collections::HashSet;
 use std::io;
@@ -27,7 +27,8 @@ use crate::problem::Problem;
 
 /// How long parked requests may take to complete. After that, their connections are closed.
 const RECALL_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long to wait for parked requests before the leaders resign, which forces the remaining ones to complete.
+/// How long to wait for parked requests before the leaders resign, which forces the remaining ones to
+/// complete.
 const RESIGN_AFTER: Duration = Duration::from_millis(200);
 /// How long the requests in flight may take to finish. A fault can keep them from ever finishing.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
@@ -52,7 +53,8 @@ impl Cluster {
         self.restore_clock(clock)
     }
 
-    /// Like [`Cluster::start`], but first loads the snapshot `from`, if there is one. Saves the initial state for later resets.
+    /// Like [`Cluster::start`], but first loads the snapshot `from`, if there is one. Saves the initial state
+    /// for later resets.
     pub async fn start_from(
         self: &Arc<Self>,
         mut from: Option<Snapshot>,
@@ -78,7 +80,8 @@ impl Cluster {
             self.wait_until_all_serve().await.map_err(|problem| problem.detail)?;
         }
 
-        // Save the initial state, which a reset restores by default. The cluster is still usable if this fails.
+        // Save the initial state, which a reset restores by default. The cluster is still usable if this
+        // fails.
         if self.setup.is_throw_away {
             let first = match from {
                 Some(snapshot) => Ok(snapshot),
@@ -92,7 +95,9 @@ impl Cluster {
         Box::pin(self.join_exploration()).await
     }
 
-    /// Resets the cluster to a snapshot, or with `None` to its state when it became ready. Afterwards, all nodes are running without faults. Clients keep their connections, and connected group members have rejoined and are fetching.
+    /// Resets the cluster to a snapshot, or with `None` to its state when it became ready. Afterwards, all
+    /// nodes are running without faults. Clients keep their connections, and connected group members have
+    /// rejoined and are fetching.
     pub async fn reset(self: &Arc<Self>, to: Option<&str>) -> Result<ClusterView, Problem> {
         if !self.setup.is_throw_away {
             return Err(Problem::conflict(HAS_PERSISTENT_DATA));
@@ -110,11 +115,13 @@ impl Cluster {
 
         self.observe_test().await;
 
-        // Mute the events, so that the next test sees neither those of this test nor the restart of the nodes.
+        // Mute the events, so that the next test sees neither those of this test nor the restart of the
+        // nodes.
         self.mute_events(true);
         self.events.subscriptions.lock().clone_from(&snapshot.subscriptions);
 
-        // Let the requests that rules or frozen nodes have blocked finish before the pause. Otherwise the pause would hold them, and they would reach the new nodes.
+        // Let the requests that rules or frozen nodes have blocked finish before the pause. Otherwise the
+        // pause would hold them, and they would reach the new nodes.
         let had_rules = !self.delete_rules().rules.is_empty();
         let was_frozen = self.thaw_nodes().await;
         let is_stuck = (had_rules || was_frozen) && !self.drain_requests().await;
@@ -133,7 +140,8 @@ impl Cluster {
         let replaced = self.replace_nodes(&snapshot, connections).await;
         self.snapshots.heard.all_started();
 
-        // Remember the old members and positions, so that their requests can be recognized. Connections with TLS or SASL are not carried over, so all their clients are assumed to be alive.
+        // Remember the old members and positions, so that their requests can be recognized. Connections with
+        // TLS or SASL are not carried over, so all their clients are assumed to be alive.
         self.snapshots
             .members
             .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
@@ -167,8 +175,8 @@ impl Cluster {
         Ok(self.view())
     }
 
-    /// Lets the frozen nodes read the requests that have arrived meanwhile, and notice the connections that clients have closed.
-    /// Returns whether any was frozen.
+    /// Lets the frozen nodes read the requests that have arrived meanwhile, and notice the connections that
+    /// clients have closed. Returns whether any was frozen.
     async fn thaw_nodes(&self) -> bool {
         let frozen = self.slots.iter().filter(|slot| slot.state() == NodeState::Frozen);
         let caught_up = frozen.map(|slot| {
@@ -179,8 +187,8 @@ impl Cluster {
         !join_all(caught_up).await.is_empty()
     }
 
-    /// Waits for the responses to the requests in flight, which their clients would otherwise retry after the reset. Returns
-    /// whether all have finished.
+    /// Waits for the responses to the requests in flight, which their clients would otherwise retry after the
+    /// reset. Returns whether all have finished.
     async fn drain_requests(&self) -> bool {
         let apis = broker::refusals::apis().map(|(key, _)| key).filter(|key| !WAITING_APIS.contains(key));
         let selector = Selector { apis: Some(apis.collect()), ..Selector::default() };
@@ -203,7 +211,9 @@ impl Cluster {
             ports.filter(|port| port.http().is_some()).filter_map(|port| port.listener().backlog()).collect();
         let mut recall = pin!(join_all(backlogs.iter().map(|backlog| backlog.recall(RECALL_TIMEOUT))));
 
-        // The recall completes parked fetches without an error, so leaders resign only if it takes too long. After NOT_LEADER_OR_FOLLOWER, kafkajs would join its group once for each broker, and the surplus members would block the group until their sessions expire.
+        // The recall completes parked fetches without an error, so leaders resign only if it takes too long.
+        // After NOT_LEADER_OR_FOLLOWER, kafkajs would join its group once for each broker, and the surplus
+        // members would block the group until their sessions expire.
         let recalled = match timeout(RESIGN_AFTER, &mut recall).await {
             Ok(recalled) => recalled,
             Err(_) => tokio::join!(recall, self.resign(BrokerService::resign_as_leader)).0,
@@ -223,14 +233,16 @@ impl Cluster {
                 .map_err(|problem| Problem::conflict(format!("{problem}. Reset again")))?;
         }
 
-        // Drop the pending connections, which the old nodes may have opened. Later connections wait for the new nodes.
+        // Drop the pending connections, which the old nodes may have opened. Later connections wait for the
+        // new nodes.
         for slot in &self.slots {
             let ports = slot.ports.lock().clone();
             ports.iter().filter_map(|port| port.listener().backlog()).for_each(|backlog| backlog.clear());
             slot.enter(NodeState::Starting);
         }
 
-        // After a failure, mark the remaining nodes as killed, so that they do not stay in the `starting` state.
+        // After a failure, mark the remaining nodes as killed, so that they do not stay in the `starting`
+        // state.
         let mut started = self.restore(snapshot).await;
         if started.is_ok() {
             connections.into_iter().for_each(|(backlog, recalled)| backlog.resume(recalled));
@@ -265,7 +277,8 @@ impl Cluster {
         })
     }
 
-    /// Restores the log directories, ZooKeeper, the clock and the settings from a snapshot, and clears all faults. No node may be running.
+    /// Restores the log directories, ZooKeeper, the clock and the settings from a snapshot, and clears all
+    /// faults. No node may be running.
     async fn restore(&self, snapshot: &Snapshot) -> Result<(), Problem> {
         let failed = |error: io::Error| Problem::conflict(format!("the files cannot be written: {error}"));
         self.reset_areas(&snapshot.clock)?;
@@ -277,7 +290,8 @@ impl Cluster {
             .map_err(failed)?;
         let snapshot = Arc::new(snapshot);
 
-        // Clients ignore metadata whose epochs have gone backwards, so continue above the highest values ever used.
+        // Clients ignore metadata whose epochs have gone backwards, so continue above the highest values ever
+        // used.
         let highest = self.snapshots.heard.bump_epochs(&snapshot.image, self.slots.len());
         let metadata = match snapshot.znodes.clone().zip(znodes) {
             Some((saved, now)) => {

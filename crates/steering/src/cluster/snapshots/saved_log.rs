@@ -1,7 +1,7 @@
 //! The files of one log, in memory.
 //!
-//! A saved log has no producer state. Running producers have advanced their sequence numbers since the snapshot, and only an
-//! unknown producer may start at any sequence number.
+//! A saved log has no producer state. Running producers have advanced their sequence numbers since the
+//! snapshot, and only an unknown producer may start at any sequence number.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -21,7 +21,8 @@ use storage::producer_state::ProducerStates;
 
 const TOPIC_ID_FILE: &str = "partition.metadata";
 
-/// A file. Its modification time is kept, because retention uses it for a segment whose records have no timestamps.
+/// A file. Its modification time is kept, because retention uses it for a segment whose records have no
+/// timestamps.
 #[derive(Clone, Debug)]
 pub(super) struct SavedFile {
     pub(super) bytes: Bytes,
@@ -75,7 +76,8 @@ impl SavedLog {
         Ok(saved)
     }
 
-    /// Starts a new segment with an empty producer snapshot. Otherwise a starting node would rebuild the producer state from the batches.
+    /// Starts a new segment with an empty producer snapshot. Otherwise a starting node would rebuild the
+    /// producer state from the batches.
     pub(super) fn forget_producers(&mut self) {
         for kind in [FileKind::Log, FileKind::Index, FileKind::TimeIndex] {
             self.files.entry(kind.name(self.end)).or_insert_with(|| SavedFile::new(""));
@@ -136,7 +138,8 @@ impl SavedLog {
         })
     }
 
-    /// Returns the log's offset for a checkpoint file. All records count as committed, because every replica gets them.
+    /// Returns the log's offset for a checkpoint file. All records count as committed, because every replica
+    /// gets them.
     pub(super) fn offset(&self, kind: Checkpoint) -> i64 {
         match kind {
             Checkpoint::RecoveryPoint | Checkpoint::HighWatermark => self.end,

@@ -1,6 +1,8 @@
-//! A snapshot: the metadata, and one copy of each log that has ever had records. It is kept in memory, and is immutable.
+//! A snapshot: the metadata, and one copy of each log that has ever had records. It is kept in memory, and is
+//! immutable.
 //!
-//! Each log is copied from its leader, so a snapshot does not wait for followers, and all replicas are identical after a reset.
+//! Each log is copied from its leader, so a snapshot does not wait for followers, and all replicas are
+//! identical after a reset.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -67,7 +69,8 @@ impl From<CaptureError> for Problem {
 }
 
 impl Snapshot {
-    /// Copies the logs from the running brokers, and the metadata from `newest`. Fails if the logs have more than `room` bytes. This blocks.
+    /// Copies the logs from the running brokers, and the metadata from `newest`. Fails if the logs have more
+    /// than `room` bytes. This blocks.
     pub(super) fn of(
         brokers: &BTreeMap<i32, Arc<BrokerService>>,
         newest: &BrokerService,
@@ -83,7 +86,8 @@ impl Snapshot {
                 let name = TopicPartition::new(&topic.name, *index);
                 let copy = |log: &mut Log, leader_epoch| copy(&name, log, leader_epoch, room);
 
-                // If any broker knows a newer leader epoch, this leader has been replaced, and may lack the newest records.
+                // If any broker knows a newer leader epoch, this leader has been replaced, and may lack the
+                // newest records.
                 let mut states = known.iter().filter_map(|image| image.topics.partition(topic.id, *index));
                 let is_replaced = states.any(|state| state.leader_epoch > partition.leader_epoch);
                 let leader = brokers.get(&partition.leader).filter(|_| !is_replaced);
@@ -144,7 +148,8 @@ fn copy(
     if log.log_end_offset() == 0 {
         return Ok(None);
     }
-    // An open transaction would never be completed after a reset, because its producer will have moved on by then.
+    // An open transaction would never be completed after a reset, because its producer will have moved on by
+    // then.
     if log.producers().first_undecided_offset().is_some() {
         return Err(CaptureError::Retriable(format!(
             "{name} has an open transaction. Commit or abort it first"
@@ -159,7 +164,8 @@ fn copy(
         return Err(CaptureError::Fatal(why));
     }
 
-    // Remove the state that belongs to running clients: group members, unfinished transactions and producer sequence numbers.
+    // Remove the state that belongs to running clients: group members, unfinished transactions and producer
+    // sequence numbers.
     let mut copy = || {
         let mut saved = SavedLog::of(log)?;
         match &*name.topic {

@@ -1,4 +1,5 @@
-//! Removes all group members from a saved log of `__consumer_offsets`, by appending the records that would be written if they left.
+//! Removes all group members from a saved log of `__consumer_offsets`, by appending the records that would be
+//! written if they left.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -8,7 +9,8 @@ use protocol::internal_topics::offsets::{GroupMetadataValue, OffsetsRecord};
 
 use super::saved_log::SavedLog;
 
-/// The records to append, sorted by step and then by key. The steps ensure that a member's assignments are deleted before the member.
+/// The records to append, sorted by step and then by key. The steps ensure that a member's assignments are
+/// deleted before the member.
 type Leaves = BTreeMap<(u8, Vec<u8>), Option<Bytes>>;
 
 /// Appends the records that remove all members, with this leader epoch. Groups and their offsets are kept.
@@ -39,7 +41,8 @@ fn track_record(
         _ => return Ok(()),
     };
 
-    // The latest record of a key decides. A classic group with members is rewritten as empty, and any other live record gets a tombstone.
+    // The latest record of a key decides. A classic group with members is rewritten as empty, and any other
+    // live record gets a tombstone.
     let entry_key = (step, key.to_vec());
     match record {
         R::Group(key, Some(group)) if !group.members.is_empty() => {

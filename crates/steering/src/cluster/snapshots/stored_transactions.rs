@@ -1,6 +1,8 @@
 //! Completes the unfinished transactions in a saved log of `__transaction_state`.
 //!
-//! No log in a snapshot has an open transaction, so these transactions have either written nothing or already have their markers. If they stayed unfinished, their coordinator would write the markers again after every reset.
+//! No log in a snapshot has an open transaction, so these transactions have either written nothing or already
+//! have their markers. If they stayed unfinished, their coordinator would write the markers again after every
+//! reset.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -31,7 +33,8 @@ pub(super) fn complete(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Re
     let mut records = Vec::new();
     for (key, value) in unfinished {
         let mut bytes = BytesMut::new();
-        // Version 0 is valid at every `transaction.version`. The fields that it lacks matter only to a running producer, whose state is preserved separately across a reset.
+        // Version 0 is valid at every `transaction.version`. The fields that it lacks matter only to a
+        // running producer, whose state is preserved separately across a reset.
         encode_value(&value, 0, &mut bytes)?;
         records.push((key, Some(bytes.freeze())));
     }

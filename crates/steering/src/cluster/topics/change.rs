@@ -1,4 +1,5 @@
-//! Creates, changes and deletes topics by sending ordinary Kafka requests to the node of the active controller.
+//! Creates, changes and deletes topics by sending ordinary Kafka requests to the node of the active
+//! controller.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! `kafka-acls --authorizer-properties zookeeper.connect=…`, as in Apache Kafka 2 and 3. It needs no broker, so it can create
-//! a cluster's first ACLs.
+//! `kafka-acls --authorizer-properties zookeeper.connect=…`, as in Apache Kafka 2 and 3. It needs no broker,
+//! so it can create a cluster's first ACLs.
 
 use std::collections::BTreeSet;
 

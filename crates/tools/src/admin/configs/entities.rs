@@ -1,4 +1,5 @@
-//! Parses the entity options: `--entity-type topics --entity-name orders`, or the short form `--topic orders`.
+//! Parses the entity options: `--entity-type topics --entity-name orders`, or the short form `--topic
+//! orders`.
 
 use std::net::ToSocketAddrs;
 

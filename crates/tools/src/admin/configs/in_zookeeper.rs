@@ -1,4 +1,5 @@
-//! `kafka-configs --zookeeper`, as in Apache Kafka 2 and 3. It needs no broker, so it can make the first users of a cluster.
+//! `kafka-configs --zookeeper`, as in Apache Kafka 2 and 3. It needs no broker, so it can make the first
+//! users of a cluster.
 
 use metadata::config::{ConfigDef, broker_key, dynamic_only_key, parse_dynamic};
 use metadata::image::{ConfigResource, QuotaEntity, resource_type};
@@ -15,7 +16,8 @@ use crate::output::listing::{JSON, Listing};
 use crate::output::screen;
 use crate::znodes::{self, Znodes, check_topic_config, invalid_config};
 
-/// The kinds that ZooKeeper has, in the order of a path. Each has its type in the protocol, and its name in the output.
+/// The kinds that ZooKeeper has, in the order of a path. Each has its type in the protocol, and its name in
+/// the output.
 const KINDS: [(Kind, &str, &str); 5] = [
     (Kind::Topic, "", "topic"),
     (Kind::Broker, "", "brokers"),
@@ -60,7 +62,8 @@ pub(super) async fn act(options: &Options, entities: &Entities, address: &str) -
     Ok(())
 }
 
-/// Sets SCRAM passwords in ZooKeeper. Each entry of `credentials` has the user, the mechanism and the password.
+/// Sets SCRAM passwords in ZooKeeper. Each entry of `credentials` has the user, the mechanism and the
+/// password.
 ///
 /// # Errors
 ///

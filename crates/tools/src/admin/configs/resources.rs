@@ -158,7 +158,8 @@ async fn all(admin: &Admin, kind: Kind) -> Thrown<Vec<String>> {
 
 /// Changes the configuration of one resource.
 pub(super) async fn alter(admin: &Admin, kind: Kind, name: &str, changes: &Changes) -> Thrown<()> {
-    // Only a broker itself can describe its configuration, but the controller can change it while the broker is down.
+    // Only a broker itself can describe its configuration, but the controller can change it while the broker
+    // is down.
     let old = if kind == Kind::Broker {
         Vec::new()
     } else {

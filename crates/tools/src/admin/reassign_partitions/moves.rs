@@ -81,8 +81,8 @@ pub(super) async fn find_dirs<'a>(
     Ok(by_replica)
 }
 
-/// The directories of the replicas on brokers that have several, so that a rollback restores them. A broker that is down or
-/// refuses the request is left out, because it must not block a reassignment.
+/// The directories of the replicas on brokers that have several, so that a rollback restores them. A broker
+/// that is down or refuses the request is left out, because it must not block a reassignment.
 pub(super) async fn current_dirs(
     admin: &Admin,
     replicas: &BTreeMap<TopicPartition, Vec<i32>>,
@@ -108,7 +108,8 @@ pub(super) async fn current_dirs(
     Ok(current)
 }
 
-/// Starts the moves. A broker must have a replica before it can move it, so the tool tries again for some time.
+/// Starts the moves. A broker must have a replica before it can move it, so the tool tries again for some
+/// time.
 pub(super) async fn start(
     admin: &Admin,
     mut dirs: BTreeMap<Replica, String>,

@@ -197,7 +197,8 @@ pub(super) async fn print_stored(options: &Options, znodes: &Znodes, names: &[St
     Ok(())
 }
 
-/// The moves are a detail. Who may only see topics, or has brokers that cannot tell them, gets the description without.
+/// The moves are a detail. Who may only see topics, or has brokers that cannot tell them, gets the
+/// description without.
 fn known_moves(
     moves: client::Result<BTreeMap<TopicPartition, Reassignment>>,
 ) -> Thrown<BTreeMap<TopicPartition, Reassignment>> {

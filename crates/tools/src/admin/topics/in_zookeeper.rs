@@ -1,4 +1,5 @@
-//! `kafka-topics --zookeeper`, as in Apache Kafka 2. The tool writes the znodes, and the controller carries the change out later.
+//! `kafka-topics --zookeeper`, as in Apache Kafka 2. The tool writes the znodes, and the controller carries
+//! the change out later.
 
 use std::collections::BTreeMap;
 

@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //!
-//! - The bytes of a line stay as they are. Only input with the byte-order mark of UTF-16 becomes UTF-8, with a warning. A
-//!   mark and the line ends belong to no line.
+//! - The bytes of a line stay as they are. Only input with the byte-order mark of UTF-16 becomes UTF-8, with
+//!   a warning. A mark and the line ends belong to no line.
 //! - The thread is at most two reads ahead of the producer, and keeps no line that is too long to be sent.
 
 use std::io::{ErrorKind, IsTerminal, Read, stdin, stdout};
@@ -27,7 +27,8 @@ pub(super) enum Piece {
     Unreadable(String),
 }
 
-/// Reads standard input, with lines of at most `longest` bytes. With a terminal, a prompt says that the tool waits.
+/// Reads standard input, with lines of at most `longest` bytes. With a terminal, a prompt says that the tool
+/// waits.
 pub(super) fn read(longest: usize) -> mpsc::Receiver<Vec<Piece>> {
     let (sender, receiver) = mpsc::channel(1);
     std::thread::spawn(move || {

@@ -40,7 +40,8 @@ struct WithSchema {
     text: SchemaText,
     may_register: bool,
     normalize: bool,
-    /// The schema is registered with the first line that fits it, so that a mistake does not become a version.
+    /// The schema is registered with the first line that fits it, so that a mistake does not become a
+    /// version.
     registered: OnceCell<(i32, Arc<Codec>)>,
 }
 
@@ -75,7 +76,8 @@ impl Serializers {
         Ok(Self { schemas, key, value })
     }
 
-    /// Returns the key and the value. The inner error says why the line does not fit, and the outer one ends the tool.
+    /// Returns the key and the value. The inner error says why the line does not fit, and the outer one ends
+    /// the tool.
     pub(super) async fn serialize(&self, line: &Line<'_>) -> Thrown<Result<Encoded, String>> {
         let mut encoded = self.encode(line);
         for serializer in [&self.key, &self.value] {
@@ -120,7 +122,8 @@ impl Serializer {
 impl WithSchema {
     async fn register(&self, schemas: &Schemas) -> Result<(i32, Arc<Codec>), String> {
         let id = schemas.id_of(&self.subject, &self.text, self.may_register, self.normalize).await?;
-        // The stored text may number its nested messages differently, and a new version inherits the rules of its subject.
+        // The stored text may number its nested messages differently, and a new version inherits the rules of
+        // its subject.
         Ok((id, schemas.for_writing(id).await?))
     }
 }

@@ -1,4 +1,5 @@
-//! `--reset-offsets` of the tools for consumer, streams and share groups: moves groups without members to other offsets.
+//! `--reset-offsets` of the tools for consumer, streams and share groups: moves groups without members to
+//! other offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -284,7 +285,8 @@ impl Reset<'_> {
         }
     }
 
-    /// The partitions that a group reads, and where it is. A share group can have a partition without an offset.
+    /// The partitions that a group reads, and where it is. A share group can have a partition without an
+    /// offset.
     async fn current(&self, group: &str) -> Thrown<BTreeMap<TopicPartition, Option<i64>>> {
         Ok(if self.kind == Kind::Share {
             let starts = self.admin.share_starts(group).await?.into_iter();

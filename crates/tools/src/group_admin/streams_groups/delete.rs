@@ -1,4 +1,5 @@
-//! `kafka-streams-groups --delete`: deletes applications without members, and on request their internal topics.
+//! `kafka-streams-groups --delete`: deletes applications without members, and on request their internal
+//! topics.
 
 use std::collections::BTreeMap;
 

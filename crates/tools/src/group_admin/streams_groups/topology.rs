@@ -1,4 +1,5 @@
-//! `kafka-streams-groups --describe --topology`: the graph of an application, in the form in which Kafka Streams prints it.
+//! `kafka-streams-groups --describe --topology`: the graph of an application, in the form in which Kafka
+//! Streams prints it.
 
 use client::messages::streams_group_describe_v1::StreamsGroupDescribeRequest;
 use client::messages::streams_group_topology_description_update::{Node, TopologyDescription};

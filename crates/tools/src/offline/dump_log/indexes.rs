@@ -1,4 +1,5 @@
-//! The indexes of a log: from offsets to positions, from timestamps to offsets, and the transactions that were aborted.
+//! The indexes of a log: from offsets to positions, from timestamps to offsets, and the transactions that
+//! were aborted.
 //!
 //! An index of the active segment can end with zeros, which are no entries.
 

@@ -1,4 +1,5 @@
-//! The metadata as a tree: folders with names, and files with a text. The names and texts are those of Apache Kafka's shell.
+//! The metadata as a tree: folders with names, and files with a text. The names and texts are those of Apache
+//! Kafka's shell.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Compares the metadata logs of the nodes, without doing IO.
 //!
-//! As in a Raft election, the log with the highest last epoch and end offset has every committed record. However,
-//! an earlier release may already have run the first node as the only voter, even with an incomplete log. The
-//! first node then reused epochs and offsets, and other nodes appended its records to their own diverging logs.
-//! Batches are therefore compared by checksum as well:
+//! As in a Raft election, the log with the highest last epoch and end offset has every committed record.
+//! However, an earlier release may already have run the first node as the only voter, even with an incomplete
+//! log. The first node then reused epochs and offsets, and other nodes appended its records to their own
+//! diverging logs. Batches are therefore compared by checksum as well:
 //!
 //! ```text
 //!   first node   common │ uncommitted │ alone ...
@@ -26,7 +26,8 @@ pub(super) struct Entry {
     crc: Option<u32>,
     /// Whether the batch starts an epoch with only one voter.
     begins_alone: bool,
-    /// Whether the batch has a change made by a client, rather than one caused by nodes starting and stopping.
+    /// Whether the batch has a change made by a client, rather than one caused by nodes starting and
+    /// stopping.
     has_change: bool,
     /// Whether the batch unfences a broker other than the first.
     has_follower: bool,
@@ -170,8 +171,8 @@ pub(super) fn rival(histories: &[History]) -> Option<Rival> {
         let own = &other.entries[from..from + count];
         let (common_end, last) = (own.first()?.base_offset, own.last()?);
 
-        // If this log starts after the point of divergence, the records in between are unknown. They are assumed
-        // to include changes made by clients.
+        // If this log starts after the point of divergence, the records in between are unknown. They are
+        // assumed to include changes made by clients.
         let is_hidden = from == 0 && common_end > 0;
 
         // Split the first node's log where it became the only voter.
@@ -195,8 +196,8 @@ pub(super) fn rival(histories: &[History]) -> Option<Rival> {
 mod tests {
     use super::*;
 
-    /// A log with one batch for each word: a digit for the epoch, and a letter for the content. `A` begins the epoch of a
-    /// sole voter, `T` creates a topic, and `F` lets another broker serve.
+    /// A log with one batch for each word: a digit for the epoch, and a letter for the content. `A` begins
+    /// the epoch of a sole voter, `T` creates a topic, and `F` lets another broker serve.
     fn history(args: &str) -> History {
         let entry = |(base_offset, word): (i64, &str)| Entry {
             base_offset,

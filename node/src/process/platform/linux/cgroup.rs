@@ -9,14 +9,16 @@ use std::path::{Path, PathBuf};
 const V1_MOUNT: &str = "/sys/fs/cgroup/memory";
 const V2_MOUNT: &str = "/sys/fs/cgroup";
 
-/// A mounted hierarchy. Inside a container, it usually shows only the container's own group and those below it.
+/// A mounted hierarchy. Inside a container, it usually shows only the container's own group and those below
+/// it.
 struct Mount {
     /// The group that is mounted.
     root: PathBuf,
     point: PathBuf,
 }
 
-/// The smallest limit that applies. The arguments are the texts of `/proc/self/cgroup` and `/proc/self/mountinfo`.
+/// The smallest limit that applies. The arguments are the texts of `/proc/self/cgroup` and
+/// `/proc/self/mountinfo`.
 pub(super) fn memory_limit(groups: &str, mounts: &str) -> Option<u64> {
     groups.lines().filter_map(|line| group_limit(line, mounts)).min()
 }
@@ -34,8 +36,8 @@ fn group_limit(line: &str, mounts: &str) -> Option<u64> {
         found.push(Mount { root: "/".into(), point: if is_v1 { V1_MOUNT } else { V2_MOUNT }.into() });
     }
 
-    // Use only the mounts that contain this process's group. If none does, the container can see nothing but the
-    // mounted group, so use that group.
+    // Use only the mounts that contain this process's group. If none does, the container can see nothing but
+    // the mounted group, so use that group.
     let group = Path::new(group);
     let mut own: Vec<_> =
         found.iter().filter_map(|mount| Some((mount, group.strip_prefix(&mount.root).ok()?))).collect();
@@ -43,8 +45,8 @@ fn group_limit(line: &str, mounts: &str) -> Option<u64> {
         own.push((&found[0], Path::new("")));
     }
 
-    // A group's limit also applies to its descendants, so read all ancestors. Read every mount, because a later mount
-    // can hide an earlier one.
+    // A group's limit also applies to its descendants, so read all ancestors. Read every mount, because a
+    // later mount can hide an earlier one.
     let directories =
         own.iter().flat_map(|(mount, below)| below.ancestors().map(|group| mount.point.join(group)));
     directories.filter_map(|directory| limit_in(&directory, is_v1)).min()
@@ -73,13 +75,15 @@ fn has_memory(list: &str) -> bool {
 fn limit_in(dir: &Path, is_v1: bool) -> Option<u64> {
     let read = |file: &str| fs::read_to_string(dir.join(file)).ok();
     let limits = if is_v1 {
-        // The statistics include the limits of parents that a container cannot see, such as the task on Amazon ECS.
+        // The statistics include the limits of parents that a container cannot see, such as the task on
+        // Amazon ECS.
         let inherited = read("memory.stat").and_then(|stat| {
             stat.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit ")).map(str::to_owned)
         });
         [read("memory.limit_in_bytes"), inherited]
     } else {
-        // Above `memory.high`, the kernel throttles a process so heavily that the value is effectively a limit.
+        // Above `memory.high`, the kernel throttles a process so heavily that the value is effectively a
+        // limit.
         [read("memory.max"), read("memory.high")]
     };
     limits.into_iter().filter_map(|limit| limit?.trim().parse().ok()).min()

@@ -361,7 +361,8 @@ fn a_static_member_that_returns_to_the_classic_protocol_keeps_its_partitions() {
 /// The upgrade is triggered by a static member that restarts with the consumer protocol.
 #[test]
 fn group_upgrade_assigns_partitions_that_the_classic_leader_missed() {
-    // The leader has not assigned yet, has not heard of a new partition, or knows an older topic of this name.
+    // The leader has not assigned yet, has not heard of a new partition, or knows an older topic of this
+    // name.
     for assigned in [None, Some(vec![0]), Some(vec![2, 3])] {
         let mut world = world();
         world.join_as("", Some("i"), &[]);

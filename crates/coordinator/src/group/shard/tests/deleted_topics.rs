@@ -188,7 +188,8 @@ fn offsets_of_a_deleted_topic_are_hidden_before_their_tombstones_are_written() {
     }
 }
 
-/// It drops the offsets of the old topic. Offset records in ZooKeeper mode have no topic id, so those are kept.
+/// It drops the offsets of the old topic. Offset records in ZooKeeper mode have no topic id, so those are
+/// kept.
 #[test]
 fn new_coordinator_detects_a_recreated_topic_by_the_stored_topic_id() {
     for is_zookeeper_mode in [false, true] {

@@ -1,8 +1,8 @@
-//! Thousands of rebalances of groups whose members speak the classic protocol, the newer one, or both. Responses are lost,
-//! clients die, pause and come back, and the coordinator moves to another broker.
+//! Thousands of rebalances of groups whose members speak the classic protocol, the newer one, or both.
+//! Responses are lost, clients die, pause and come back, and the coordinator moves to another broker.
 //!
-//! Classic members have either an eager assignor or a cooperative one. The leader's assignment is that of a simple sticky
-//! assignor.
+//! Classic members have either an eager assignor or a cooperative one. The leader's assignment is that of a
+//! simple sticky assignor.
 //!
 //! Invariant, checked after every event: a partition has at most one reader among the members of the group.
 //!

@@ -1,4 +1,5 @@
-//! Streams groups in a shard: they keep the offsets of a classic group, lose silent members, and can be deleted.
+//! Streams groups in a shard: they keep the offsets of a classic group, lose silent members, and can be
+//! deleted.
 
 use protocol::internal_topics::offsets::Subtopology;
 use protocol::messages::streams_group_heartbeat::Topology;

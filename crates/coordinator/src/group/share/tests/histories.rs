@@ -1,5 +1,6 @@
-//! Random histories of a share group. Members come, leave and die, responses get lost, the share coordinator fails, and the
-//! group's coordinator moves. At rest every partition has a member, and every member has a partition.
+//! Random histories of a share group. Members come, leave and die, responses get lost, the share coordinator
+//! fails, and the group's coordinator moves. At rest every partition has a member, and every member has a
+//! partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 

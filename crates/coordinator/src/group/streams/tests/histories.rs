@@ -1,5 +1,5 @@
-//! Random histories of a streams group. Members come, leave and die, responses get lost, and the coordinator moves. No task is
-//! ever active in two members, and at rest every task is active in one.
+//! Random histories of a streams group. Members come, leave and die, responses get lost, and the coordinator
+//! moves. No task is ever active in two members, and at rest every task is active in one.
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
