@@ -52,7 +52,7 @@ pub struct ConnectionState {
     _open: Option<OpenConnection>,
 }
 
-/// The partition index that a [`InjectedError`] uses for requests that name topics but no partitions.
+/// The partition index that an [`InjectedError`] uses for requests that name topics but no partitions.
 pub(crate) const WHOLE_TOPIC: i32 = -1;
 
 /// An error that fault injection has chosen for a request.

@@ -25,7 +25,7 @@
 //!    partition's leader requests it instead. The records themselves never pass through the coordinator.
 //! 3. EndTxn calls `TransactionCoordinator::end`, which writes the decision: PrepareCommit or PrepareAbort.
 //!    If the transaction times out first, `abort_timed_out` writes PrepareAbort.
-//! 4. Once the decision is committed, `request_markers` sends an [`PendingMarkers`] to the broker's marker
+//! 4. Once the decision is committed, `request_markers` sends [`PendingMarkers`] to the broker's marker
 //!    sender task. The client gets its response now, without waiting for the markers.
 //! 5. The task passes the order to [`markers::Markers::add`], which groups the partitions by leader. It sends
 //!    WriteTxnMarkers to each leader, and retries until every partition has its marker.

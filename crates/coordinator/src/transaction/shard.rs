@@ -4,7 +4,7 @@
 //! requests for that id get CONCURRENT_TRANSACTIONS. Nothing therefore acts on a state that could still be
 //! lost, and a transaction's markers never contradict its record.
 //!
-//! Once a commit or abort is decided, the shard issues an [`PendingMarkers`] for its markers. After a load,
+//! Once a commit or abort is decided, the shard issues [`PendingMarkers`]. After a load,
 //! it reissues the orders of all such transactions. [`TransactionShard::finish`] completes a transaction when
 //! its markers are written.
 //!

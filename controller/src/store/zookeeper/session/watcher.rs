@@ -169,7 +169,7 @@ pub(crate) fn is_overwritten(target: &Target, multis: &[Vec<Op>]) -> bool {
 pub(crate) struct Notifications(BTreeMap<String, BTreeSet<String>>);
 
 impl Notifications {
-    /// Given the current children `names` of the znode `parent_path`, returns those that need to be read. If
+    /// Given the current children `names` of the znode `parent`, returns those that need to be read. If
     /// the children are change notifications, only the ones that are new since the previous call are
     /// returned. Otherwise all names are returned.
     pub(crate) fn unread<'a>(&mut self, parent: &str, names: &'a [String]) -> Vec<&'a str> {
