@@ -18,11 +18,13 @@
 //!    the same lock, `Partition::await_commit` adds the batch to the partition's `AckQueue`. `handle` then
 //!    returns a future that waits in `PendingAck::completed`.
 //! 2. **The leader sends the records.** A caught-up follower already has a Fetch request waiting in
-//!    `Fetch::wait` (`api/fetch.rs`). `BrokerService::turn_ended` wakes it at the end of the producer
-//!    connection's turn, so that several appends share one wake-up. The request reads up to the log end
-//!    (`read_loaded`, `read_all`, `read_one`, `Partition::read`), and `Fetch::respond` writes the response.
+//!    `Fetch::wait` (`api/fetch.rs`). Once the producer's connection has handled its buffered requests,
+//!    `BrokerService::turn_ended` (`server.rs`) wakes that Fetch request, so several appends share one
+//!    wake-up. The request reads up to the log end (`read_loaded`, `read_all` and `read_one` in
+//!    `api/fetch/read.rs`, then `Partition::read`), and `Fetch::respond` writes the response.
 //! 3. **The follower appends.** In `tasks/replica_fetcher/`, `Fetcher::fetched` passes each partition of the
-//!    response to `response::take`, which writes the batches unchanged with `Partition::append_as_follower`.
+//!    response to `response::take`. That calls `response::append`, which writes the batches unchanged with
+//!    `Partition::append_as_follower`.
 //! 4. **The follower acknowledges.** There is no separate message for this. `Fetcher::fetch` builds the next
 //!    Fetch request, whose fetch offset is the follower's new log end offset and so acknowledges all earlier
 //!    records.

@@ -1,7 +1,7 @@
 //! Produce requests with acks=all that are waiting for their records to be committed.
 //!
-//! A batch's result is fixed as soon as the high watermark passes it or the leadership ends. It cannot be
-//! derived when the response is sent, which may be much later: by then the broker may have lost and regained
+//! A batch's result is stored as soon as the high watermark passes the batch or the leadership ends. It would
+//! be too late to compute the result when the response is sent: by then the broker may have lost and regained
 //! the leadership, and the log may have other records at the same offsets.
 //!
 //! Each partition has a second queue of the same type for batches that wait only for an fsync, as with acks=1

@@ -1,5 +1,5 @@
-//! Tracks the follower replicas on this node on which a consumer is waiting for uncommitted records
-//! (KIP-392). The replica fetchers request the high watermarks of these partitions from their leaders.
+//! Tracks this node's follower replicas on which a consumer is waiting for records to be committed (KIP-392).
+//! The replica fetchers request the high watermarks of these partitions from their leaders.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use crate::blocking::blocking;
 use crate::config::ReservedSpace;
 use crate::replica::reserve::Reserve;
 
-/// The number of threads that read data from the disk.
+/// The maximum number of threads that run [`DirState::read_blocking`] at once, for each log directory.
 const READ_THREADS: usize = 4;
 
 /// One log directory of a running node. The node holds the directory's lock file.
@@ -88,7 +88,7 @@ impl DirState {
         space
     }
 
-    /// Whether the copy of a moving replica may write `bytes` more bytes to this directory. This blocks.
+    /// Whether a replica that is being copied to this directory may write `bytes` more bytes. This blocks.
     pub(crate) fn admits_copy(&self, bytes: usize) -> bool {
         VolumeSpace::of(self.dir.path()).is_none_or(|space| self.reserve.admits_copy(space, bytes))
     }
@@ -201,9 +201,9 @@ impl LastState {
         all.map(|(name, _)| name)
     }
 
-    /// The arguments for opening a future log, the copy of a replica that is moving to this directory. The
-    /// checkpoint has a recovery point for the copy only if the copy was closed cleanly. Its other offsets
-    /// are taken from the replica when the move resumes.
+    /// The arguments for opening a future log, which is the copy of a replica that is moving to this
+    /// directory. The checkpoint has a recovery point for the copy only if the copy was closed cleanly. The
+    /// copy gets its other offsets from the replica when the move resumes.
     pub(crate) fn copy_args(&self, partition: &TopicPartition, now_ms: i64) -> OpenArgs {
         let recovery_point = self.recovery_points.get(partition).copied();
         OpenArgs {

@@ -1,11 +1,11 @@
 //! A leader's view of its followers, from which it derives the high watermark and changes to the ISR.
 //!
-//! The code is pure: the time, the leader's offsets, and whether a broker may join the ISR are arguments. The
-//! partition holds the committed ISR. This module holds a proposed ISR until the controller responds.
+//! The code is pure: the caller passes in the time, the leader's offsets, and whether a broker may join the
+//! ISR. The partition holds the committed ISR. This module holds a proposed ISR until the controller responds.
 //!
-//! The high watermark is computed from the union of the two, Kafka's "maximal ISR". So a new member counts as
-//! soon as it is proposed, and a member that is being removed counts until the controller has committed its
-//! removal.
+//! The high watermark is computed from the union of the committed and the proposed ISR, which Kafka calls the
+//! "maximal ISR". So a new member counts as soon as it is proposed, and a member that is being removed counts
+//! until the controller has committed its removal.
 //!
 //! Source: Kafka's `Partition` and `Replica`; KIP-497, KIP-841, KIP-903, KIP-966.
 
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 /// The offset of a follower that has not sent a fetch yet.
 const UNKNOWN_OFFSET: i64 = -1;
-/// The minimum time between two requests to hand the leadership over.
+/// The minimum time between two attempts of a leader that is short of disk space to hand its leadership over.
 const HANDOVER_RETRY_MS: i64 = 1_000;
 
 /// The leader's view of a follower.
@@ -26,7 +26,7 @@ pub(crate) struct Follower {
     pub(crate) log_end_offset: i64,
     /// The first offset of its log. -1 until its first fetch.
     pub(crate) log_start_offset: i64,
-    /// When it was last caught up with the leader's log end, in ms since 1970.
+    /// When the follower was last caught up with the leader's log end, on the monotonic clock.
     pub(crate) last_caught_up_ms: i64,
     /// The leader's log end offset at the time of the follower's last fetch.
     leader_end_at_fetch: i64,
@@ -90,8 +90,8 @@ pub(crate) struct Leadership {
     followers: BTreeMap<i32, Follower>,
     /// The ISR that was proposed to the controller, until the controller responds.
     pending_isr: Option<Vec<i32>>,
-    /// The caught-up followers whose fetch sessions skip this partition because it is idle. Their fetches are
-    /// not recorded here, so each entry also holds the time of the latest fetch in the follower's session.
+    /// The caught-up followers whose fetch sessions skip this partition because it is idle. `fetched` is not
+    /// called for these followers, so each entry also holds the time of the session's latest fetch.
     idle: Vec<(i32, Arc<AtomicI64>)>,
     /// The earliest time for the next request to hand the leadership over.
     next_handover_ms: i64,
@@ -116,7 +116,7 @@ impl Leadership {
 
     /// Applies a new partition epoch within the same leader epoch, which may add or remove replicas.
     pub(crate) fn reassigned(&mut self, replicas: &[i32], isr: &[i32], now_ms: i64) {
-        // The pending ISR was proposed for the previous partition epoch.
+        // Drop the pending ISR, because it was proposed for the previous partition epoch.
         self.pending_isr = None;
 
         self.followers.retain(|id, _| replicas.contains(id));
@@ -158,8 +158,8 @@ impl Leadership {
     }
 
     /// Records that a follower's fetch session skips this partition from now on, because the partition is
-    /// idle. Every later fetch in that session confirms that the follower's log still has the offsets in
-    /// `log`.
+    /// idle. `log` is the range from the log start offset to the log end offset. Every later fetch in that
+    /// session implicitly confirms that the follower's log still has this range.
     ///
     /// Returns false if the follower's last recorded fetch reported different offsets. That can happen
     /// because fetches are not recorded while the log directory is stalled.
@@ -176,7 +176,7 @@ impl Leadership {
 
     /// Called after an append, which means that no follower is caught up any more. For each follower whose
     /// fetch session was skipping this partition, records the session's last fetch as the time at which it
-    /// was last caught up. `data_end` is the new log end, unless a transaction marker was appended.
+    /// was last caught up. `data_end` is the new log end offset, or `None` after a transaction marker.
     pub(crate) fn appended(&mut self, data_end: Option<i64>) {
         self.data_end_offset = data_end.unwrap_or(self.data_end_offset);
 

@@ -6,11 +6,11 @@
 //! left closed at startup ([`unopened`]).
 //!
 //! Invariant: if the log directory that the metadata assigns to a replica is offline or missing, the replica
-//! gets a new, empty log in only two cases:
+//! does not get a new, empty log, except in two cases:
 //! - The metadata shows that another replica leads, possibly after an unclean election, or has all committed
 //!   records ([`load::may_get_new_log`]).
-//! - The controller can elect only this replica, but enough other brokers are alive for one of them to have
-//!   all committed records ([`replaceable`]).
+//! - The controller can elect only this replica, but so many other replicas are alive that one of them must
+//!   have all committed records ([`replaceable`]).
 
 mod apply;
 pub(crate) mod checkpoints;
@@ -107,7 +107,7 @@ pub(crate) struct ReplicaManager {
     pub(crate) compacted: ReplicaSet<Partition>,
     /// The replicas with `flush.ms`.
     pub(crate) flushed_by_time: ReplicaSet<Partition>,
-    /// Tracks how much older the records have become through advances of the clock. Set only in a `dev`
+    /// Tracks how much each log's records have aged because a test has advanced the clock. Set only in a `dev`
     /// cluster.
     pub(crate) ages: OnceLock<Arc<Ages>>,
     unavailable: Mutex<Unavailable>,
@@ -139,13 +139,13 @@ pub(crate) struct ReplicaManager {
     is_shortage_logged: AtomicBool,
     /// Identifies the thread that may currently apply metadata. See [`ApplyAttempt`].
     latest_attempt: AtomicU64,
-    /// Changes of leadership that are not reported yet.
+    /// The leadership changes that [`ReplicaManager::apply`] has not returned to its caller yet.
     changes: Mutex<Vec<LeadershipChange>>,
 }
 
-/// A thread's permission to apply metadata. Only the most recently issued one is valid. If the applier hangs
-/// on a disk, its replacement gets a new permission. When the old thread resumes, it sees that its own has
-/// been revoked, and stops.
+/// A thread's permission to apply metadata. Only the most recently issued permission is valid. If the applying
+/// thread hangs on a disk, a new thread replaces it and gets a new permission. When the old thread resumes, it
+/// sees that its permission has been revoked, and stops.
 pub(crate) struct ApplyAttempt<'a> {
     current: &'a AtomicU64,
     number: u64,

@@ -32,7 +32,7 @@ pub(crate) fn append_for_all(
     };
     drop(state);
 
-    // Wake the waiting fetches only now that the lock is free, because they need it to read.
+    // Wake the waiting fetches only after releasing the partition's lock, because they need it to read.
     let info = appended.map_err(|error| replicas.append_failed(partition, &error))?;
     partition.waiters.appended();
     if let Some(rolled_at) = info.rolled_at {

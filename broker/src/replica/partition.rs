@@ -10,9 +10,9 @@
 //!   (KIP-966).
 //! - A leader never advances its high watermark past records that are waiting for an fsync ([`syncing`]).
 //!
-//! Debug builds, and so the simulation, check the offsets after each append, truncation and change of role
-//! ([`Partition::debug_check_offsets`]). A failed disk operation can break them, but also takes the replica
-//! offline.
+//! Debug builds, which include the simulation, check the order of the offsets after each append, truncation
+//! and change of role ([`Partition::debug_check_offsets`]). Offline replicas are not checked, because the
+//! failed disk operation may have left their offsets inconsistent.
 
 mod activity;
 mod following;
@@ -89,9 +89,11 @@ pub(crate) struct PartitionState {
     may_be_elected: bool,
     /// Whether a reassignment is adding this replica.
     is_being_added: bool,
-    /// Whether this replica has been outside the ISR during a reassignment, and has not joined it since.
-    /// Unlike `is_being_added`, this stays set if the reassignment gets a new target. The metadata then lists
-    /// this replica as an original one, and the reassignment can complete without it.
+    /// Whether a reassignment is still copying the partition to this replica. It is set if the replica is
+    /// outside the ISR during a reassignment, and cleared when the replica joins the ISR.
+    ///
+    /// Unlike `is_being_added`, this stays set if the reassignment gets a new target, after which the
+    /// metadata lists this replica as an original one and the reassignment can complete without it.
     pub(crate) is_copy: bool,
     pub(crate) replicas: Brokers,
     pub(crate) settings: Arc<TopicSettings>,
@@ -104,8 +106,8 @@ pub(crate) struct PartitionState {
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
     sync: SyncState,
-    /// The end offset of the last fetched batch with tombstones or a transaction marker that the cleaner may
-    /// remove soon. The log must be synced up to here ([`syncing`]).
+    /// The end offset of the last fetched batch that has tombstones or a transaction marker which the cleaner
+    /// may remove soon. The log must be synced up to this offset ([`syncing`]).
     expiring_end: i64,
     /// Whether the first records of each leader epoch must be synced ([`syncing`]).
     syncs_epochs: bool,
@@ -133,7 +135,7 @@ pub(crate) struct FoundLog {
     pub(crate) loss: Loss,
 }
 
-/// The shared state of all replicas on a node.
+/// The state that all replicas on a node share.
 #[derive(Clone)]
 pub(crate) struct NodeShared {
     pub(crate) node_id: i32,
@@ -152,8 +154,8 @@ pub(crate) struct Partition {
     pub(crate) topic_id: Uuid,
     /// The index of the log directory that has the replica.
     log_dir: AtomicUsize,
-    /// The index of the directory that the thread holding the partition's lock writes to. It differs from
-    /// `log_dir` only during a move. See [`Partition::write_elsewhere`].
+    /// The index of the log directory in which the holder of the partition's lock writes. It differs from
+    /// `log_dir` only while the replica moves between directories. See [`Partition::write_elsewhere`].
     written_dir: AtomicUsize,
     /// Locked while files of the log are replaced, by compaction or by a move to another directory.
     pub(crate) files: Mutex<()>,
@@ -166,7 +168,7 @@ pub(crate) struct Partition {
     settings: ArcSwap<TopicSettings>,
     high_watermark: AtomicI64,
     log_end_offset: AtomicI64,
-    /// How far the log end of a follower is behind the leader's high watermark. Only the metrics read it.
+    /// On a follower, the leader's high watermark minus this log's end offset. Only the metrics read it.
     lag: AtomicI64,
     /// The log start offset in the directory's checkpoint file. -1 if the file has none, or is not written
     /// yet.
@@ -179,7 +181,8 @@ pub(crate) struct Partition {
     logged_damage: AtomicI64,
     pub(crate) waiters: Arc<Waiters>,
     acks: Arc<AckQueue>,
-    /// The Produce requests with acks=1 and the replica fetchers that wait only for an fsync.
+    /// The Produce requests with acks=1 and the replica fetchers that are waiting for an fsync. Unlike the
+    /// entries of `acks`, they do not wait for replication.
     sync_acks: Arc<AckQueue>,
     /// The traffic of the replica.
     pub(crate) traffic: Traffic,
@@ -284,7 +287,8 @@ impl Partition {
         self.log_dir.store(log_dir, Ordering::Release);
     }
 
-    /// Replaces the log with a copy, which takes over its producer state and high watermark.
+    /// Replaces the log with its copy in another log directory. The copy takes over the log's producer state
+    /// and high watermark.
     pub(crate) fn replace_log(&self, state: &mut PartitionState, mut copy: Log) -> Result<(), StorageError> {
         copy.take_producers(&mut state.log)?;
         copy.set_high_watermark(self.high_watermark());
@@ -318,8 +322,8 @@ impl Partition {
 
     /// Marks the replica as deleted from this node.
     ///
-    /// This also removes the replica's role, unless its directory is stalled. The caller must therefore call
-    /// [`Partition::lose_role`] before it removes the files.
+    /// This also removes the replica's role, but not if its directory is stalled. To be sure that appends
+    /// have stopped, the caller must call [`Partition::lose_role`] before it removes the files.
     ///
     /// Delayed requests are not completed here. That happens once the deletion is visible in the metadata
     /// cache ([`Partition::complete_delayed_requests`]).
@@ -341,8 +345,8 @@ impl Partition {
         self.is_marked_deleted.load(Ordering::Acquire)
     }
 
-    /// Returns whether corruption in this segment should be logged. Returns false if the previous log line
-    /// was about the same segment, because clients keep retrying the same read.
+    /// Returns whether to log corruption in the segment with this base offset. Returns false if the previous
+    /// call was for the same segment, because clients keep retrying the read and would flood the broker's log.
     pub(crate) fn is_new_damage(&self, segment: i64) -> bool {
         self.logged_damage.swap(segment, Ordering::Relaxed) != segment
     }
@@ -465,7 +469,8 @@ impl Partition {
             self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
 
-        // In ZooKeeper mode, a replica that was stopped can resume within its leader epoch.
+        // A replica that was not a follower needs a fetcher even if the leader epoch is unchanged. In
+        // ZooKeeper mode, that happens when a stopped replica resumes.
         let needs_fetcher = new_epoch == NewEpoch::Leader || !state.role.is_follower();
         state.role = if leader < 0 { Role::None } else { Role::Follower };
 
@@ -549,7 +554,8 @@ impl Partition {
         self.settings.load_full()
     }
 
-    /// Passes new topic settings to the log.
+    /// Stores new topic settings and applies them to the log. If the directory is stalled, they are applied
+    /// when it recovers.
     pub(crate) fn set_settings(&self, settings: &Arc<TopicSettings>) {
         self.settings.store(settings.clone());
         self.commit();
@@ -557,7 +563,9 @@ impl Partition {
 
     /// Appends validated batches as the leader, and advances the high watermark if possible.
     ///
-    /// To wake delayed fetches, the caller must call [`Waiters::appended`] after it has released the lock.
+    /// This does not wake delayed fetches. That must happen after the partition's lock has been released,
+    /// normally with [`Waiters::appended`]. Produce instead wakes them in `BrokerService::turn_ended`, once
+    /// the connection has handled its buffered requests.
     pub(crate) fn append_as_leader(
         &self,
         state: &mut PartitionState,
@@ -689,8 +697,8 @@ impl Partition {
             state.settings = settings;
         }
 
-        // Do not mark the replica as active. If it is idle, all its records are committed, so this changes
-        // nothing.
+        // Do not mark the replica as active. An idle replica has no uncommitted records, so `try_commit` does
+        // not change its offsets.
         self.try_commit(state.without_activating());
     }
 
@@ -734,8 +742,8 @@ impl Partition {
         self.log_start_in_checkpoint.store(offset.unwrap_or(-1), Ordering::Release);
     }
 
-    /// The number of truncations that the checkpoint files do not reflect yet. Only truncations below the log
-    /// start offset or the recovery point are counted.
+    /// The number of truncations that the checkpoint files do not reflect yet. A truncation counts only if it
+    /// moved the log end below the previous log start offset or recovery point.
     pub(crate) fn unwritten_truncations(&self) -> usize {
         self.unwritten_truncations.load(Ordering::Acquire)
     }
@@ -804,7 +812,7 @@ impl PartitionState {
         matches!(self.role, Role::Leader(_) | Role::Recovering(_))
     }
 
-    /// Checks the leader epoch that a client has sent. -1 is not checked (KIP-320).
+    /// Checks the leader epoch that a client has sent. An epoch of -1 skips the check (KIP-320).
     pub(crate) fn check_epoch(&self, current_leader_epoch: i32) -> Result<(), ErrorCode> {
         if current_leader_epoch == -1 || current_leader_epoch == self.leader_epoch {
             Ok(())
@@ -863,8 +871,8 @@ pub(crate) enum Applied {
 }
 
 impl Applied {
-    /// The leader that the replica must now follow, with its epoch. `Some(None)` means that it must stop
-    /// fetching, and `None` means no change.
+    /// Returns `Some(Some((leader, epoch)))` if the replica must now follow that leader, `Some(None)` if it
+    /// must stop fetching, and `None` if nothing changes.
     pub(crate) fn leader_to_follow(self, registration: &PartitionRegistration) -> Option<Option<(i32, i32)>> {
         match self {
             Self::Leads | Self::Recovers => Some(None),

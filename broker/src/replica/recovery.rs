@@ -7,15 +7,15 @@
 //! serving or hands the leadership over to a replica that has more records.
 //!
 //! Invariant: the leadership passes only to a replica whose log reaches the leader's log end, or ends in a
-//! later leader epoch. The leader's newest records may be committed even if they are above the checkpointed
-//! high watermark, which is only a lower bound. So a follower that has the records of a hole in the leader's
-//! log must first fetch the leader's newest records, and can take over only then.
+//! later leader epoch. The reason is that the leader's newest records may be committed even if they are above
+//! the checkpointed high watermark, which is only a lower bound. So if the leader lacks records in the middle of
+//! its log, a follower that has them must fetch the leader's newest records before it can take over.
 //!
 //! The handover uses only Kafka's protocol, so the controller and the followers can be Apache Kafka's. It
 //! usually takes a fraction of a second. The wait for the followers is bounded by the timeouts below, and
 //! after a timeout, records that only an absent replica has are lost. A leader that has lost its whole log
-//! waits without a timeout for the first follower. In KRaft mode below metadata version 3.7, a replica cannot
-//! be reported as lost, so the leader serves at once.
+//! waits without a timeout for the first follower. In KRaft mode below metadata version 3.7, the leader serves
+//! at once, because a handover needs it to report its replica as lost, which those versions do not support.
 //!
 //! The code is pure: the positions of the followers and the waiting time are arguments.
 //!
@@ -75,7 +75,8 @@ impl OwnLog<'_> {
         }
 
         // If this replica was the last ISR member, it has every committed record, unless it has since lost
-        // records at the end of its log. Otherwise the follower's records may be committed.
+        // records at the end of its log. If it was not the last member, the follower's records may be
+        // committed.
         let own_end = self.log.log_end_offset();
         let has_lost_tail = self.lost_from.is_some_and(|from| from >= own_end) && offset > own_end;
         has_lost_tail || !self.was_last_in_sync
@@ -131,8 +132,8 @@ impl LogEnd {
             Comparison::CanFillHole
         } else {
             // The leader's log is missing a range of records, and the follower's log ends inside that range.
-            // So neither has the rest of the range, and fetching from this leader would not make the follower
-            // complete.
+            // Neither log has the rest of the range, so the follower would still be incomplete after fetching
+            // the leader's newest records.
             Comparison::HasNoMore
         }
     }

@@ -1,11 +1,12 @@
-//! Stops ordinary topics from using the space that `log.dir.reserved.space` reserves in a log directory.
+//! Keeps the space given by `log.dir.reserved.space` free in a log directory. Only internal topics may use it.
 //!
 //! A background task measures the free space ([`crate::tasks::free_space`]). Between measurements, each
 //! append subtracts its size from the last measured value. This needs no system call, and it stops a fast
 //! producer from filling the reserved space before the next measurement.
 //!
-//! A replica that is short of space keeps its role until it has to reject a record. At that point, a follower
-//! is removed from the ISR, and a leader tries to hand its leadership over ([`super::leader`]).
+//! A replica that is short of space keeps its role until it has to reject a record. At that point, the leader
+//! proposes removing such a follower from the ISR, and such a leader tries to hand its leadership over
+//! ([`super::leader`]).
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -17,12 +18,12 @@ use crate::metadata_cache::is_internal;
 /// The `partition_max_bytes` with which a follower signals that it is short of space. The leader then sends a
 /// batch only if it is small enough to be a transaction marker.
 pub(crate) const FETCH_BYTES_WITHOUT_SPACE: i32 = 1;
-/// The size of a batch with a transaction marker.
+/// The size in bytes of a batch with a transaction marker.
 pub(crate) const MARKER_BYTES: usize = 78;
 
-/// The percentage of the volume that the copy of a moving replica must leave free, in addition to the
-/// reserve. The margin is capped at [`COPY_MARGIN_MAX`]. `minikafka cluster` plans with a larger margin, so
-/// its moves do not hit this limit.
+/// Copying a replica to a volume must leave this percentage of the volume free, in addition to the reserve.
+/// The margin is capped at [`COPY_MARGIN_MAX`] bytes. `minikafka cluster` plans with a larger margin, so its
+/// moves do not hit this limit.
 const COPY_MARGIN_PERCENT: u64 = 2;
 const COPY_MARGIN_MAX: u64 = 256 << 20;
 

@@ -5,12 +5,13 @@
 //! counted until it unlocks the partition. A periodic check looks at the count. If a thread has not left
 //! after [`STALLED_AFTER`], the directory is *stalled*. Other threads then avoid it until it responds again.
 //!
-//! Each directory has two counters, called generations, and the checks switch between them. With a single
-//! counter, a hung thread would look the same as a continuous stream of new ones.
+//! Each directory has two counters, called generations. Threads that enter use one of them, while the check
+//! waits for the other to drop to zero and then swaps the two. With a single counter, a hung thread would look
+//! the same as a continuous stream of new ones.
 //!
 //! Long file operations, such as the creation of a log, are tracked separately. They reveal a hung disk even
-//! if no thread is appending to it. They do not make a directory stalled, with one exception: a sync that
-//! requests are waiting for.
+//! if no thread is appending to it ([`StallDetector::hangs_for`]). But of these operations, only a sync that
+//! requests are waiting for can mark the directory as stalled.
 //!
 //! The cost is one addition and one subtraction for each lock of a partition. The task that runs the checks
 //! ([`crate::tasks::stalled_dirs`]) sleeps while no directory is in use.
@@ -73,8 +74,8 @@ pub(crate) struct StallDetector {
     check_now: Notify,
     /// Signalled when a directory recovers or goes offline.
     changes: watch::Sender<()>,
-    /// A clock that advances only with the checks, and so excludes time during which the whole process was
-    /// frozen.
+    /// The time in microseconds on a clock that advances only with the checks, and so excludes time during
+    /// which the whole process was frozen.
     awake_us: AtomicU64,
     operations: Mutex<Operations>,
     /// The number of threads that serve connections. See [`serving_threads`].
@@ -183,8 +184,8 @@ impl StallDetector {
     /// If all other worker threads of the runtime are using log directories too, this worker first passes its
     /// connections to another thread. That way, hung disks can never block all workers.
     pub(crate) fn write_inside<T>(&self, dir: usize, work: impl FnOnce() -> T) -> T {
-        // Every thread increments its counter before it reads this sum. So if two threads get here at once,
-        // at least one of them sees the other.
+        // Every thread has incremented a counter in `enter` before it reads this sum. So if two threads get
+        // here at once, at least one of them sees the other.
         if self.dirs.iter().map(DirProgress::inside).sum::<usize>() < self.serving {
             work()
         } else {
@@ -383,8 +384,8 @@ impl DirProgress {
             self.generation.store(before, Ordering::Relaxed);
         }
 
-        // A hung sync or too many threads stall the directory at once. Otherwise it responds if the older
-        // counter is zero.
+        // A hung sync, or too many threads inside, marks the directory as stalled at once. Otherwise the
+        // directory counts as responsive if all threads in the older counter have left.
         if sync_hangs || self.is_crowded() {
             self.blocked_us.fetch_max(STALLED_AFTER_US, Ordering::Relaxed);
         } else if have_left {

@@ -42,8 +42,8 @@ struct WakeChain {
 
 /// Wakes requests in a chain: each one wakes the next when it runs or stops waiting.
 ///
-/// Waking two requests at once would make the runtime wake another thread for the second, which costs more
-/// than the request itself.
+/// If two requests were woken at once, the runtime would wake another thread for the second. That costs more
+/// than handling the request on the current thread.
 pub(crate) fn wake_in_chain(mut waits: Vec<Arc<Wait>>) {
     while let Some(wait) = waits.pop() {
         let mut chain = wait.chain.lock();
@@ -89,7 +89,7 @@ impl Wait {
         self.notify.notified().await;
 
         // Release the lock on `chain` before waking the next request in the chain. That request may be trying
-        // to wake this one, and the two would deadlock.
+        // to wake this one, and each would then wait for the other's lock.
         let waits = mem::take(&mut self.chain.lock().waits);
         wake_in_chain(waits);
     }
@@ -163,7 +163,8 @@ impl EarlyResponse for Wait {
 #[derive(Default)]
 pub(crate) struct Waiters {
     count: AtomicUsize,
-    /// Bytes that have become readable, but that waiting consumers have not been woken for yet.
+    /// The number of bytes that have become readable since waiting consumers were last woken. See
+    /// [`Waiters::readable_soon`].
     deferred_bytes: AtomicI64,
     fetches: Mutex<Vec<Arc<Wait>>>,
     /// Fetches of followers. They read up to the log end.

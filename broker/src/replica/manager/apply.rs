@@ -23,8 +23,8 @@ impl ReplicaManager {
     /// Returns all leadership changes that have not been reported yet. They include the changes made by an
     /// earlier applier thread that hung and was replaced. It is safe to call this again with the same delta.
     pub(crate) fn apply(&self, delta: &MetadataDelta, attempt: &ApplyAttempt<'_>) -> Vec<LeadershipChange> {
-        // Find the changes that concern this broker. Take out the replicas that have moved away and the logs
-        // that stay unopened, and then test whether the affected log directories respond.
+        // Find the changes that concern this broker. Leave out the replicas that have moved to other brokers,
+        // and those whose logs will be opened lazily. Then test whether the affected log directories respond.
         let mut local_changes = delta.local_changes(self.node_id);
         self.mark_moved_replicas_as_strays(&mut local_changes);
         self.leave_out_unopened(&mut local_changes, delta);
@@ -78,8 +78,8 @@ impl ReplicaManager {
             return Vec::new();
         }
 
-        // Pass configuration changes on to the logs. The roles applied above may also have completed a
-        // metadata restore.
+        // Pass configuration changes on to the logs. Also remove the signal file of a metadata restore, if
+        // the last replica that was waiting for its role has just got it.
         if !delta.changes.configs.is_empty() {
             self.reconfigure(delta);
         }
@@ -113,8 +113,8 @@ impl ReplicaManager {
         local: &LocalPartition,
         settings: &mut SettingsOfTopics,
     ) -> Result<Option<LeadershipChange>, ReplicaError> {
-        // In ZooKeeper mode, a replica stays without a leader epoch while its topic is missing from the
-        // metadata.
+        // In ZooKeeper mode, a replica's topic can be missing from the metadata. The partition then has
+        // neither a leader nor a leader epoch.
         let is_missing = local.state.leader_epoch < 0 && local.state.leader == NO_LEADER;
         let partition = match self.hosted(local) {
             Some(partition) => partition,
@@ -129,7 +129,7 @@ impl ReplicaManager {
             if !partition.is_offline() {
                 return Err(ReplicaError::DirectoryStalled);
             }
-            // An offline replica is out of service whichever broker leads.
+            // An offline replica gives up its role, even if the metadata names this broker as the leader.
             partition.resign();
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
@@ -241,8 +241,8 @@ impl ReplicaManager {
             return Err(ReplicaError::DirectoryStalled);
         }
 
-        // Use the log that was found at startup, or a stray that can be restored. Create a log only if there
-        // is neither.
+        // Use the log that was found at startup, or restore a stray (a log that was set aside because the
+        // metadata did not assign it to this broker). Create a log only if there is neither.
         let current = self.claim(local, &name);
         let found = match self.current_or_stray(local, &settings, current)? {
             Some(mut found) => {
@@ -294,10 +294,11 @@ impl ReplicaManager {
         claimed
     }
 
-    /// Whether the replica may keep a log with a different topic id. In ZooKeeper mode, a topic whose znode
-    /// has no id gets one derived from its name, so a different id does not mean that the topic was
-    /// recreated. The exception is a replica that a reassignment is adding and that is not in the ISR yet:
-    /// its log may be left over from a deleted topic.
+    /// Whether the replica may keep a log with a different topic id.
+    ///
+    /// In ZooKeeper mode, a topic whose znode has no id gets an id derived from its name. A log with another
+    /// id may then still belong to this topic, so it is kept. It is not kept if a reassignment is adding the
+    /// replica and the replica is not in the ISR yet, because the log may be left over from a deleted topic.
     fn keeps_log_with_other_id(&self, local: &LocalPartition) -> bool {
         is_derived_topic_id(&local.topic, local.topic_id)
             && (local.state.isr.contains(&self.node_id)

@@ -7,8 +7,8 @@
 //! change. It collects them from all replicas in three cases: on the first write, after a replica has left a
 //! directory, and while the directory has future logs or logs that belong to no replica.
 //!
-//! A deleted replica's offsets may stay in a file until its next write. [`Checkpoints::forget`] removes them
-//! before a new log is created for a partition with the same name.
+//! A deleted replica's offsets may stay in a file until the file is next written. [`Checkpoints::forget`]
+//! removes them before a new log is created for a partition with the same name.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -91,7 +91,8 @@ impl Checkpoints {
         Self { written, generation: AtomicU64::new(0) }
     }
 
-    /// Makes the next write of each file visit all replicas. Called when a log has left its directory.
+    /// Makes the next write of each file collect the offsets of all replicas, including the idle ones. Called
+    /// when a log has left its directory.
     pub(super) fn invalidate(&self) {
         self.generation.fetch_add(1, Ordering::AcqRel);
     }
@@ -121,7 +122,7 @@ impl Checkpoints {
     }
 
     /// Checks whether the replica may become idle. If so, this caches the replica's offsets, because
-    /// checkpoint writes do not visit idle replicas. It then calls `make_idle` under the partition's lock.
+    /// checkpoint writes normally skip idle replicas. It then calls `make_idle` under the partition's lock.
     ///
     /// Returns `None` if the replica must stay active. It also returns `None` rather than wait for a lock,
     /// because the lock's holder may be hung on a disk.
@@ -163,7 +164,7 @@ impl Checkpoints {
             return false;
         }
 
-        // The thread that holds this lock may be hung on the disk.
+        // Wait only for a limited time, because the thread that holds this lock may be hung on the disk.
         let Some(mut files) = self.written[at].try_lock_for(WRITE_LOCK_TIMEOUT) else {
             if stalled == Stalled::WaitFor {
                 replicas.dir_failed(at, &"it does not respond");
@@ -343,8 +344,8 @@ fn offset_in(partition: &Partition, state: &PartitionState, kind: Checkpoint) ->
     }
 }
 
-/// The log's offset to write to a checkpoint file, for the kinds of checkpoint that need no other state of
-/// the replica.
+/// The log's entry in the log start offset checkpoint or the cleaner checkpoint, if it needs one. Returns
+/// `None` for the other kinds, whose offsets depend on the replica's state and not only on its log.
 pub(super) fn offset_of(log: &Log, kind: Checkpoint) -> Option<i64> {
     let start = log.log_start_offset();
     match kind {

@@ -1,12 +1,12 @@
-//! Removes replicas permanently, and renames their partition directories: either for deletion, or as strays
-//! that an administrator may want to keep.
+//! Removes replicas permanently, and renames their partition directories. The new name marks a directory
+//! either as deleted, or as a stray, which stays on disk in case an administrator needs its records.
 //!
 //! A replica is removed from the lookup tables at once. The rename may hang ([`super::stall_probe`]), so it
 //! is added to a queue of its log directory. Each entry of the queue is processed by only one thread.
 //!
 //! Invariant: while a log directory has queued renames, no replica's log is created in it, and no move to it
-//! is finished, because either could need a name that is still in use. A future log has a unique name, and
-//! may be created at any time.
+//! is finished, because either could need a name that is still in use. A move may still start, because its
+//! copy (the future log) has a unique name.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::path::PathBuf;
@@ -216,9 +216,9 @@ impl ReplicaManager {
         let at = partition.log_dir();
         self.dirs[at].remove_replica();
 
-        // Do not rename the partition directory if a new replica with the same name now owns it. This can
-        // happen if the deleted replica finished moving into the new replica's log directory. The deleted
-        // replica's log was then already renamed as a stray when the new log was created.
+        // Do not rename the partition directory if it now belongs to a new replica with the same name. This
+        // can happen if the deleted replica finished a move into the log directory of the new one. In that
+        // case, creating the new log has already renamed the deleted replica's log as a stray.
         let is_replaced = self.hosted_as(name).is_some_and(|new| new.log_dir() == at);
         if partition.is_offline() || has_failed() || is_replaced {
             return;

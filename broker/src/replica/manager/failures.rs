@@ -1,6 +1,6 @@
 //! Handles disk errors and hung log directories. A failed directory goes offline with all its replicas, and
-//! the others keep working. An operation that fails because its replica was deleted does not affect the
-//! directory.
+//! the other directories keep working. An operation that fails because its replica was deleted does not take
+//! the directory offline.
 
 use std::error::Error;
 use std::path::Path;
@@ -29,8 +29,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Wakes all requests that wait for a replica outside `log_dir`. Called when that directory stalls,
-    /// because a thread that is blocked there may have been about to wake them.
+    /// Wakes all requests that wait for a replica outside `log_dir`. Called when `log_dir` stalls, because a
+    /// thread that is blocked there may have been about to wake these requests.
     pub(crate) fn wake_others(&self, log_dir: usize) {
         self.all().iter().filter(|p| p.log_dir() != log_dir).for_each(|p| p.waiters.wake_all());
     }

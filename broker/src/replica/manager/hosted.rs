@@ -31,7 +31,7 @@ impl HostedTopic {
 }
 
 impl ReplicaManager {
-    /// The replicas that were used recently or have work pending. Periodic tasks visit only these.
+    /// The replicas that were used recently or have work pending. Most periodic tasks process only these.
     pub(crate) fn active(&self) -> Vec<Arc<Partition>> {
         let mut active = self.active.members();
         active.retain(|partition| !partition.is_deleted());
@@ -124,8 +124,9 @@ impl ReplicaManager {
         self.flushed_by_time.set(&replica, is_here && settings.log.flush_ms < i64::MAX);
     }
 
-    /// Supports tests that advance the clock of a `dev` cluster. Records the log's end offset for each clock
-    /// advance so far, and passes on to the log how much older these advances have made its records.
+    /// Supports tests that advance the clock of a `dev` cluster. Records where the log ends, which shows which
+    /// records were written before the advances so far. Then passes the resulting ages of the records to the
+    /// log, for retention and compaction.
     pub(crate) fn record_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.lock_unless_offline() else { return };
@@ -192,7 +193,7 @@ impl ReplicaManager {
         self.checkpoints.invalidate();
         if is_empty {
             self.by_id.remove(&topic_id);
-            // There may already be a new topic with the same name.
+            // Compare the id, because a new topic with the same name may have replaced the entry already.
             self.by_name.remove_if(&*name.topic, |_, hosted| hosted.id == topic_id);
         }
         Some(partition)

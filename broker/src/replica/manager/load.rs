@@ -27,10 +27,10 @@ use crate::replica::partition::FoundLog;
 
 /// The topic of the metadata log, whose partition directory belongs to the controller.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// The number of logs that justifies one more thread for opening them. There is at most one thread per CPU.
+/// One thread is used to open each group of this many logs, up to one thread per CPU.
 const LOGS_PER_THREAD: usize = 64;
 /// Startup opens at least this many logs, even if all of them could be opened lazily. This takes little time,
-/// and it detects logs that a newer release has written in an unknown format, so that the startup fails.
+/// and it makes the startup fail if a newer release has written these logs in an unknown format.
 pub(super) const OPENED_AT_ONCE: usize = 500;
 
 type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
@@ -366,8 +366,8 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
         log.remember_lost_tail().map_err(OpenError::from)?;
     }
 
-    // `loss` decides how the replica recovers. `has_lost` makes the broker register as after an unclean
-    // shutdown.
+    // `loss` decides how this replica recovers. `has_lost` applies to the whole broker: it makes the
+    // registration report an unclean shutdown.
     let loss = match report.missing_from {
         Some(offset) => Loss::at(offset, end),
         None if report.proved_loss => Loss::Tail,
@@ -409,8 +409,9 @@ fn log_damage(name: &TopicPartition, end: i64, report: &RecoveryReport) {
 /// Whether the metadata shows that other replicas have all committed records. That is so if the controller
 /// can elect other replicas, but not this one.
 ///
-/// This broker has registered with an unclean shutdown. So the controller has already removed this replica
-/// from the electable ones, unless it was the last of them.
+/// This is called for a replica whose log is missing, after the broker has reported an unclean shutdown in
+/// its registration. The controller therefore does not consider the replica electable, unless it was the
+/// last electable one.
 fn others_have_records(state: &PartitionRegistration, node_id: i32) -> bool {
     let is_among = |ids: &[i32]| ids.contains(&node_id);
     match (&state.isr[..], &state.elr[..], &state.last_known_elr[..]) {
@@ -430,7 +431,8 @@ pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bo
     others_lead || others_have_records(state, node_id)
 }
 
-/// Returns which records a new, empty log is missing, and whether that must be recorded on disk.
+/// Returns the loss to assume for a replica that gets a new, empty log, and whether that loss must be recorded
+/// on disk.
 ///
 /// If the partition has changed since its creation, this replica may once have had records, so the log counts
 /// as having lost its tail. Normally the replica refetches the records as a follower before it can be
@@ -439,7 +441,7 @@ pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bo
 pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (Loss, bool) {
     // The log has lost nothing if the partition has never changed, or if a reassignment is adding this
     // replica and it has never been in sync. Being in the ISR does not prove that it was in sync, because an
-    // unclean election also adds it.
+    // unclean election also puts a replica into the ISR. The RECOVERING state reveals such an election.
     let is_candidate = state.may_elect(node_id) || state.last_known_elr.contains(&node_id);
     let was_in_sync = is_candidate && state.leader_recovery_state != LeaderRecoveryState::Recovering;
     if state.partition_epoch == 0 || (state.adding_replicas.contains(&node_id) && !was_in_sync) {

@@ -4,14 +4,14 @@
 //! calls this copy the future log. Once the copy is complete, it replaces the log under the partition's lock.
 //!
 //! If a restart has interrupted a move, the copy is not opened at startup, but by the task that resumes the
-//! move. After a crash, opening it checks every byte, and nothing else should have to wait for that.
+//! move. After a crash, opening the copy checks all of its records, and the startup should not wait for that.
 //!
 //! Invariants:
 //! - The replica keeps using its old log until the copy is complete and synced.
 //! - The log is not compacted during a move. Retention and truncation continue, and `FutureLog::reconcile`
 //!   applies their effects to the copy.
-//! - The lock order is the copy, then the new directory's `naming`, then the partition's `files`, `syncing`
-//!   and state.
+//! - Locks are taken in this order: `Move::copy`, the new directory's `naming`, and then the partition's
+//!   `files`, `syncing` and `state`.
 //!
 //! Source: Kafka's `Partition.maybeReplaceCurrentWithFutureReplica`,
 //! `LogManager.replaceCurrentWithFutureLog`.
@@ -78,10 +78,10 @@ enum Replacement {
 
 struct FutureLog {
     log: Log,
-    /// The replica's truncation count when the copy was last compared with the replica's log. `None` before
-    /// the first comparison.
+    /// The value of `PartitionState::truncations` when the copy was last compared with the replica's log.
+    /// `None` before the first comparison.
     compared_at: Option<u64>,
-    /// The replica's repair count when the copy was last compared with the replica's log.
+    /// The value of `PartitionState::repairs` when the copy was last compared with the replica's log.
     repairs: u32,
 }
 
@@ -168,8 +168,8 @@ impl Move {
             _ => return Ok(()),
         };
 
-        // Opening may change the copy, so stop checkpointing its recovery point. A copy that is damaged or
-        // cannot be opened is replaced with an empty one, because the replica's log still has all records.
+        // Opening may change the copy, so stop writing its recovery point to the checkpoint. If the copy is
+        // damaged or cannot be opened, start again with an empty one. The replica's log still has all records.
         self.closed_at.store(-1, Ordering::Release);
         let config = self.partition.settings().log.clone();
         let log = match Log::open(&closed.path, config.clone(), closed.args) {
@@ -480,8 +480,8 @@ impl ReplicaManager {
             return Ok(Progress::Copied(0));
         }
 
-        // Take the locks that keep other threads from creating a partition directory with this name in the
-        // target, and from replacing the log's files.
+        // Take two locks. `naming` keeps other threads from creating a partition directory with this name in
+        // the target directory, and `files` keeps compaction from replacing the log's files.
         let naming = self.dirs[ending.to].naming.as_ref().map(Mutex::lock);
         if let Some(clash) = self.dirs[ending.to].name_clash(&partition.name)? {
             return Err(MoveError::NameClash(clash));
@@ -497,7 +497,7 @@ impl ReplicaManager {
             return Ok(Progress::Copied(0));
         }
 
-        // Copy the last records. Nothing can be appended now.
+        // Copy the last records. Nothing can be appended meanwhile, because the partition is locked.
         let to = ending.to;
         partition.write_elsewhere(&mut state, to, |state| future.reconcile(partition, state))?;
         while future.log.log_end_offset() < state.log.log_end_offset() {

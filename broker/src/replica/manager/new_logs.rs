@@ -40,17 +40,17 @@ struct NewLog<'a> {
 }
 
 impl ReplicaManager {
-    /// Creates the logs of new replicas in parallel, and stores them in `unclaimed_logs`, from where
-    /// `new_replica` claims them. Errors are ignored here: adding the replica retries the creation and
-    /// reports the error.
+    /// Creates the logs of new replicas in parallel, and stores them in `unclaimed_logs`, where `new_replica`
+    /// finds them. Errors are ignored here: if a log is missing, `new_replica` tries again to create it, and
+    /// returns the error.
     pub(super) fn make_logs(
         &self,
         new: &[&LocalPartition],
         settings: &mut SettingsOfTopics,
         attempt: &ApplyAttempt<'_>,
     ) {
-        // With one directory and one log, there is nothing to run in parallel and no hang to track.
-        // `new_replica` creates the log.
+        // A single log cannot be created in parallel, and hangs are not tracked on a node with a single
+        // directory. In that case, leave the creation to `new_replica`.
         if self.dirs.len() < 2 && new.len() < 2 {
             return;
         }
@@ -305,8 +305,8 @@ impl ReplicaManager {
         self.preferred_dirs.lock().remove(name);
 
         // Determine whether this empty log replaces one that had records. That is impossible if the partition
-        // was created while this broker was running. Its partition epoch alone would not show that, because
-        // it may have been raised already, for example when another replica reported its directory.
+        // was created while this broker was running (`is_created`). Testing for partition epoch 0 would miss
+        // some new partitions, because another replica's directory report, for example, raises the epoch.
         let (loss, must_remember) =
             if local.is_created { (Loss::None, false) } else { loss_of_new_log(&local.state, self.node_id) };
         if loss != Loss::None && is_awaited(&local.state, self.node_id) {

@@ -41,9 +41,9 @@ const SIGNAL_FILE: &str = "metadata-restored";
 /// [`SIGNAL_FILE`].
 pub(super) struct Announcement {
     restore: Restore,
-    /// Selects the range of new producer ids. This is normally `restore`. If a log's leader epoch shows that
-    /// this number was already used, it is the first number whose epoch range lies above the epochs of all
-    /// logs.
+    /// The restore number that selects the range of new producer ids. This is normally `restore`. But a log's
+    /// leader epoch may show that an earlier restore has used that number. Then this is the first number whose
+    /// range of leader epochs lies above the epochs of all logs.
     of_producer_ids: Restore,
     /// Whether the startup has finished, but the signal file has not been removed yet.
     is_ending: AtomicBool,
@@ -104,7 +104,8 @@ impl ReplicaManager {
         (epoch > state.leader_epoch).then_some(epoch)
     }
 
-    /// Requests a leader epoch above `leader_epoch` from the controller, and logs why the replica is waiting.
+    /// Requests a leader epoch above `leader_epoch` from the controller, and logs that the replica is waiting
+    /// because the metadata is older than its log.
     pub(super) fn report_epoch(&self, partition: Arc<Partition>, leader_epoch: i32) {
         tracing::warn!(
             "{}: the metadata is older than the log. This replica keeps its records, and waits until a minikafka \
@@ -168,8 +169,8 @@ impl ReplicaManager {
         if restore.is_some_and(|restore| !is_new || state.leader_epoch < restore.first_epoch())
             && !found.loss.is_known()
         {
-            // The restored metadata does not show whether this replica was in sync, so assume that it was
-            // not.
+            // The restored metadata does not show whether this replica was in sync, so assume that its log
+            // lacks the latest records.
             found.loss = Loss::Tail;
         }
 

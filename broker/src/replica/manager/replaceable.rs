@@ -1,10 +1,15 @@
 //! Replaces the lost log of a replica that the controller is waiting to elect.
 //!
-//! This happens when all replicas crashed, this one was the last leader, and its log directory is gone. The
-//! other replicas still have every committed record between them, because a record is committed only once it
-//! is in `min.insync.replicas` logs. So this replica gets a new log once enough other brokers are alive. It
-//! is then elected, finds the replica with the most records, and hands the leadership over
-//! ([`crate::replica::recovery`]).
+//! Suppose that all replicas have crashed, this replica was the last leader, and its log directory is gone.
+//! The controller can elect only this replica, so the partition stays offline until the replica has a log.
+//!
+//! If `min.insync.replicas` is greater than 1, every committed record was also written to another replica. So
+//! this replica gets a new, empty log once so many other replicas are alive that one of them must have all
+//! committed records ([`enough_others`]). It is then elected, finds the replica with the most records, and
+//! hands the leadership over to that replica ([`crate::replica::recovery`]).
+//!
+//! If `min.insync.replicas` is 1, the lost log may have had the only copy of some committed records, so it is
+//! not replaced this way.
 
 use metadata::partition::{NO_LEADER, PartitionRegistration};
 
@@ -21,7 +26,7 @@ pub(super) fn is_awaited(state: &PartitionRegistration, node_id: i32) -> bool {
 }
 
 /// How many other replicas must be alive to guarantee that at least one of them has every committed record.
-/// `None` if no number is enough, because this replica may have had the only copy.
+/// `None` if `min_isr` or `replicas` is 1, because this replica may then have had the only copy of a record.
 fn enough_others(replicas: usize, min_isr: usize) -> Option<usize> {
     let min_isr = min_isr.min(replicas);
     (min_isr > 1).then(|| replicas - min_isr + 1)

@@ -6,8 +6,8 @@
 //! write.
 //!
 //! As long as a probe has not returned, the applier skips that directory: its replicas keep their roles, and
-//! new logs are created elsewhere. The whole metadata is applied again periodically, until the directory
-//! responds or goes offline ([`ReplicaManager::needs_retry`]).
+//! new logs are created elsewhere. To catch up on the skipped changes, the applier periodically applies the
+//! whole metadata again, until the directory responds or goes offline ([`ReplicaManager::needs_retry`]).
 //!
 //! A disk can also hang after the probe. So the applier registers each of its file operations as a
 //! [`FileOperation`], for example when it changes a replica's role, creates logs, or renames a partition
@@ -141,7 +141,8 @@ impl ReplicaManager {
         // Collect the directories of the changed replicas. `None` stands for a replica that has no log yet.
         let dir_of = |local: &LocalPartition| self.hosted(local).map(|partition| partition.log_dir());
         let used: BTreeSet<_> = changes.leads.iter().chain(&changes.follows).map(dir_of).collect();
-        // Creating or deleting a log needs an fsync of its directory, so in that case the probe does one too.
+        // Creating or deleting a log needs an fsync of the log directory. If the changes include either, the
+        // probe also does an fsync.
         let syncs = used.contains(&None) || !changes.deletes.is_empty();
 
         // Keep skipping the directories whose earlier probes have still not returned.

@@ -1,4 +1,5 @@
-//! The stray directories that could be restored as replicas ([`super::strays`]).
+//! An index of the stray directories that could be restored as replicas. A stray is a log that was set aside
+//! because the metadata did not assign it to this broker ([`super::strays`]).
 
 use std::collections::HashMap;
 use std::fs;

@@ -3,8 +3,8 @@
 //!
 //! The metadata may have been wrong, for example after a startup without the metadata log. So if the
 //! partition is assigned to this broker again with the same topic id, its stray directory becomes the
-//! replica's log again. That does not happen if the replica has a newer log with records, or if a
-//! reassignment brings the partition back.
+//! replica's log again. The stray is not restored if the replica has a newer log with records, or if the
+//! partition returns to this broker through a reassignment.
 
 use std::collections::HashSet;
 use std::fs;
@@ -139,8 +139,9 @@ impl ReplicaManager {
             return None;
         }
 
-        // Otherwise the metadata was wrong when this log became a stray. If other brokers lead by now,
-        // restore it only if it can certainly catch up as an ordinary follower.
+        // The partition has returned without a reassignment, so the metadata was wrong when this log became a
+        // stray. If another broker leads by now, restore the log only if it is sure to catch up as an ordinary
+        // follower: its topic is not compacted, and it has no leader epoch above the current one.
         let others_lead =
             !state.isr.is_empty() && !state.isr.contains(&self.node_id) && !self.is_metadata_restored;
         let can_catch_up = !settings.log.cleanup_compact && stray.latest_epoch <= Some(state.leader_epoch);
@@ -184,8 +185,8 @@ impl ReplicaManager {
             log.advance_log_start(log_start);
         }
 
-        // The restored log lacks the records that the partition has received since it became a stray, so
-        // treat it like a new log.
+        // The restored log lacks the records that the partition has received since the log became a stray. So
+        // assume the same loss as for a new, empty log.
         let (lost_tail, must_remember) = loss_of_new_log(&local.state, self.node_id);
         if must_remember {
             log.remember_lost_tail()?;

@@ -12,7 +12,7 @@ use crate::replica::followed_leader::FollowRequest;
 use crate::replica::partition::{IsrProposal, Partition};
 
 /// The maximum number of flush requests that are queued for the background task. Further requests are
-/// dropped, because a later flush covers their data.
+/// dropped, which is safe because a later flush of the same log covers their data.
 const FLUSH_QUEUE: usize = 1024;
 
 /// A request to sync a segment after the log has rolled.
@@ -38,7 +38,7 @@ pub(crate) struct DirAssignment {
 
 /// The channels from the manager to the background tasks.
 pub(crate) struct TaskSenders {
-    /// The partition directories of deleted replicas, with the `file.delete.delay.ms` of their topic.
+    /// The files and partition directories to remove, each with the delay before its removal.
     pub(crate) removed: mpsc::UnboundedSender<Removal>,
     pub(crate) assignments: mpsc::UnboundedSender<DirAssignment>,
     /// Requests to sync rolled segments. Requests beyond [`FLUSH_QUEUE`] are dropped, because a later flush

@@ -1,4 +1,4 @@
-//! Logs that are opened lazily after startup, so that a node with very many of them serves at once.
+//! Logs that are opened lazily after startup, so that a node with very many logs can serve clients quickly.
 //!
 //! A log is left unopened only if it is the only replica of its partition and was closed by a clean shutdown
 //! ([`may_wait`]). The first request for it opens and checks it. A background task, which starts once the
@@ -9,8 +9,8 @@
 //!
 //! Invariants:
 //! - A request gets a replica only after its log has passed the same checks as at startup.
-//! - The broker opens a log before it applies a change that adds a second replica to the partition or deletes
-//!   it.
+//! - The broker opens a log before it applies a change that deletes the partition or gives it a second
+//!   replica.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -146,8 +146,8 @@ impl ReplicaManager {
             self.open_lazily(&mut state, name);
         }
 
-        // From now on, logs are opened with the new image, so the changes to those that stay closed can be
-        // dropped.
+        // Drop the changes to the logs that stay closed. Nothing is lost, because these logs will be opened
+        // with the new image, which includes the changes.
         state.settings = with_new_image().filter(|_| !state.logs.is_empty());
         for changed in [&mut local_changes.leads, &mut local_changes.follows] {
             changed.retain(|local| !state.logs.contains_key(&name_of(local)));

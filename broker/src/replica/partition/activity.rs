@@ -1,17 +1,17 @@
 //! Active and idle replicas, so that periodic tasks do no work for partitions that are not in use.
 //!
-//! A replica becomes active when its state is accessed mutably. It becomes idle after one to two periods of
-//! `replica.high.watermark.checkpoint.interval.ms` without such an access, or later if its active segment is
-//! large, provided that no periodic task has work left for it. Its log then closes its files and frees its
-//! indexes.
+//! A replica becomes active when its state is accessed mutably. A check runs once per
+//! `replica.high.watermark.checkpoint.interval.ms`, and makes the replica idle if it has been unused for a
+//! whole interval and no periodic task has work left for it. A replica with a large active segment must be
+//! unused for longer. The log of an idle replica closes its files and frees its indexes.
 //!
 //! Checkpoints, the check for lagging followers and `flush.ms` process only active replicas, and the cleaner
 //! processes only compacted ones. Retention and producer expiration depend on the time, so they check every
 //! replica, but without touching its files.
 //!
 //! Invariants of an idle replica:
-//! - Checkpoint writes need not visit it to get its offsets, because they are cached
-//!   (`Checkpoints::if_may_become_idle`). The files themselves may not have them until the next write.
+//! - Its offsets are cached for the checkpoints (`Checkpoints::if_may_become_idle`), so checkpoint writes can
+//!   skip the replica. The checkpoint files may not have these offsets until their next write.
 //! - If it is the leader, all records are committed and every follower in the ISR has them, so no follower
 //!   can be lagging.
 //! - No record waits for `flush.ms` or `flush.messages`, under the topic configuration that applied when the
@@ -24,9 +24,9 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Partition, PartitionState, ReplicaSet, Role};
 
-/// A log must stay unused for one extra check per this many bytes in its active segment before it becomes
-/// idle. An idle log must reload the segment's indexes on its next use, which is costly for a large segment
-/// that receives an occasional record.
+/// For every this many bytes in its active segment, a replica must stay unused for one more periodic check
+/// before it becomes idle. An idle log must reload the segment's indexes on its next use, which is costly for
+/// a large segment that receives an occasional record.
 const BYTES_PER_IDLE_CHECK: u64 = 32 << 20;
 
 /// Whether a replica is in use.
@@ -110,7 +110,7 @@ impl Partition {
     /// for the checkpoints.
     ///
     /// # Errors
-    /// The last entries of its indexes could not be written. The replica stays active.
+    /// The last entries of the log's indexes could not be written. The replica stays active.
     pub(crate) fn become_idle(&self, state: &mut PartitionState) -> Result<(), StorageError> {
         state.log.release()?;
 

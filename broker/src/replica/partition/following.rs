@@ -1,8 +1,8 @@
 //! The follower role: appending the leader's records, and truncating records that the leader does not have.
 //!
 //! Invariants:
-//! - The high watermark is never above the log end offset, and never advances past the one that the leader
-//!   has sent. Only a truncation lowers it, so it may be above that of a newly elected leader.
+//! - The high watermark is never above the log end offset, and never advances past the high watermark that the
+//!   leader has sent. It may still be above that of a newly elected leader, because only a truncation lowers it.
 //! - The log start offset follows the leader's, but never passes the high watermark.
 //! - If a new leader's log starts above this replica's high watermark, the records in between cannot be
 //!   compared with the leader's. They are not served to consumers, and their producer state is discarded.
@@ -32,8 +32,8 @@ pub(crate) enum Truncation {
 
 /// Appends records that were copied from another replica.
 ///
-/// DeleteRecords can move the log start offset into the middle of a batch. As in Kafka, an empty log that
-/// receives such a batch is moved back to the batch's base offset.
+/// DeleteRecords can move the log start offset into the middle of a batch, so the first copied batch may begin
+/// below the start of an empty log. As in Kafka, the log is then restarted at the batch's base offset.
 pub(crate) fn append_copied(log: &mut Log, records: &[u8], now_ms: i64) -> Result<AppendInfo, AppendError> {
     match log.append_as_follower(records, now_ms) {
         Err(AppendError::OffsetOrder { expected, found })
@@ -108,9 +108,10 @@ impl Partition {
             self.waiters.wake_all();
         }
 
-        // Discard the producer state of the records below the new log start offset. These records were never
-        // compared with the leader's, and may never have been committed. If this replica becomes the leader,
-        // it must not treat a producer's retry of such a record as a duplicate.
+        // If a new leader's log starts above this replica's previous high watermark, the records in between
+        // were never compared with the leader's, and may never have been committed. So discard the producer
+        // state below the log start offset. Otherwise, if this replica became the leader, it would treat a
+        // producer's retry of such a record as a duplicate.
         if has_unverified_records {
             let forget = || state.log.forget_producers_below_start();
             self.shared.stall_detector.write_inside(self.log_dir(), forget)?;
@@ -168,7 +169,8 @@ impl Partition {
             self.unwritten_truncations.fetch_add(1, Ordering::AcqRel);
         }
 
-        // If the truncation has removed the hole, only the tail of the log is missing now.
+        // If the truncation has removed the hole (the range of missing or damaged records), only the tail of
+        // the log is missing now.
         if let Loss::Hole(hole) = state.loss
             && (hole >= state.log.log_end_offset() || matches!(truncation, Truncation::FullyAndStartAt(_)))
         {

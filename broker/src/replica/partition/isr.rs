@@ -1,7 +1,7 @@
 //! How a leader expands and shrinks its ISR.
 //!
-//! Invariant: only the controller changes the ISR. Until it responds, a proposed ISR can hold the high
-//! watermark back, but never lets it advance further (Kafka's "maximal ISR").
+//! Invariant: only the controller changes the ISR. Until it responds to a proposal, the high watermark waits
+//! for the members of both the current and the proposed ISR (Kafka's "maximal ISR").
 
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ impl Partition {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
 
-        // DeleteRecords requests wait for the followers' log start offsets.
+        // Wake the DeleteRecords requests, which wait for the followers' log start offsets to advance.
         if log_start_moved {
             self.waiters.log_start_moved();
         }
@@ -110,8 +110,8 @@ impl Partition {
         Some(self.proposal(state, isr))
     }
 
-    /// Called after an append. Proposes removing the followers that have no disk space for the new records
-    /// from the ISR, so that they cannot be elected without those records.
+    /// Called after an append. Proposes an ISR without the followers that have no disk space for the new
+    /// records, so that these followers cannot be elected while they lack the records.
     pub(crate) fn shrink_isr_for_space(self: &Arc<Self>, state: &mut PartitionState) -> Option<IsrProposal> {
         let Role::Leader(leadership) = &mut state.role else { return None };
         if !leadership.has_member_out_of_space(&state.isr) {

@@ -5,7 +5,7 @@
 //!
 //! - [`Partition::lock_unless_stalled`] gives up as soon as the directory is stalled.
 //! - [`Partition::lock_unless_hung`] gives a stalled directory a few seconds to recover.
-//! - [`Partition::enter`] waits until the directory responds or goes offline.
+//! - [`Partition::lock_unless_offline`] gives up only when the directory goes offline.
 //! - [`Partition::lock`] never gives up.
 
 use std::ops::{Deref, DerefMut};
@@ -32,9 +32,9 @@ pub(crate) struct Locked<'a> {
     committed: Committed<'a>,
 }
 
-/// Calls the [`Partition::on_commit`] callback with a new high watermark when it is dropped. That must happen
-/// after the partition's lock has been released, because the callback may make a coordinator append to the
-/// same partition.
+/// When dropped, passes the new high watermark, if any, to the [`Partition::on_commit`] callback. That must
+/// happen after the partition's lock has been released, because the callback may make a coordinator append to
+/// the same partition.
 struct Committed<'a> {
     on_commit: &'a OnceLock<OnCommit>,
     high_watermark: Option<i64>,
@@ -128,8 +128,9 @@ impl Partition {
         if self.is_stalled() { None } else { self.lock_while(|| !self.is_stalled()) }
     }
 
-    /// Like [`Partition::lock_unless_stalled`], for a request that cannot wait asynchronously. It blocks for
-    /// a limited time, so that a disk that is merely slow causes no error.
+    /// Like [`Partition::lock_unless_stalled`], but blocks for a few seconds to let a stalled directory
+    /// recover, so that a disk that is merely slow causes no error. This is for requests that cannot wait
+    /// asynchronously.
     pub(crate) fn lock_unless_hung(&self) -> Option<Locked<'_>> {
         loop {
             if let Some(state) = self.lock_unless_stalled() {

@@ -25,11 +25,12 @@ pub(crate) struct Reader {
 impl PartitionState {
     /// Whether this replica may serve the reader.
     pub(crate) fn check_reader(&self, reader: &Reader) -> Result<(), ErrorCode> {
-        // Unlike Kafka's other requests, Fetch skips the check for every negative epoch, and not only for -1.
+        // Fetch skips the epoch check for any negative leader epoch. Kafka's other requests skip it only for
+        // -1.
         self.check_epoch(reader.current_leader_epoch.max(-1))?;
 
-        // Reject a broker that is not a replica. If it has sent a leader epoch, this node may simply not have
-        // seen the reassignment yet.
+        // Reject a follower that is not in the replica list. If it has sent a leader epoch, respond with
+        // UNKNOWN_LEADER_EPOCH, because this node may simply not have seen the reassignment yet.
         if reader.follower.is_some_and(|follower| !self.replicas.contains(&follower)) {
             return Err(match reader.current_leader_epoch {
                 0.. => ErrorCode::UNKNOWN_LEADER_EPOCH,
@@ -37,7 +38,8 @@ impl PartitionState {
             });
         }
 
-        // A follower with a hole in its log must not serve consumers, who would skip the missing records.
+        // A follower must not serve consumers if records are missing in the middle of its log (a hole),
+        // because the consumers would skip those records.
         let may_serve = self.is_leader()
             || (reader.is_served_by_followers && self.role.is_follower() && self.hole().is_none())
             || self.is_catching_up_to_lead(reader);

@@ -8,9 +8,9 @@
 //! lost. ZooKeeper mode has no such report. There the broker registers again instead, which makes the
 //! controller remove it from all ISRs.
 //!
-//! Invariant: this replica does not decide to lead while a live follower has reported a log that qualifies it
-//! to take over ([`Comparison::HasMore`]). The exceptions are a cluster that does not support a handover, and
-//! a follower that fault injection keeps out of the ISR.
+//! Invariant: this replica does not decide to lead while a live follower is known to have more records and
+//! could take over ([`Comparison::HasMore`]). There are two exceptions: the cluster does not support a
+//! handover, or fault injection keeps that follower out of the ISR.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -127,9 +127,10 @@ impl PartitionState {
             return true;
         }
 
-        // This replica is the leader and the only ISR member. It has still caught up in one case: a
-        // reassignment has made it the leader while the other replicas are down. That case is recognized by a
-        // clean election of a replica that was being added and was not electable before.
+        // This replica is the leader and the only ISR member, which normally means an election from outside
+        // the ISR. The exception is a reassignment that makes a caught-up new replica the leader while the
+        // other replicas are down. In that case the replica was being added, it was not electable before, and
+        // the election is clean.
         self.is_being_added
             && !self.may_be_elected
             && registration.leader_recovery_state == LeaderRecoveryState::Recovered
@@ -152,7 +153,8 @@ impl PartitionState {
             && reader.current_leader_epoch == self.leader_epoch
         {
             let end = match reader.last_fetched_epoch {
-                // No leader has had this epoch yet, so the follower's log is corrupt. Treat it as empty.
+                // The follower reports a leader epoch that does not exist yet, so its log is corrupt. Treat it
+                // as empty.
                 epoch if epoch > self.leader_epoch => LogEnd { epoch: -1, offset: 0 },
                 epoch => LogEnd { epoch, offset: reader.fetch_offset },
             };

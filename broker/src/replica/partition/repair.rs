@@ -5,8 +5,8 @@
 //! - The log is not modified until a live leader has responded. Until then, the follower fetches from the
 //!   start of the hole instead of its log end, so that the leader does not mistake its log for a complete
 //!   one.
-//! - If the follower is back in the ISR, the repair does not truncate the records before the hole, which its
-//!   fetches have acknowledged, unless the leader has deleted them too.
+//! - If the follower is back in the ISR, the repair keeps the records before the hole, because the follower's
+//!   fetches have acknowledged them. It removes them only if the leader has deleted them too.
 //! - A replica that is elected before the repair keeps the records after its hole.
 
 use metadata::directory;
@@ -61,9 +61,9 @@ impl PartitionState {
         // earlier record. If the leader's cleaner has removed it since, the follower would keep that earlier
         // record forever. So the follower must refetch the whole log.
         //
-        // There are two exceptions, in which the leader may rely on the follower to have the records before
-        // the missing range. The first is a range that starts at or above the leader's high watermark, where
-        // the cleaner has removed nothing. The second is a follower that has already rejoined the ISR.
+        // There are two exceptions, because the leader may rely on the follower to keep the records before
+        // the hole. One is a hole at or above the leader's high watermark, where the cleaner has removed
+        // nothing. The other is a follower that has already rejoined the ISR.
         let may_be_cleaned = is_compacted && hole < leader.high_watermark && !self.has_rejoined;
         if may_be_cleaned || hole < leader.log_start {
             return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));

@@ -1,4 +1,4 @@
-//! A subset of a node's replicas, such as those that a periodic task must visit.
+//! A subset of a node's replicas, such as those that a periodic task must process.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -57,7 +57,8 @@ impl<P> ReplicaSet<P> {
         }
         drop(members);
 
-        // Addresses differ from run to run, and a simulation must be repeatable.
+        // Sort by sequence number, because addresses differ from run to run, and a simulation must be
+        // repeatable.
         alive.sort_unstable_by_key(|(number, _)| *number);
         alive.into_iter().map(|(_, member)| member).collect()
     }

@@ -9,10 +9,11 @@
 //! expire soon. Once this replica has acknowledged them, the other replicas may remove them. If this replica
 //! then lost them in a power failure, it could not fetch them again.
 //!
-//! Without eligible leader replicas, a log also needs a sync at the start of each leader epoch. In such a
-//! cluster, the last ISR member stays in the ISR after a crash. During its recovery, it treats the followers'
-//! records as uncommitted if it does not know their epoch ([`crate::replica::recovery`]). So a power failure
-//! must not erase an epoch from its log. Apache Kafka syncs its leader epoch checkpoint for each new epoch.
+//! In a cluster without eligible leader replicas (KIP-966), a log also needs a sync at the start of each leader
+//! epoch. There, the last ISR member stays in the ISR after a crash, and is elected again. If a follower then
+//! has records of an epoch that this leader does not know, the leader treats them as uncommitted
+//! ([`crate::replica::recovery`]). So a power failure must not erase an epoch from the log. Apache Kafka syncs
+//! its leader epoch checkpoint for each new epoch.
 //!
 //! Invariants while a log needs a sync:
 //! - A leader does not advance its high watermark past the recovery point. That holds back consumers,
@@ -32,8 +33,8 @@ use tokio::sync::oneshot;
 use super::{Partition, PartitionState};
 use crate::replica::acks::{AckEntry, PendingAck};
 
-/// The shortest delay of a sync that waits for more appends. This is the resolution of the timers. If the
-/// computed delay is shorter, as on a fast disk, the sync starts at once.
+/// The shortest time for which a sync is delayed to wait for more appends. This is the resolution of the
+/// timers. If the computed delay is shorter, as on a fast disk, the sync starts at once.
 const MIN_LINGER: Duration = Duration::from_millis(1);
 /// The longest wait for more appends, however slow the disk is.
 const MAX_LINGER: Duration = Duration::from_millis(5);
@@ -45,7 +46,7 @@ const WRITEBACK_MS: i64 = 60_000;
 /// The progress of a partition's group commit.
 #[derive(Default)]
 pub(super) struct SyncState {
-    /// Whether a task is syncing this log. It continues until it gets [`NextSync::None`].
+    /// Whether a task is syncing this log. The task keeps syncing until `end_sync` returns [`NextSync::None`].
     has_task: bool,
     /// The number of appends that have requested a sync since the last sync began.
     appends: usize,
@@ -111,7 +112,7 @@ impl PartitionState {
         config.delete_retention_ms < WRITEBACK_MS || self.log.recovery_point() < self.expiring_end
     }
 
-    /// Whether none of the records of the latest non-empty leader epoch have been synced. Epoch 0 is exempt,
+    /// Whether the latest leader epoch that has records has none of them on disk yet. Epoch 0 is exempt,
     /// because it cannot be mistaken for an earlier epoch.
     fn has_unsynced_epoch(&self) -> bool {
         let later_epochs = self.log.leader_epochs().iter().filter(|entry| entry.epoch > 0);
@@ -143,8 +144,8 @@ impl PartitionState {
 
 impl Partition {
     /// After crash recovery, syncs the log right away if it needs a sync. The high watermark cannot pass
-    /// records that wait for a sync, so otherwise a sole replica could not serve all its records as soon as
-    /// it leads.
+    /// records that are waiting for a sync. So without this call, a partition's only replica would start to
+    /// lead with some of its records still unreadable.
     pub(crate) fn sync_recovered(&mut self) -> Result<(), StorageError> {
         let state = self.state.get_mut();
         if !state.needs_sync() {

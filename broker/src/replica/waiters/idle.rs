@@ -1,7 +1,8 @@
 //! The idle partitions of a fetch session. The session's requests skip such a partition until the partition
 //! notifies the session of a change.
 //!
-//! A partition notifies a session only once, so an abandoned session costs nothing after that.
+//! A partition unregisters a session when it notifies it. So a session that its client has abandoned costs at
+//! most one notification.
 
 use std::mem;
 use std::sync::Arc;
