@@ -68,8 +68,8 @@ pub(crate) struct Api {
     inject_error: injected_errors::ErrorResponder,
 }
 
-/// How much work a request may cause. Expensive requests run on a few extra threads
-/// ([`crate::limits::heavy_requests`]).
+/// How much work a request may cause. Expensive ("heavy") requests run on a few extra threads, so that they
+/// do not delay other connections ([`crate::limits::heavy_requests`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Work {
     /// The request carries records. It never counts as expensive, whatever its size. Decompressing the
@@ -95,7 +95,8 @@ impl Work {
 }
 
 enum Handler {
-    /// Like `Raw`, but the handler also validates the request's bytes and applies injected errors itself.
+    /// Like [`Handler::Raw`], except that the handler must itself check that the request is well-formed, and
+    /// apply any injected error.
     InPlace(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
     /// The handler parses the request directly from the connection's buffer, and writes the response field by
     /// field. It also records the response's error codes for the metrics.
@@ -114,8 +115,9 @@ enum Handler {
 ///    - `cluster_action`: a broker's request to the controller, which needs ClusterAction.
 ///    - `nothing`: no permission is needed.
 ///
-///    An optional second function removes the partitions or topics that have an injected error. With the prefix
-///    `by_name:`, topic ids are resolved to names before either function runs ([`topic_ids`]).
+///    A second function is optional. It removes from the request the partitions or topics that have an
+///    injected error. With the prefix `by_name:`, topic ids are resolved to names before either function runs
+///    ([`topic_ids`]).
 /// 4. The handler, wrapped in the method of [`Call`] that invokes it:
 ///    - `immediate` and `deferred` pass the broker, the client and the request to a synchronous or asynchronous handler.
 ///    - `group` passes the group coordinator, the client and the request.
@@ -554,13 +556,13 @@ impl Api {
             Err(e) => return old_versions::malformed(header, e),
         };
 
-        // Charge the waiting request to the request memory budget, unless it is JoinGroup or SyncGroup. When
-        // that budget runs short, waiting requests are completed early, and these two cannot be completed
-        // before the rebalance allows it. They are charged to the memory budget for group members instead.
+        // While a request waits, its memory is charged to the request memory budget. When that budget runs
+        // short, waiting requests are completed early. JoinGroup and SyncGroup cannot be completed before the
+        // rebalance allows it, so they are charged to the memory budget for group members instead.
         let is_rebalance = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
         connection.retained = RetainedMemory::bytes(if is_rebalance { 0 } else { retained_bytes });
 
-        // An injected error for the whole request replaces the handler.
+        // If fault injection fails the whole request, respond with that error and do not call the handler.
         let request = Request { ctx, connection, header, frame };
         if let Some(injected_error) = &request.connection.injected_error
             && injected_error.only.is_none()

@@ -7,9 +7,9 @@
 //! The required permissions follow Kafka's `KafkaApis`.
 //!
 //! Invariants:
-//! - Nothing is opened, compiled or stored for a request before it is authorized. That is why the broker, not
-//!   only the controller, authorizes changes to its own configuration, and why a Fetch with an unauthorized
-//!   partition gets no session.
+//! - Nothing is opened, compiled or stored for a request before it is authorized. For example, a broker
+//!   authorizes a change to its own configuration before it opens a keystore, instead of leaving that to the
+//!   controller. And a Fetch with an unauthorized partition gets no session.
 //! - A transactional Produce is authorized before the coordinator is contacted, so an unauthorized client
 //!   cannot add a partition to a transaction.
 //!

@@ -27,7 +27,8 @@ use crate::hooks::results;
 use crate::metrics::error_codes::{self, CodesOf};
 use crate::wire::begin_response;
 
-/// The maximum size of a response body. A frame's size field can express only about twice as much.
+/// The maximum size of a response body (1 GiB). The protocol's own limit is 2 GiB, because a frame's size
+/// field is an `i32`.
 const MAX_RESPONSE_BYTES: usize = 1 << 30;
 
 /// The sender of a request, and the version of the request.
@@ -38,8 +39,8 @@ pub(crate) struct Client {
     pub(crate) peer: SocketAddr,
     /// The name of the listener that received the request.
     pub(crate) listener: Arc<str>,
-    /// The address that the client connected to, which responses report in place of this broker's advertised
-    /// address. `None` unless the listener has `advertises_reached` set.
+    /// The address that the client actually connected to. Responses report it in place of this broker's
+    /// advertised address. `None` unless the listener has `advertises_reached` set.
     pub(crate) reached: Option<Arc<Reached>>,
     /// The client's principal and permissions.
     pub(crate) access: Access,
@@ -221,8 +222,9 @@ impl<Req, Res> Decoded<Req, Res> {
         self.and(|request| take(&injected_error, request))
     }
 
-    /// Calls `last` on the request, and adds the completion that it returns. Completions modify the response
-    /// in the order in which they were added. None of them runs if the whole request is denied.
+    /// Calls `last` on the request. It returns a completion, which is a function that modifies the response
+    /// after the handler has run. Completions run in the order in which they were added, and none runs if the
+    /// whole request is denied.
     fn and(mut self, last: impl FnOnce(&mut Req) -> Completion<Res>) -> Self
     where
         Res: 'static,

@@ -63,8 +63,8 @@ pub(crate) async fn leader_and_isr(
 ) -> LeaderAndIsrResponse {
     let ControlContext { zk_metadata, metadata, replicas, arrival } = broker;
 
-    // Read the configurations of new topics before applying the request, because their logs are created with
-    // them.
+    // Read the configurations of new topics first, because applying the request creates their logs, which
+    // need those configurations.
     zk_metadata.begun().await;
     zk_metadata
         .read_configs(request.topic_states.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id)))
@@ -78,8 +78,8 @@ pub(crate) async fn leader_and_isr(
     };
     metadata.wait_until_applied(offset).await;
 
-    // Report the replicas that have no usable log as storage errors. This is known only after the change has
-    // been applied.
+    // Report KAFKA_STORAGE_ERROR for each replica that has no usable log. Whether a log is usable is known
+    // only after the change has been applied.
     for (topic, results) in request.topic_states.iter().zip(&mut response.topics) {
         if logs(topic.topic_id, &TopicPartition::new(&topic.topic_name, 0)) == LogState::OpenWithLostId {
             tracing::error!(

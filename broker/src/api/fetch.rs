@@ -12,9 +12,9 @@
 //!   v15 replica state; v16 node endpoints; v17 directory id; v18 the replica's high watermark.
 //! - A follower's fetch offset acknowledges the records before it. A broker that is not a replica of the
 //!   partition is rejected.
-//! - A follower can wait for just the high watermark, by fetching 0 bytes without a session. Such a fetch
-//!   completes when the high watermark reaches one of its fetch offsets, and it acknowledges nothing (see
-//!   `tasks/replica_fetcher/high_watermarks.rs`).
+//! - A follower that needs only the leader's high watermark can send a fetch for 0 bytes without a session.
+//!   Such a fetch completes when a partition's high watermark reaches its fetch offset. Its fetch offsets do
+//!   not acknowledge any records (see `tasks/replica_fetcher/high_watermarks.rs`).
 
 mod authorize;
 pub(crate) mod idle;
@@ -68,7 +68,7 @@ const PARTITION_BYTES: usize = 60;
 /// the order of the partitions between requests, so that no partition is starved.
 const ROTATES_PARTITIONS: i16 = 3;
 
-/// Requests with up to this many partitions are not checked for duplicates.
+/// From version 4 on, a request with up to this many partitions is not checked for duplicates.
 const FEW_PARTITIONS: usize = 64;
 
 /// The only supported `replica.selector.class`, as in Apache Kafka.
@@ -172,8 +172,9 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
     let may_wait = !max_wait.is_zero() && (fetch.session.has_idle || !fetch.session.partitions.is_empty());
     let is_due = !may_wait || is_enough(&results, min_bytes);
 
-    // If every partition is in a stalled log directory, wait briefly for the directory before responding. The
-    // disk may only be slow, and an empty response would wrongly suggest that there are no records.
+    // If the response is due but every partition is in a stalled (currently unresponsive) log directory, wait
+    // briefly for the directory first. The disk may only be slow, and an empty response would wrongly suggest
+    // that there are no records.
     let all_stalled = is_due && !fetch.session.has_idle && results.iter().all(|result| result.is_stalled);
     let stalled = results.first().filter(|_| all_stalled).map(|result| result.key.clone());
 
@@ -305,9 +306,9 @@ impl Fetch {
             // between the read and the sleep are not missed.
             wait.expect(0);
 
-            // Register as a waiter on the partitions that were added to this fetch since the last iteration.
-            // In the first iteration, these are all of its partitions. Later, they are the session's idle
-            // partitions that have changed.
+            // Register as a waiter on each partition that has no registration yet. In the first iteration,
+            // that is every partition of the fetch. Later, `add_changed` may add partitions of the session
+            // that were idle but have changed.
             self.session.add_changed(wait);
             let new = self.session.partitions[registered..].iter();
             for partition in new.filter_map(|p| self.ctx.replicas.find(&p.key.0, p.key.1).ok()) {
@@ -350,9 +351,9 @@ impl Fetch {
         let offsets =
             |requests: &[PartitionRequest]| requests.iter().map(|p| p.fetch_offset).collect::<Vec<_>>();
 
-        // Start the conversion at a random partition if the client is older than version 3. Only the first
-        // partition with records is guaranteed to return some. These clients always list their partitions in
-        // the same order, so the later ones could starve.
+        // Before version 3, start the conversion at a random partition. Only the first partition that has
+        // records is guaranteed to return any, and these clients always list their partitions in the same
+        // order. With a fixed start, the later partitions could starve.
         let first = match self.version {
             ROTATES_PARTITIONS.. => 0,
             _ => RandomState::new().hash_one(()) as usize % self.session.partitions.len().max(1),
@@ -592,7 +593,8 @@ fn session_request(request: &FetchRequest, limits: &Limits, access: Option<&Acce
         }));
     }
 
-    // Small requests are not checked: a few duplicates are harmless, and each gets its own result.
+    // Remove duplicate partitions. A small request skips this step unless it needs down-conversion: a few
+    // duplicates are harmless, and each gets its own result.
     if partitions.len() > FEW_PARTITIONS || limits.version < BATCHES {
         keep_last_of_each(&mut partitions);
     }

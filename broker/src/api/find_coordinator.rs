@@ -43,7 +43,8 @@ pub(crate) async fn handle(
         _ => Err(ErrorCode::INVALID_REQUEST),
     };
 
-    // Create the internal topic on first use, and reload the image if the creation waited for the topic.
+    // Create the internal topic on first use. If `create_for_request` waited until the topic was created,
+    // reload the image to see it.
     let mut image = metadata.image();
     if let Ok(topic) = topic
         && image.topics.by_name(topic).is_none()
@@ -70,7 +71,8 @@ pub(crate) async fn handle(
             .with_host(StrBytes::from_string(host))
             .with_port(port);
         return if client.version >= 1 {
-            // On success, these versions have the error message "NONE". Later versions have an empty message.
+            // On success, versions 1 to 3 have the error message "NONE". Later versions have an empty
+            // message.
             let none = || Some(StrBytes::from_static_str("NONE"));
             response.with_error_message(if found.error == ErrorCode::NONE {
                 none()
@@ -82,7 +84,8 @@ pub(crate) async fn handle(
         };
     }
 
-    // As in Kafka, the error message is empty for a malformed share partition key.
+    // For share partition keys, the error message is always empty. Kafka also leaves it empty for a malformed
+    // key.
     let is_share = request.key_type == SHARE;
     let coordinators = keys.iter().map(|key| coordinator(key, find(key), is_share)).collect();
     FindCoordinatorResponse::default().with_coordinators(coordinators)

@@ -312,8 +312,8 @@ pub(super) fn metadata_topics(
 
     let is_none_left = topics.is_empty();
     Box::new(move |response| {
-        // If every topic was removed, version 0 treats the empty list as a request for all topics. Drop
-        // those.
+        // If every topic was removed from the request, the handler got an empty list, which in version 0
+        // means all topics. The client did not request those topics, so drop them from the response.
         if is_none_left {
             response.topics.clear();
         }

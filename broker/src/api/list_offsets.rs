@@ -230,8 +230,9 @@ impl Lookup {
 
 /// Whether this broker knows the end of the log for a reader with this `bound`.
 ///
-/// A new leader does not know the true high watermark until its followers have caught up (KIP-207). Followers
-/// are exempt from this check, because the leader may be waiting for the very follower that sent the request.
+/// A new leader does not know the true high watermark until its followers have caught up (KIP-207), so until
+/// then it must not report the end to consumers. A follower's request is exempt, because the leader may be
+/// waiting for that same follower to catch up.
 fn knows_end(state: &PartitionState, bound: ReadBound, high_watermark: i64) -> bool {
     let waits = bound != ReadBound::LogEnd;
     match &state.role {

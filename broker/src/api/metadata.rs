@@ -68,8 +68,9 @@ pub(crate) async fn handle(
                 forbidden.extend(split_off(topics, |topic| !is_missing(topic) || may_create(topic)));
             }
 
-            // Reload the image only if the creation waited for the topics. Otherwise keep the old image, so
-            // that the client gets Kafka's error however quickly the topics are created.
+            // `create_for_request` can be configured not to wait for the topics. In that case keep the old
+            // image, so that the client gets the same error as from Kafka, even if the topics already exist
+            // by now.
             let missing = topics.iter().filter(|t| is_missing(t)).filter_map(|t| t.name.as_ref());
             let missing: Vec<_> = missing.map(ToString::to_string).collect();
             if !missing.is_empty() {
@@ -90,8 +91,8 @@ pub(crate) async fn handle(
             client.access.cluster_operations(request.include_cluster_authorized_operations),
         );
 
-    // A request for all topics silently omits those that the client may not describe. Topics that it named
-    // explicitly get an authorization error.
+    // Omit unauthorized topics silently if the client requested all topics. If it named them, they get an
+    // authorization error.
     let describe = Describe { image: &image, client: &client, request: &request, missing_error };
     response.topics = match requested {
         Requested::All => {

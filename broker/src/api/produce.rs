@@ -1,10 +1,13 @@
 //! Produce (key 0), versions 0-13.
 //!
-//! This is the hot path. The handler reads the request in the connection's buffer. It checks the header
-//! and the CRC of each batch, writes the offset and the leader epoch into the batch in place, and appends
-//! the batch to the file with one write. It does not decode or copy records. With acks=all, the response
-//! waits until the high watermark passes the batch. With a single in-sync replica, this happens at once.
-//! If `flush.messages` requires a sync, the response waits for that too, also with acks=1.
+//! This is the hot path, so the handler works on the request directly in the connection's buffer. It
+//! validates each batch and its records, decompressing them if necessary. It then writes the offset and the
+//! leader epoch into the batch in place, and appends the batch to the file with one write. If validation has
+//! to rewrite a batch, the rewritten copy is appended instead.
+//!
+//! With acks=all, the response waits until the high watermark passes the batch. With a single in-sync
+//! replica, this happens at once. If `flush.messages` requires a sync, the response waits for that too, also
+//! with acks=1.
 //!
 //! - Each partition has exactly one batch of magic 2. Before version 3 it may have a message set, which is
 //!   converted to one batch.
@@ -53,7 +56,7 @@ const FLEXIBLE: i16 = 9;
 /// The client id of Kafka's own tools. They may write to internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-/// Batches larger than this are appended with `block_in_place`, because the write may take a while.
+/// Batches with more bytes than this are appended with `block_in_place`, because the write may take a while.
 const INLINE_BYTES: usize = 256 * 1024;
 
 /// A Produce request in the connection's buffer.
@@ -74,7 +77,8 @@ struct Appending<'a> {
     /// For each partition, whether its batch may be appended. `None` if all batches may be appended, because
     /// the request has no transactional id and no partition is denied.
     permits: Option<std::vec::IntoIter<Permit>>,
-    /// The transaction verification guard for the current batch.
+    /// The token from the verification that the current batch's partition is in the producer's transaction
+    /// (KIP-890). The append checks that it is still valid.
     guard: Option<VerificationGuard>,
     /// Collects the results of the batches that wait for replication or an fsync. `None` until there is such
     /// a batch.
@@ -222,8 +226,9 @@ impl Appending<'_> {
         // Authorization comes before the lookup, so that the error does not reveal whether the topic exists.
         if let Some(Permit::Forbidden(error)) = permit {
             result.error = error;
-            // The code NONE means that fault injection discards the records. The response reports success,
-            // with the offset that the records would have had.
+            // `Forbidden(NONE)` is not an authorization failure. It comes from an injected fault that
+            // simulates data loss: the records are dropped, but the response reports success, with the offset
+            // that they would have had.
             if !error.is_error()
                 && let Ok(partition) = find(ctx, topic, result.index)
             {
@@ -256,8 +261,12 @@ impl Appending<'_> {
             return;
         };
 
-        // If the request did not fit in memory, the connection replaced the batch with a placeholder. A batch
-        // that would fit without the batches before it gets a retriable error.
+        // If the request did not fit in memory, the connection replaced some of its batches with
+        // placeholders:
+        //
+        // - `POSTPONED_RECORDS`: earlier batches of this request used up the memory. This batch would fit on
+        //   its own, so it gets an error that the client retries.
+        // - `DISCARDED_RECORDS`: the batch is too large even on its own.
         if records == DISCARDED_RECORDS || records == POSTPONED_RECORDS {
             let fits_alone = records == POSTPONED_RECORDS;
             result.error =
@@ -307,7 +316,8 @@ impl Appending<'_> {
             return;
         }
 
-        // The decompressed messages are in memory twice while they are converted.
+        // Allow the decompressed messages only half of the free memory, because the conversion holds two
+        // copies of them.
         let memory_limit = (self.ctx.decompressions.free_memory() / 2).max(ALWAYS_ALLOWED);
         match message_set::to_batch(
             set,
@@ -337,8 +347,8 @@ impl Appending<'_> {
             }
         };
 
-        // A transactional batch needs a transactional id in the request. Without one, it has been neither
-        // authorized for a transaction nor verified.
+        // Reject a transactional batch if the request has no transactional id. Such a request skipped both
+        // the authorization of the transactional id and the verification with the coordinator.
         if !self.has_transactional_id && validated.first.is_transactional() {
             result.error = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
             return;
@@ -397,8 +407,8 @@ impl Appending<'_> {
             }
         };
 
-        // Account for the disk space, and remove followers without space from the ISR before they can be
-        // elected.
+        // Account for the disk space. If followers in the ISR have no space for the new records, propose to
+        // the controller that they leave the ISR, so that they cannot be elected without those records.
         reserve.record_write(info.bytes);
         if let Some(proposal) = partition.shrink_isr_for_space(&mut state) {
             ctx.replicas.propose_isr(proposal);
@@ -408,7 +418,8 @@ impl Appending<'_> {
         // starts, so that several appends cause only one wake-up.
         let wakes_followers = state.replicas.len() > 1 && !state.needs_sync();
 
-        // Register for the acknowledgement under the lock, so that no commit or leader change is missed.
+        // Start waiting for the commit (acks=all) or the sync (acks=1) while the partition is still locked,
+        // so that no commit or leader change is missed.
         let end = info.last_offset + 1;
         result.ack = match self.acks {
             -1 => partition.await_commit(&state, end, &mut self.ack),

@@ -1,5 +1,6 @@
-//! SaslHandshake (key 17) and SaslAuthenticate (key 36) on a connection that is already established. `net`
-//! handles authentication, so these requests arrive here only in an illegal SASL state.
+//! SaslHandshake (key 17) and SaslAuthenticate (key 36) on a connection that is already established. The
+//! `net` crate handles these requests during authentication, so one that reaches this module was sent at the
+//! wrong time.
 
 use net::{Outbox, RequestOutcome};
 use protocol::ErrorCode;

@@ -35,8 +35,9 @@ fn name_of(image: &MetadataImage, id: Uuid) -> TopicName {
     TopicName(StrBytes::from_string(name))
 }
 
-/// Returns the id for a topic name in a response. For a placeholder name, also changes the partitions' error
-/// `codes` to UNKNOWN_TOPIC_ID, except for errors that apply to the whole request.
+/// Returns the id for a topic name in a response. If the name is the placeholder of an unknown id, this also
+/// sets its partitions' error `codes` to UNKNOWN_TOPIC_ID. Errors that apply to the whole request are left
+/// unchanged.
 fn id_of<'a>(image: &MetadataImage, name: &str, codes: impl Iterator<Item = &'a mut i16>) -> Option<Uuid> {
     const TOPIC_LEVEL_CODES: [ErrorCode; 3] =
         [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::TOPIC_AUTHORIZATION_FAILED];

@@ -1,8 +1,9 @@
 //! AlterConfigs (key 33), versions 0-2, and IncrementalAlterConfigs (key 44), versions 0-1 (KIP-339): the
 //! validation that the broker does before it forwards the request to the controller.
 //!
-//! - A broker resource is authorized before it is validated, because validation opens files, and its errors
-//!   reveal details of this node. The controller authorizes all other resources, because its ACLs are newer.
+//! - This broker authorizes a change to a broker resource before validating it, because validation opens
+//!   files, and its errors reveal details of this node. All other resources are authorized only by the
+//!   controller, which has the most recent ACLs.
 //! - If a request names a resource twice, both entries fail. A resource also fails if it names a property
 //!   twice, or sets a property to null.
 //! - A change to a broker's configuration must be valid for this broker. A request for another broker's id
@@ -28,8 +29,8 @@ pub(crate) enum Validation {
     /// Forward the resource if the listeners can use the keystores and truststores that these properties
     /// specify.
     CheckKeystores(BTreeMap<String, String>),
-    /// This broker has already applied the change. Logger levels are not persisted, so they need no
-    /// controller.
+    /// The resource is a broker logger, and this broker has already applied the change. Logger levels are not
+    /// persisted, so the controller is not involved.
     Done,
     /// The resource is rejected with this error code and message.
     Rejected(i16, String),
@@ -81,7 +82,8 @@ pub(crate) fn screen_incremental(
             ));
         }
 
-        // The request has only the changes, so validate a broker's properties with the changes applied.
+        // The request has only the changes. For a broker resource, apply them to the current properties, and
+        // validate the result.
         check_resource(image, broker, resources[i], |current| {
             let changes = alter::incremental(ResourceType::Broker, current, &alterations)?;
             Ok(alter::merged(current, &changes))

@@ -52,10 +52,11 @@ pub(crate) fn handle(
     AlterReplicaLogDirsResponse::default().with_results(results)
 }
 
-/// Starts moving a replica to the log directory `path`, or records that directory for a future replica.
+/// Starts moving a replica to the log directory `path`. If this broker does not have the replica yet, records
+/// that it should be created there.
 fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32) -> Result<(), ErrorCode> {
-    // The name of the copy has a suffix. If that makes it too long, creating the copy would fail, and the
-    // I/O error would take the log directory offline.
+    // A move copies the replica to a directory whose name has a suffix. If that name is too long, creating
+    // the directory would fail, and the I/O error would take the whole log directory offline.
     if topic.len() + 1 + partition.to_string().len() + FUTURE_SUFFIX > MAX_DIR_NAME {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
@@ -76,7 +77,7 @@ fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32
         // The replica may be created later, and should then go to this directory.
         replicas.prefer_dir(topic, partition, dir_index);
         match code {
-            // Clients of this API expect the older error code.
+            // Clients of this API expect REPLICA_NOT_AVAILABLE if the replica is not on this broker.
             ErrorCode::NOT_LEADER_OR_FOLLOWER => ErrorCode::REPLICA_NOT_AVAILABLE,
             _ => code,
         }
@@ -85,8 +86,8 @@ fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
 
-    // The data is copied in the background. Only creating the copy can fail here, so an error counts against
-    // the destination directory.
+    // The data is copied in the background. This call only creates the empty copy, so an I/O error here is a
+    // failure of the destination directory.
     match replicas.begin_move(&hosted, dir_index) {
         Ok(()) => Ok(()),
         Err(error) => {

@@ -49,8 +49,8 @@ impl ConfigChanges {
         }
     }
 
-    /// Completes the validation by checking the listeners of each resource that needs it, which may open
-    /// keystores.
+    /// Completes the validation by running the listener checks for each [`Validation::CheckKeystores`]. These
+    /// checks may open keystore files.
     async fn finish_screening(&self, verdicts: Vec<Validation>) -> Screened {
         let mut screened = Vec::with_capacity(verdicts.len());
         for verdict in verdicts {
@@ -97,9 +97,9 @@ impl ConfigChanges {
     }
 }
 
-/// Waits briefly until the metadata has this broker's cordoned directories. The controller only learns of
-/// them from the next heartbeat, and could otherwise ignore the cordon for a topic that the client creates
-/// right away.
+/// Waits briefly until the cluster metadata shows which directories this broker has cordoned. The controller
+/// learns of a cordon only from the broker's next heartbeat. Without this wait, it could ignore the cordon
+/// when it places a topic that the client creates right after the response.
 async fn wait_for_cordon(node_id: i32, metadata: &MetadataCache, replicas: &ReplicaManager) {
     let known = metadata.wait_until(|image| {
         let broker = image.cluster.broker(node_id);
@@ -123,8 +123,8 @@ macro_rules! alter {
             let verdicts = $screen(&before, broker, &request);
             let screened = parts.finish_screening(verdicts).await;
 
-            // Forward only the resources that have no result yet. Keep all names, to restore the order
-            // afterwards.
+            // Forward only the resources that this broker has neither rejected nor applied itself. `names`
+            // keeps the full list, so that the response can be in request order.
             let ConfigChanges { controller, metadata, replicas, .. } = &parts;
             let names = request.resources.iter().map(|r| (r.resource_type, r.resource_name.to_string()));
             let names: Vec<(i8, String)> = names.collect();

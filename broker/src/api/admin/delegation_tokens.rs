@@ -32,7 +32,7 @@ pub(crate) async fn change<Q>(parts: TokenChanges, client: Client, request: Q) -
 where
     Q: TokenRequest + Encodable,
 {
-    // The client must have authenticated, and not with a token.
+    // Only an authenticated client may change tokens, and only if it did not authenticate with a token.
     let version = client.version;
     let principal =
         client.access.requester().map(|requester| (*requester.principal).clone()).unwrap_or_default();

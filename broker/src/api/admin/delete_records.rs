@@ -96,8 +96,8 @@ pub(crate) async fn handle(
 
 /// Waits until no deletion is in the state `Begun`, or until the deadline.
 async fn wait_for_replicas(cache: &MetadataCache, deletions: &mut [Deletion], deadline: Instant) {
-    // Register before the first check, so that no follower's progress is missed between the check and the
-    // wait.
+    // Register for wake-ups before the first check. Otherwise a follower that advances between the check and
+    // the wait would go unnoticed.
     let wait = Wait::for_log_starts();
     let mut metadata = cache.changed();
     let begun = deletions.iter().filter_map(|deletion| match deletion {
@@ -159,7 +159,8 @@ fn delete(
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
 
-    // Validate and advance under one lock, so that the leadership cannot change in between.
+    // Hold the partition's lock while validating the offset and advancing the log start, so that the
+    // leadership cannot change between the two steps.
     let mut state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     let target = target(&state, offset, partition.high_watermark())?;
     state.log.advance_log_start(target);

@@ -1,6 +1,7 @@
 //! DescribeClientQuotas (key 48), versions 0-1: v1 flexible.
 //!
-//! A filter has one component per entity type. A strict filter matches only entities without other types.
+//! A filter has at most one component per entity type (user, client id or IP). A strict filter does not match
+//! an entity that also has a type for which the filter has no component.
 
 use std::collections::BTreeMap;
 

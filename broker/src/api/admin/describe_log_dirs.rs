@@ -64,8 +64,8 @@ async fn describe_all(
         blocking(move || replicas.open_unopened(|| true)).await;
     }
 
-    // Read each partition's directory only once, so that a partition that is being moved has exactly one
-    // current directory in the response.
+    // Look up each partition's directory once, before the loop. Otherwise a partition whose move completes
+    // meanwhile could be listed in both directories, or in neither.
     let partitions: Vec<_> = replicas.all().into_iter().map(|p| (p.log_dir(), p)).collect();
     let (moves, unclaimed) = (replicas.moves(), replicas.unclaimed());
 
@@ -83,8 +83,8 @@ async fn describe_all(
                 unclaimed.iter().filter(|log| log.log_dir == dir_index && is_requested(&log.name));
             let described = describe(dir, here, incoming, unclaimed, version);
 
-            // The disk may have stalled after the wait above. In that case retry, until it is considered
-            // hung.
+            // The disk may have stalled after the wait above, so that `describe` returned `None`. In that
+            // case retry, until the directory is offline or has been stalled for `HUNG_AFTER`.
             if described.is_some()
                 || dir.is_offline()
                 || replicas.stall_detector().stalled_for(dir_index) >= HUNG_AFTER

@@ -36,16 +36,16 @@ pub(crate) fn handle(
     names.sort();
     names.dedup();
 
-    // Remove the topics that the client may not describe. A denial is logged normally only if the client
-    // named the topic.
+    // Remove the topics that the client may not describe. If the client did not name the topics, `may_also`
+    // logs the denials only at TRACE level.
     let is_all = request.topics.is_empty();
     let forbidden = split_off(&mut names, |name| match is_all {
         true => access.may_also(Operation::Describe, Resource::topic(name)),
         false => access.may(Operation::Describe, Resource::topic(name)),
     });
 
-    // Fill the page, starting at the cursor. It holds at least one partition, so that the client always makes
-    // progress.
+    // Fill the page, starting at the cursor. The page size is at least one partition, so that the client
+    // always makes progress.
     let (from_topic, from_partition) = match &request.cursor {
         Some(cursor) => (Some(cursor.topic_name.0.clone()), cursor.partition_index.max(0)),
         None => (None, 0),

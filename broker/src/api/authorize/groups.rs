@@ -95,8 +95,8 @@ pub(crate) fn describe_groups(
     let denied = split_off(&mut request.groups, |id| access.may(Operation::Describe, Resource::group(id)));
     let access = access.clone();
     Checked::partly(move |response: &mut DescribeGroupsResponse| {
-        // If the client requested the authorized operations, the handler reported all of them. Apply the
-        // ACLs.
+        // If the client requested the authorized operations, the handler has listed every possible operation.
+        // Replace that list with the operations that the ACLs allow.
         for group in response.groups.iter_mut().filter(|group| group.authorized_operations != i32::MIN) {
             group.authorized_operations = access.operations(Resource::group(&group.group_id));
         }
@@ -104,7 +104,8 @@ pub(crate) fn describe_groups(
     })
 }
 
-/// Lists all groups with Describe on the cluster, and otherwise only those on which the client has Describe.
+/// A client with Describe on the cluster sees all groups. Any other client sees only the groups on which it
+/// has Describe.
 pub(crate) fn list_groups(
     access: &Access,
     _version: i16,
@@ -177,8 +178,8 @@ macro_rules! described_groups {
                         ($group.error_code, $group.error_message) = (TOPIC, Some($hidden.to_owned().into()));
                     }
 
-                    // If the client requested the authorized operations, the handler reported all of them.
-                    // Apply the ACLs.
+                    // If the client requested the authorized operations, the handler has listed every
+                    // possible operation. Replace that list with the operations that the ACLs allow.
                     if $group.authorized_operations != i32::MIN {
                         $group.authorized_operations = access.operations(Resource::group(&$group.group_id));
                     }

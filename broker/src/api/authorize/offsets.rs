@@ -10,8 +10,8 @@ use protocol::messages::*;
 use super::{GROUP, TOPIC};
 use crate::api::fill::fill;
 
-/// Adds denied topics, with an error instead of offsets, to a response or (from version 8) to one of its
-/// groups.
+/// Adds the denied topics to `$to`, with an error instead of offsets. `$to` is the response or, from version
+/// 8, one group's entry in it.
 macro_rules! add_denied {
     ($to:ident, $code:ident, $topics:expr) => {{
         fill!($to, $code, topics[t in $topics] {
@@ -67,7 +67,7 @@ fn of_one_group(
         });
     };
 
-    // Topics that the client named get an error, unless the whole request has failed.
+    // An unauthorized topic that the client named gets an error, unless the whole request has failed.
     let denied = split_off(topics, |t| may_see_topic(access, &t.name, t.partition_indexes.len()));
     Checked::partly(move |response: &mut OffsetFetchResponse| {
         if response.error_code == 0 {

@@ -97,8 +97,8 @@ pub(crate) fn txn_offset_commit(
     _version: i16,
     request: &mut TxnOffsetCommitRequest,
 ) -> Checked<TxnOffsetCommitResponse> {
-    // The response has no top-level error code, so every denied partition reports the first missing
-    // permission.
+    // The response has no top-level error code, so a denial for the transactional id or the group is reported
+    // in every partition. The error code is that of the first check that fails.
     let is_writer = access.may(Operation::Write, Resource::transactional_id(&request.transactional_id));
     let is_member = is_writer && access.may(Operation::Read, Resource::group(&request.group_id));
     let code = match (is_writer, is_member) {
@@ -165,8 +165,8 @@ pub(crate) fn list_transactions(
     _version: i16,
     request: &mut ListTransactionsRequest,
 ) -> Checked<ListTransactionsResponse> {
-    // Compiling and matching a pattern is expensive, so skip that for a client that may not describe any id.
-    // Each of these operations implies Describe.
+    // Compiling and matching a pattern is expensive, so return an empty list at once if the client may not
+    // describe any transactional id. A permission for any operation in `WITH_DESCRIBE` implies Describe.
     const WITH_DESCRIBE: [Operation; 5] =
         [Operation::Describe, Operation::Read, Operation::Write, Operation::Delete, Operation::Alter];
     let has_pattern = request.transactional_id_pattern.as_ref().is_some_and(|pattern| !pattern.is_empty());

@@ -14,7 +14,8 @@ use crate::context::Context;
 use crate::fetch_session::{FetchContext, NO_SESSION, PartitionRequest, SessionRequest};
 use crate::wire::TopicKey;
 
-/// Whether the client is authorized to act as a follower. Any client can put a replica id in its request.
+/// Whether the client is authorized to act as a follower. The replica id in a request proves nothing, because
+/// any client can set it.
 pub(super) fn may_follow(access: &Access) -> bool {
     access.may_also(Operation::ClusterAction, Resource::CLUSTER)
 }
@@ -37,8 +38,8 @@ pub(super) fn session(
     let image = ctx.metadata.image();
     let mut denied = forbidden(&image, access, is_follower, &mut request.partitions);
 
-    // Open a session only if the client has permission for at least one partition. A partition with an
-    // unknown topic id does not count, because it passed the check above without any permission.
+    // Open a session only if no partition is denied, and the client has permission for at least one. An
+    // unknown topic id does not count as permission: `forbidden` lets it through without checking any ACL.
     let is_authorized = request.partitions.iter().any(|partition| match &partition.key.0 {
         TopicKey::Id(id) => is_follower || image.topics.by_id(*id).is_some(),
         TopicKey::Name(_) => true,

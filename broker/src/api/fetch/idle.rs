@@ -77,9 +77,9 @@ pub(crate) fn register(
     let waits_for = if limits.follower.is_some() { WaitsFor::Appends } else { WaitsFor::Commits };
     let registration = partition.waiters.add_idle(&session.idle, request.key.clone(), waits_for);
 
-    // Check for an offline or deleted replica only after the partition is registered as idle. A replica can
-    // go offline or be deleted without its lock being held, so an earlier check could miss both the change
-    // and the notification.
+    // Check for an offline or deleted replica only after registering. Those two changes can happen without
+    // the partition's lock. If one happened between an earlier check and the registration, the session would
+    // never be notified of it.
     if partition.is_offline() || partition.is_deleted() {
         return None;
     }

@@ -1,7 +1,7 @@
 //! Errors that fault injection adds to the partitions of a fetch.
 //!
-//! The error is returned for each partition, and the session continues. Clients treat a top-level error as a
-//! problem with the session, and would not report it to the application.
+//! An injected error is normally returned for each partition, and the session continues. A top-level error
+//! would not reach the application, because clients treat it as a problem with the session.
 
 use std::collections::HashSet;
 
@@ -35,7 +35,7 @@ impl InjectedPartitionErrors {
         let mut keys: HashSet<_> =
             fetch.partitions.iter().map(|p| &p.key).filter(is_affected).cloned().collect();
         if let Some(session) = &fetch.session {
-            // Idle partitions fail too.
+            // The session's idle partitions are not in `fetch.partitions`, but they get the error too.
             keys.extend(session.lock().keys().filter(is_affected).cloned());
         }
 

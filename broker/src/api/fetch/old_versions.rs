@@ -71,8 +71,9 @@ impl Conversion {
         Self { sets: HashMap::new(), memory, took: Duration::ZERO, muting: muting.clone() }
     }
 
-    /// Converts the records in `results`, which has one entry for each of `requests`. Afterwards each slice
-    /// has the length of its converted messages, for quotas and metrics.
+    /// Converts the records in `results`, which has one entry for each of `requests`. It also sets the length
+    /// of each result's `slice` to the size of the converted messages, so that quotas and metrics count the
+    /// bytes that are sent.
     ///
     /// Some batches, such as transaction markers, convert to no messages. This function advances the
     /// request's fetch offset past them and reads again. Otherwise the consumer would receive nothing, and
@@ -176,8 +177,9 @@ impl Conversion {
             Some(light_part(&log)).filter(|part| !part.is_empty()).map(convert).transpose()
         };
 
-        // Convert all batches if a decompression slot is free. Otherwise convert only the leading batches
-        // that are cheap to convert. If even the first batch is expensive, wait for a decompression slot.
+        // A decompression slot is a permit to run expensive work, and there are only a few. If one is free,
+        // convert all batches. Otherwise convert only the leading batches that are cheap to convert. If even
+        // the first batch is expensive, wait for a slot.
         if let Ok(_slot) = ctx.decompressors.take() {
             return run_blocking(|| self.timed(whole));
         }
@@ -204,8 +206,8 @@ impl Conversion {
         );
     }
 
-    /// Mutes the connection for the throttle time. For other requests, muting follows from the response's
-    /// throttle time field, but a version 0 response has no such field.
+    /// Mutes the connection for the throttle time. Other requests are muted according to the throttle time
+    /// field in their response, but a Fetch version 0 response has no such field.
     pub(super) fn mute(&self, ctx: &Context, throttle_ms: u64) {
         if throttle_ms > 0 {
             ctx.client_quotas.mute(&self.muting, throttle_ms);

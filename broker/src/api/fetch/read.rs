@@ -30,7 +30,7 @@ pub(crate) struct Limits {
     /// The consumer's rack, for choosing a nearby replica. Set only if this broker has a replica selector
     /// (KIP-392).
     pub(crate) rack: Option<StrBytes>,
-    /// False if a follower waits only for the high watermark.
+    /// False for a follower's fetch of 0 bytes, which only waits for the high watermark to advance.
     pub(crate) wants_records: bool,
 }
 
@@ -73,7 +73,8 @@ pub(crate) struct ReadResult {
     /// Whether the partition's log directory is stalled. If so, the other fields say nothing about the
     /// partition.
     pub(crate) is_stalled: bool,
-    /// Data that is not in the page cache and must be loaded before the read, with its log directory.
+    /// Set if the data is not in the page cache: the index of its log directory, and the part that must be
+    /// loaded before it is read again.
     pub(crate) cold: Option<(usize, ColdPart)>,
 }
 
@@ -144,7 +145,7 @@ impl ReadResult {
     }
 }
 
-/// Which read of a request's partitions this is. A fetch may read its partitions several times.
+/// A fetch may read its partitions several times. This says which of those passes is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadPass {
     /// The first pass also records a follower's fetch offsets, which cannot change in later passes.
@@ -276,7 +277,7 @@ fn read_one(
         return Ok(ReadResult { is_stalled: true, ..ReadResult::failed(key, ErrorCode::NONE) });
     };
 
-    // This counter may be updated only under the partition's lock.
+    // `add_locked` requires the partition's lock, which is held here.
     partition.traffic.add_locked(Flow::FetchRequests, 1);
     if partition.is_deleted() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -284,14 +285,15 @@ fn read_one(
 
     let reader = admit(&mut state, request, limits)?;
 
-    // A preferred read replica, a diverging epoch or a requested high watermark is returned without records.
+    // Three kinds of result have offsets but no records: a redirect to a preferred read replica, a diverging
+    // epoch, and the result for a follower that waits only for the high watermark.
     let mut result = ReadResult::failed(request.key.clone(), ErrorCode::NONE);
     result.preferred = preferred(ctx, &state, request, limits);
     match result.preferred {
         None => result.diverging = state.diverging(&reader)?,
         // The consumer is being redirected to a follower. Complete the followers' fetches, so that they learn
-        // the current high watermark. Otherwise the consumer could mistake a stale one for the end of the
-        // log.
+        // the current high watermark. Otherwise the consumer could mistake a follower's stale high watermark
+        // for the end of the log.
         Some(_) if options.pass == ReadPass::First => partition.waiters.end_follower_fetches(),
         Some(_) => {}
     }
@@ -329,8 +331,9 @@ fn read_one(
         return Ok(result);
     };
 
-    // If this replica is a follower, the consumer may be waiting for records that are here but not yet
-    // committed.
+    // The consumer got no records. If this replica is a follower, it may have records that it does not yet
+    // know to be committed. In that case, record that a consumer is waiting for its high watermark to
+    // advance.
     if slice.len == 0 && limits.follower.is_none() {
         ctx.awaited_commits.record_consumer(partition, &state);
     }
@@ -382,7 +385,8 @@ fn is_over_the_rate(ctx: &Context) -> bool {
     ctx.throttles.leader.is_exceeded(rate, net::monotonic_ms())
 }
 
-/// Records a follower's fetch offset, which may advance the high watermark or add the follower to the ISR.
+/// Records a follower's fetch offset. This may advance the high watermark, or propose to the controller that
+/// the follower join the ISR.
 fn record_follower_fetch(
     ctx: &Context,
     partition: &Arc<Partition>,

@@ -21,8 +21,9 @@ const FLEXIBLE: i16 = 12;
 /// Records are copied into the response buffer as long as the response stays within this size. Beyond it,
 /// they are sent with `sendfile`.
 ///
-/// In measurements, copying was 10 to 20 % cheaper than `sendfile` for a few new batches, as followers fetch
-/// them, and 10 % cheaper for consumer fetches of 16 KiB. For 1 MiB it was several times more expensive.
+/// In measurements, copying was 10 to 20 % cheaper than `sendfile` for a typical follower fetch of a few new
+/// batches, and 10 % cheaper for a consumer fetch of 16 KiB. For 1 MiB, copying was several times more
+/// expensive.
 const MAX_COPIED_BYTES: usize = 128 * 1024;
 
 /// The content of a response.

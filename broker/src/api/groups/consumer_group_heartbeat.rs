@@ -4,10 +4,11 @@
 //! One request does what JoinGroup, SyncGroup, Heartbeat and LeaveGroup do in the classic protocol. A field
 //! that is null has not changed since the last request.
 //!
-//! This handler validates the request and passes it to the group's shard. Most heartbeats change nothing and
-//! only extend the session. For the others, the state machine returns records, the shard writes them as one
-//! batch and applies them, and the response is sent once they are committed. A member learns of a new
-//! assignment in its next heartbeat.
+//! This handler validates the request and passes it to the group's shard, which is the coordinator state of
+//! one `__consumer_offsets` partition. Most heartbeats change nothing and only extend the session. For the
+//! others, the group's state machine returns records. The shard writes them as one batch and applies them,
+//! and the response is sent once they are committed. A member learns of a new assignment in its next
+//! heartbeat.
 //!
 //! Subscriptions by regular expression are resolved on another thread. They are resolved again after a topic
 //! is created, at most once every 10 s.
@@ -51,8 +52,8 @@ pub(crate) fn handle(
     }
 
     let reply = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
-    // A static member that leaves temporarily stays in the group. Forget its connection, so that an advance
-    // of the `dev` clock does not treat the member as connected.
+    // A static member that leaves temporarily stays in the group. Forget its connection, so that it does not
+    // count as connected when a test advances the clock of `minikafka dev`.
     if request.member_epoch == STATIC_LEAVE_EPOCH {
         broker.groups.record_connection(&request.group_id, &request.member_id, None);
     }
@@ -92,8 +93,8 @@ fn check(
     version: i16,
     assignors: &[Assignor],
 ) -> Result<(), Rejected> {
-    // In version 0, a member may join without an id. A joining member must also send its whole subscription,
-    // because the group has no earlier values for the null fields.
+    // In version 0, a member may join without an id. A null field means "unchanged", so a joining member,
+    // which has no earlier values, must send its rebalance timeout and its subscription.
     let epoch = request.member_epoch;
     let needs_id = version >= 1 || epoch > JOIN_EPOCH || epoch == LEAVE_EPOCH;
     let is_blank = |text: &str| text.trim().is_empty();

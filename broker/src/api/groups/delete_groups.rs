@@ -33,8 +33,8 @@ pub(crate) fn handle<F: Future<Output = Result<(), ErrorCode>> + Send>(
         for (group_id, deleted) in begun {
             let deleted = match deleted {
                 Some(deleted) => deleted.await,
-                // Delete a share group's state first, because only the group records which partitions have
-                // state.
+                // Delete a share group's state before the group itself. The group has the only list of the
+                // partitions that have state.
                 None => match forget(group_id.clone()).await {
                     Ok(()) => groups.delete_group(&group_id).await,
                     failed => failed,

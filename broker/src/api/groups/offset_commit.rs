@@ -41,13 +41,13 @@ pub(crate) fn handle(
         }
     }
 
-    // If no partition exists, every result is already known, and the group need not be involved.
+    // If none of the partitions exists, every result is already known, so skip the coordinator.
     if !any_exists {
         return ResponseFuture::ready(response(&request, codes));
     }
 
-    // Older clients do not expect GROUP_ID_NOT_FOUND, and ILLEGAL_GENERATION makes them rejoin. A retention
-    // time of -1 means the broker's default.
+    // Before version 9, clients do not expect GROUP_ID_NOT_FOUND, so an unknown group gets
+    // ILLEGAL_GENERATION, which makes them rejoin. A retention time of -1 means the broker's default.
     let commit = CommitRequest {
         member_id: &request.member_id,
         instance_id: request.group_instance_id.as_ref().map(|id| id.as_str()),

@@ -18,7 +18,8 @@ pub(crate) fn handle(
         return ResponseFuture::ready(failed(ErrorCode::INVALID_GROUP_ID));
     }
 
-    // Pass only existing partitions to the coordinator. `exists` records their positions in the request.
+    // Pass only existing partitions to the coordinator. `exists` has one flag for each partition of the
+    // request, in order.
     let mut known = Vec::new();
     let mut exists = Vec::new();
     for topic in &request.topics {

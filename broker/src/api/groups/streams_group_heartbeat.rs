@@ -7,9 +7,9 @@
 //!
 //! If a topic cannot be created, the status in the response says why, and the next heartbeat tries again.
 //!
-//! A member sends its topology in its first heartbeat. Its topics are created only if the client is
-//! authorized to create them. If a member reports tasks that differ from its assignment, the response repeats
-//! the assignment.
+//! A member sends its topology in its first heartbeat. The topology's internal topics are created only if the
+//! client is authorized to create them. If a member reports tasks that differ from its assignment, the
+//! response repeats the assignment.
 
 use std::future::Future;
 use std::time::Duration;
@@ -43,8 +43,8 @@ const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_millis(500);
 const MISSING_INTERNAL_TOPICS: i8 = 3;
 const MISSING_CLIENT_TAGS: i8 = 6;
 
-/// Whether streams groups are enabled. At older metadata versions, some brokers may not know the
-/// `streams.version` feature, so it is not required there.
+/// Whether streams groups are enabled. This requires the `streams.version` feature, unless the metadata
+/// version is so old that some brokers may not know that feature.
 pub(crate) fn is_enabled(broker: &Context) -> bool {
     let features = &broker.metadata.image().features;
     let is_enabled =
@@ -63,8 +63,8 @@ pub(crate) fn handle(
         if is_enabled(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
     let beat = checked.map(|()| broker.groups.streams_heartbeat(client.context(), &request, IfMissing::Wait));
 
-    // Forget the connection of a leaving member, so that an advance of the `dev` clock does not treat it as
-    // connected.
+    // Forget the connection of a leaving member, so that it does not count as connected when a test advances
+    // the clock of `minikafka dev`.
     if request.member_epoch < 0 {
         broker.groups.record_connection(&request.group_id, &request.member_id, None);
     }

@@ -98,8 +98,8 @@ async fn find_all(
             let query = Query { timestamp: requested.timestamp, max_offsets };
 
             // Authorization errors take precedence over lookup errors, so that the response does not reveal
-            // whether a topic exists. Repeats are limited, because each one can return a long list of
-            // offsets.
+            // whether a topic exists. The request may repeat a partition only a limited number of times,
+            // because each entry can return a long list of offsets.
             let found = match (injected_error, replicas.by_name(name, index)) {
                 (Some(injected_error), _) if injected_error.affects(&key, index) => Err(injected_error.code),
                 _ if !may_see => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
@@ -123,7 +123,8 @@ async fn find_all(
 async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id: i32, query: Query) -> Found {
     stall_wait::wait_briefly_for_dir(replicas, partition.log_dir()).await;
 
-    // Under the partition's lock, only list the segments that the query can match.
+    // While holding the partition's lock, only collect the candidate segments. Their files are examined
+    // below, without the lock.
     let (segments, log_end, high_watermark) = {
         let state = partition.lock_unless_hung().filter(|_| !partition.is_offline());
         let state = state.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;

@@ -12,8 +12,8 @@ use crate::context::Context;
 use crate::verification::permits::{Permit, Permits};
 use crate::wire::TopicKey;
 
-/// An internal marker for fault injection with the error code NONE. The partition's records are then
-/// acknowledged, but not written.
+/// An internal marker for a partition whose injected error code is NONE. That fault acknowledges the records
+/// without writing them. NONE itself cannot be the marker, because here it means that the append is allowed.
 const DISCARDED: ErrorCode = ErrorCode(i16::MIN);
 
 /// The error code for each partition of a request, in order. Empty if there is neither an authorizer nor an
@@ -27,8 +27,9 @@ pub(super) fn decide(
     let codes = access.map(|access| check_acls(ctx, access, received)).unwrap_or_default();
     let Some(injected_error) = injected_error else { return codes };
 
-    // An injected error replaces the result of the authorization. The exception is the fault that discards
-    // the records: it applies only to authorized partitions, and the others keep their authorization error.
+    // An injected error replaces the result of the authorization. The exception is an injected NONE, which
+    // discards the records and reports success. It applies only to authorized partitions, and the others keep
+    // their authorization error.
     let mut acl_codes = codes.into_iter();
     let mut codes = Vec::new();
     for topic in &received.request.topics {

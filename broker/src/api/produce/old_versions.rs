@@ -1,5 +1,5 @@
-//! Schedules Produce requests before version 3. Their records must be converted to batches, which is slow, so
-//! only a limited number of these requests run at a time.
+//! Schedules Produce requests before version 3. Their records must be converted to batches, which is slow. To
+//! limit how many conversions run at a time, each request must first take one of a fixed number of slots.
 
 use net::RequestOutcome;
 
@@ -34,8 +34,8 @@ pub(super) fn run_in_slot<'a>(
             return handle(received, produced);
         }
 
-        // Remember that this request is expensive, so that it is not examined again. It is retried every time
-        // a slot becomes free.
+        // The request is handled again every time a decompression slot becomes free. Remember that it is
+        // expensive, so that those attempts skip `is_light`.
         produced.decompression.expect_heavy();
         wait
     })

@@ -67,8 +67,8 @@ impl ProduceRequest {
         let form = Form { version, flexible: version >= FLEXIBLE };
         let mut fields = Reader::new(frame.get(header.body_start..)?);
 
-        // The position in the frame of the `len` bytes that were just read. Nothing is copied out of the
-        // frame.
+        // Returns the range in the frame of the `len` bytes that were just read. Storing ranges avoids
+        // copying the bytes.
         let last_read = |fields: Reader<'_>, len: usize| {
             let end = frame.len() - fields.left();
             end - len..end

@@ -1,4 +1,4 @@
-//! Lets Produce requests wait for a stalled log directory without blocking a thread.
+//! Lets Produce requests wait for a stalled (currently unresponsive) log directory without blocking a thread.
 
 use std::sync::Arc;
 
@@ -29,8 +29,9 @@ pub(super) fn wait(
         return None;
     }
 
-    // Close the connection instead of waiting if a log directory is hung and waiting requests already use
-    // much of the memory budget. The remaining memory is needed for requests to the healthy disks.
+    // Close the connection instead of waiting if the directory has been stalled for `HUNG_AFTER`, and waiting
+    // requests already use much of the memory budget. The remaining memory is needed for requests to the
+    // healthy disks.
     let hangs = |partition: &Arc<Partition>| {
         ctx.replicas.stall_detector().stalled_for(partition.log_dir()) >= HUNG_AFTER
     };
@@ -65,8 +66,8 @@ pub(super) fn wait(
             }
         };
 
-        // This runs outside the connection's turn, so wake the waiting fetches here. Free the copy of the
-        // request before waiting for replication.
+        // Normally the connection wakes the waiting fetches after the appends. It cannot see this separate
+        // `produced`, so wake them here. Then free the copy of the request before waiting for replication.
         produced.appended_partitions.iter().for_each(|partition| partition.waiters.appended());
         drop(frame);
         match outcome {

@@ -30,9 +30,9 @@ pub(super) fn check(
     produced: &mut Produced,
     decide: impl FnOnce() -> Vec<ErrorCode>,
 ) -> Option<RequestOutcome> {
-    // A request that had to wait for the coordinator is handled a second time. If the coordinator's response
-    // was final, nothing is left to verify, and the `?` returns `None`. Otherwise verify again, with the
-    // retry state of the earlier attempt.
+    // If `produced.permits` is set, this request has already waited for the coordinator. If the coordinator's
+    // response was final, nothing is left to verify, and the `?` returns `None`. If it was a retriable error,
+    // verify again, and keep the retry schedule of the earlier attempt.
     let earlier_retries = match &produced.permits {
         Some(permits) => Some(permits.pending_retry()?),
         None => None,
@@ -62,8 +62,8 @@ pub(super) fn check(
         return None;
     };
 
-    // Verify with the coordinator that these partitions are in the transaction. Its response is stored in
-    // `codes`, where the permits can read it.
+    // Verify with the coordinator that these partitions are in the transaction. Its response will be stored
+    // in the shared cell `codes`, from which `Permits::take` later reads it.
     let (positions, partitions) = unverified.into_iter().unzip();
     let retries = earlier_retries.unwrap_or_else(|| ctx.verifier.retries(protocol));
     let reply = ctx.verifier.verify(transaction, partitions, protocol);
@@ -81,6 +81,9 @@ pub(super) fn check(
         reply => reply,
     };
 
+    // `RequestOutcome::Early` means "handle this request again later". When this future completes, the
+    // connection passes the same frame to the handler again, which then finds the coordinator's response in
+    // `produced.permits`.
     Some(RequestOutcome::Early(Box::pin(async move {
         let result_codes = reply.await;
         if retries.should_retry(&result_codes) {

@@ -43,8 +43,8 @@ pub(crate) fn handle(
             offsets.extend(partitions.map(|p| ((known.id, p.partition_index), p.start_offset)));
         }
 
-        // The group coordinator goes first. It checks that the group is empty, and provides the epoch for the
-        // new state.
+        // Call the group coordinator before the share coordinator. It checks that the group is empty, and
+        // provides the epoch for the new state.
         let partitions: Partitions = offsets.keys().copied().collect();
         let state_epoch = match groups.alter_share_offsets(&request.group_id, &partitions).await {
             Ok(epoch) => epoch,
@@ -52,8 +52,8 @@ pub(crate) fn handle(
         };
 
         let group: Arc<str> = request.group_id.as_str().into();
-        // The share coordinator treats a negative start offset for an existing state as a retry, and ignores
-        // it. To unset a start offset, the state must therefore be deleted first.
+        // A negative start offset means "unset". If the partition already has state, the share coordinator
+        // treats such a request as a retry and ignores it. So delete the state of these partitions first.
         let unset = offsets.iter().filter(|(_, start_offset)| **start_offset < 0);
         let deletions: Vec<_> = unset.map(|(partition, _)| (*partition, StateRequest::Delete)).collect();
         let deleted = send_all(&shares, &group, deletions.into_iter()).await;

@@ -79,8 +79,8 @@ async fn delete_states(
     group_id: &str,
     topics: Option<&BTreeSet<Uuid>>,
 ) -> Result<BTreeMap<Uuid, ErrorCode>, ErrorCode> {
-    // The group coordinator goes first. It checks that the group is empty, and knows which partitions have
-    // state.
+    // Call the group coordinator before the share coordinator. It checks that the group is empty, and knows
+    // which partitions have state.
     let partitions = groups.delete_share_states(group_id, topics).await?;
     let requests = partitions.iter().map(|partition| (partition, StateRequest::Delete));
     let results = send_all(shares, &group_id.into(), requests).await;

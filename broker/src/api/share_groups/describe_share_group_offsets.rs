@@ -78,7 +78,7 @@ impl Sources {
         &self,
         group: DescribeShareGroupOffsetsRequestGroup,
     ) -> Result<DescribeShareGroupOffsetsResponseGroup, ErrorCode> {
-        // Share state is keyed by topic id, so separate the names that have no id.
+        // Share state is keyed by topic id, so set aside the names of unknown topics, which have no id.
         let topics = &self.image.topics;
         let (selected, unknown): (BTreeSet<TopicPartition>, Vec<_>) = match group.topics {
             None => (self.groups.share_partitions(&group.group_id)?.iter().collect(), Vec::new()),
@@ -93,7 +93,8 @@ impl Sources {
             }
         };
 
-        // Request summaries, because a full read could fence the partition's leader.
+        // Request only summaries from the share coordinator. A full read is meant for the partition's leader,
+        // and could fence the current leader.
         let id: Arc<str> = group.group_id.into();
         let requests = selected.into_iter().map(|partition| (partition, StateRequest::Summary));
         let states = send_all(&self.shares, &id, requests).await;
@@ -138,7 +139,8 @@ impl Sources {
         let mut ends = EndOffsets::new();
         let mut elsewhere: BTreeMap<i32, Vec<(TopicName, i32)>> = BTreeMap::new();
         for ((topic_id, index), state) in states {
-            // The lag cannot be computed without a start offset and a count of finished records.
+            // The lag cannot be computed without a start offset and a count of finished (accepted or
+            // archived) records.
             let has_begun = state.as_ref().is_ok_and(|state| state.start_offset >= 0 && state.finished >= 0);
             let topic = self.image.topics.by_id(*topic_id).filter(|_| has_begun);
             let Some((topic, partition)) = topic.and_then(|topic| Some((topic, topic.partition(*index)?)))

@@ -62,8 +62,8 @@ pub(crate) fn handle(
             Err(error) => return error_response(error),
         };
 
-        // End the session only after the writes. Ending it releases the member's locked records, and a failed
-        // write restores locks.
+        // End the session only after the writes. A failed write locks its records to the member again, and
+        // ending the session must release those records too.
         let results = results.await;
         if epoch == FINAL_EPOCH {
             shares.end_session(&member, None);
@@ -166,8 +166,8 @@ pub(crate) fn decode_acknowledgements(
     let mut acks = Vec::new();
     let mut end = -1;
     for batch in batches {
-        // Batches must be in ascending order, without overlap. Each has one type for all records, or one per
-        // record.
+        // Batches must be in ascending order, without overlap. A batch has either one acknowledge type for
+        // all its records, or one type per record.
         let (first, last, types) = (batch.first_offset, batch.last_offset, &batch.acknowledge_types);
         let count = usize::try_from(last.saturating_sub(first)).map_or(0, |more| more.saturating_add(1));
         let has_types = types.len() == 1 || types.len() == count;

@@ -46,8 +46,8 @@ use crate::wire::TopicKey;
 /// The acquire mode in which `max_records` is a strict limit.
 const EXACT: i8 = 1;
 
-/// The maximum number of unknown partitions in a session. Some are allowed, because this broker's metadata
-/// may be behind the client's.
+/// The maximum number of partitions in a session that this broker's metadata does not know. Some are allowed,
+/// because that metadata may be behind the client's.
 const MAX_UNKNOWN_PARTITIONS: usize = 1_000;
 
 /// A fetch in progress.
@@ -82,7 +82,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
         return RequestOutcome::Responded;
     }
 
-    // A member that renews its locks is still busy with its records, so the request must not fetch more.
+    // A member that renews its locks is still processing its records. A renewal must not fetch more, so all
+    // four limits must be 0.
     let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
     if request.is_renew_ack && limits != [0; 4] {
         encode_error(correlation_id, ErrorCode::INVALID_REQUEST, out);
@@ -125,8 +126,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
         false => MAX_RESPONSE_RECORD_BYTES,
     };
 
-    // Apply the acknowledgements before fetching. They can free room under the in-flight limit, which this
-    // fetch may need.
+    // Apply the acknowledgements before fetching. A share partition limits its number of unacknowledged
+    // records, so they may make room for this fetch.
     let fetch = ShareFetch::new(ctx, &request, member, partitions, max_response_bytes);
     let acknowledged = apply_acknowledgements(&ctx.shares, &fetch.member, fetch.acquisition.lock_ms, acks);
     let is_last = request.share_session_epoch == FINAL_EPOCH;
@@ -263,13 +264,15 @@ impl ShareFetch {
         Self {
             ctx: ctx.clone(),
             partitions,
-            // Fetch version 0 disables fetching from followers, because only the leader can hand out records.
+            // Only the leader may hand out records. Setting `version` to 0 enforces that, because followers
+            // do not serve old Fetch versions.
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None, wants_records: true },
             min_bytes: bytes(request.min_bytes).min(max_bytes),
             is_first: request.share_session_epoch == INITIAL_EPOCH,
             acquisition: AcquireRequest {
                 member: member.id.clone(),
-                // `batch_size` splits the acquired records into ranges. With a strict limit, it is ignored.
+                // `batch_size` is the size of the ranges into which the acquired records are split. In
+                // `EXACT` mode, it is ignored.
                 portion: match request.share_acquire_mode {
                     EXACT => AcquireLimit { records, is_exact: true, range: i64::MAX },
                     _ => AcquireLimit { records, is_exact: false, range: request.batch_size.into() },
@@ -292,7 +295,8 @@ impl ShareFetch {
             self.wait_and_take(&opened, &mut found).await;
         }
 
-        // Record the use again, so that the time spent waiting does not count as idle time.
+        // Update each partition's time of last use again, so that the time spent waiting does not count as
+        // idle time.
         for (_, partition) in &opened {
             self.ctx.shares.record_use(partition);
         }
@@ -307,8 +311,9 @@ impl ShareFetch {
         found
     }
 
-    /// Checks the loaded share partitions against the share coordinator, if the session is new or fetching
-    /// has paused. The group may have been empty in the meantime, which allows an administrator to change its
+    /// Compares the loaded share partitions with the share coordinator's state, and unloads those that are
+    /// stale. A partition is checked only if the session is new, or if nobody has fetched from it for a
+    /// while. In both cases the group may have been empty, and an administrator may then have changed its
     /// offsets.
     async fn confirm(&self) {
         let (shares, mut checks) = (&self.ctx.shares, JoinSet::new());
@@ -332,7 +337,7 @@ impl ShareFetch {
         found: &mut Vec<PartitionResult>,
     ) {
         // Records become available when the log commits new ones, or when the share partition releases some.
-        // Wait for both.
+        // Register for both events.
         let wait = &self.wait;
         let logs = opened.iter().filter_map(|(key, _)| self.ctx.replicas.by_id(key.0, key.1).ok());
         let _logs: Vec<_> = logs.map(|log| log.waiters.add(wait, WaitsFor::Commits)).collect();
@@ -358,8 +363,8 @@ impl ShareFetch {
                 return;
             }
 
-            // Acquire records only when the response can be sent, so that their locks cannot expire during
-            // the wait.
+            // Acquire records only when the response is about to be sent. Otherwise their acquisition locks
+            // could expire while the fetch is still waiting.
             let bytes: usize = read.iter().map(|(_, _, read)| read.len()).sum();
             let has_enough = bytes >= self.min_bytes || read.iter().any(|(_, _, read)| read.is_urgent());
             if has_enough || must_respond {
@@ -431,7 +436,7 @@ impl ShareFetch {
         &self,
         opened: &[(TopicPartition, Arc<SharePartition>)],
     ) -> Vec<(Arc<SharePartition>, i64, ReadResult)> {
-        // Skip share partitions that are unloaded, or have reached their in-flight limit.
+        // Skip share partitions that are unloaded, or have reached their limit of unacknowledged records.
         let positions = opened.iter().filter_map(|(key, partition)| {
             let from = partition.next_offset().ok().flatten()?;
             Some((*key, partition.clone(), from))

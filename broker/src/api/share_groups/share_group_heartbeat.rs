@@ -64,8 +64,9 @@ pub(crate) fn handle(
         match result {
             Ok(beat) if beat.initialize.is_empty() => beat.response,
             Ok(Heartbeat { response, initialize, added, epoch }) => {
-                // New partitions cannot be assigned until they have state. Initialize it in a separate task,
-                // which continues after a timeout, so that a later heartbeat gets the partitions.
+                // New partitions cannot be assigned until they have state. Initialize the state in a separate
+                // task. That task keeps running if the wait below times out, so a later heartbeat still gets
+                // the partitions.
                 let group: Arc<str> = request.group_id.as_str().into();
                 let begun = net::tasks::spawn(initialize_states(
                     groups.clone(),
@@ -110,16 +111,18 @@ async fn initialize_states(
     partitions: Partitions,
     added: Partitions,
 ) {
-    // A partition that was added to a topic that the group already reads starts at 0, so that no records are
-    // skipped. For the others, -1 lets the leader apply `share.auto.offset.reset`.
+    // If the group already reads the topic, a new partition starts at offset 0, so that no records are
+    // skipped. If the topic is new to the group, the start offset -1 lets the leader apply
+    // `share.auto.offset.reset`.
     let requests = partitions.iter().map(|(topic, partition)| {
         let start_offset = if added.contains(topic, partition) { 0 } else { -1 };
         ((topic, partition), StateRequest::Initialize { state_epoch: epoch, start_offset })
     });
     let done = send_all(&shares, &group, requests).await;
 
-    // If one partition fails, retry its whole topic. Otherwise the retry would mistake the failed partitions
-    // for newly added ones, and start them at 0.
+    // If one partition fails, treat its whole topic as failed. Otherwise the group would count as already
+    // reading the topic, and the retry would start the failed partitions at 0, as if they had just been
+    // added.
     let failed: BTreeSet<Uuid> =
         done.iter().filter(|(_, result)| result.is_err()).map(|(key, _)| key.0).collect();
     let (failed, begun) = partitions.split(|topic, _| failed.contains(&topic));

@@ -79,8 +79,8 @@ fn add_or_verify(
         );
     }
 
-    // Verification changes nothing, so it needs no write. If a partition is not in the transaction, the
-    // producer can recover by aborting.
+    // Verification changes nothing, so it needs no write. A partition that is not in the transaction gets
+    // TRANSACTION_ABORTABLE, from which the producer can recover by aborting.
     let producer = Producer { id: producer_id.0, epoch: producer_epoch };
     if requested.verify_only {
         let known = transactions.verify(&transactional_id, producer);

@@ -47,8 +47,8 @@ async fn end_transaction(
         fresh_id: None,
     };
 
-    // If the bump exhausts the epochs, the producer needs a new id. The coordinator cannot allocate one, so
-    // do that here and retry.
+    // If the epoch cannot be bumped any further, the producer needs a new id. The coordinator cannot allocate
+    // ids, so allocate one here and retry.
     loop {
         match transactions.end(&request.transactional_id, end).await {
             TransactionResponse::Done(next) => return Ok(next),

@@ -13,7 +13,8 @@ use protocol::{ErrorCode, StrBytes};
 
 use crate::clock;
 
-/// The time limit for matching ids against a pattern. Other heavy requests may have to wait for this one.
+/// The time limit for matching all ids against a pattern. Only a few expensive requests run at a time, so a
+/// slow pattern could hold up the others.
 const MATCHING_LIMIT: Duration = Duration::from_secs(2);
 
 /// Lists the transactional ids that this broker coordinates.
@@ -51,8 +52,8 @@ fn list(
         return transactions.list(&filter(request));
     };
 
-    // The client's pattern may be slow. Match it against a copy of the list, so that no shard is locked
-    // meanwhile.
+    // The client's pattern may be slow. Match it against a copy of the list, so that none of the
+    // coordinator's state is locked meanwhile.
     let pattern = Pattern::compile(pattern).map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
     let (all, mut found) = (transactions.list(&filter(request))?, Vec::new());
     let deadline = Instant::now() + MATCHING_LIMIT;

@@ -1,8 +1,8 @@
 //! TxnOffsetCommit (key 28), versions 0-6: commits offsets of a group within a transaction.
 //!
-//! The offsets become visible when the transaction is committed. Before the first write of a transaction, the
-//! transaction coordinator must confirm that it includes the group's partition of `__consumer_offsets`
-//! (KIP-890).
+//! The offsets become visible when the transaction is committed. Before a transaction's first offsets are
+//! written, the transaction coordinator must confirm that the group's partition of `__consumer_offsets` is in
+//! the transaction (KIP-890).
 //!
 //! v2 leader epoch, v3 member and generation (KIP-447), v4 TRANSACTION_ABORTABLE, v5 the broker adds the
 //! partition to the transaction, v6 topic ids and the error codes of the newer group protocols (KIP-1319).
@@ -37,8 +37,8 @@ pub(crate) async fn handle(
         return response(&request, &codes);
     }
 
-    // Verify the transaction before writing. Offsets that are written outside it would get no marker, and
-    // stay pending.
+    // Verify the transaction before writing. If the partition were not in the transaction, it would never get
+    // a transaction marker, and the offsets would stay pending.
     let committed = match request.group_id.is_empty() {
         true => Err(ErrorCode::INVALID_GROUP_ID),
         false => {

@@ -9,9 +9,9 @@
 //! old producer epoch (INVALID_PRODUCER_EPOCH). With version 2, it also rejects a duplicate marker that
 //! arrives while the producer's next transaction is open.
 //!
-//! Such a duplicate is recognized by its epoch (KIP-1228). With transactions v2, a marker has a higher
-//! producer epoch than the records that it completes, and the next transaction's records have the same epoch
-//! as the marker.
+//! The log recognizes such a duplicate by its epoch (KIP-1228). With transactions v2, a valid marker has a
+//! higher producer epoch than the records of the open transaction. A duplicate of the previous transaction's
+//! marker has the same epoch as those records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,8 +89,8 @@ fn to_marker(marker: &WritableTxnMarker) -> TransactionMarker {
     }
 }
 
-/// Translates the group coordinator's errors, which a transaction coordinator does not expect in this
-/// response. NOT_LEADER_OR_FOLLOWER makes it retry.
+/// Maps the group coordinator's own errors to NOT_LEADER_OR_FOLLOWER, which makes the transaction coordinator
+/// retry. The transaction coordinator does not expect the original errors in this response.
 fn from_group_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::COORDINATOR_NOT_AVAILABLE
@@ -113,7 +113,7 @@ enum Written {
 struct MarkerWriter {
     replicas: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinator>,
-    /// `None` until a marker has to wait for its commit.
+    /// Collects the results of the markers that wait for replication. `None` until there is such a marker.
     ack: Option<Arc<PendingAck>>,
 }
 

@@ -1,5 +1,5 @@
-//! The optional response fields for `minikafka cluster`: reserved space, stray logs, and the peers that this
-//! broker cannot reach.
+//! The optional response fields for `minikafka cluster`: reserved space, stray logs (logs on disk that the
+//! metadata no longer assigns to this broker), and the peers that this broker cannot reach.
 //!
 //! The metadata does not reveal unreachable peers: a follower that cannot reach its leader stays in the ISR
 //! of an idle partition, and a broker that has lost its ZooKeeper connection stays registered until its
@@ -39,9 +39,10 @@ impl DiagnosisFields {
     }
 
     pub(super) async fn write(self, response: &mut DescribeLogDirsResponse) {
-        // In ZooKeeper mode, if a topic was deleted while this broker was down, its log is not renamed as a
-        // stray. Find those topics, so that their logs are reported as strays. A topic whose znode is merely
-        // damaged is not one.
+        // In ZooKeeper mode, the logs of a topic that was deleted while this broker was down keep their
+        // normal directory names, so they are not known as strays. Look those topics up in ZooKeeper, so that
+        // their logs can be reported as strays too. A topic whose znode is only damaged does not count as
+        // deleted.
         let mut deleted = HashSet::new();
         if let Some(source) = self.zookeeper {
             let topics: HashSet<_> =
@@ -61,8 +62,8 @@ impl DiagnosisFields {
     }
 }
 
-/// Adds the reserved space and the stray logs to each online directory. The logs of `deleted` topics become
-/// strays.
+/// Adds the reserved space and the stray logs to each online directory's result. The `deleted` topics are
+/// removed from the result's topic list, and their non-empty logs are listed as strays.
 async fn add_details(
     replicas: &ReplicaManager,
     deleted: &HashSet<Arc<str>>,

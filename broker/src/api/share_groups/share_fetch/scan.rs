@@ -16,7 +16,8 @@ pub(super) struct FoundBatch {
 }
 
 /// Lists the batches of a slice, until they cover `max_records` offsets starting at `from`. Control batches
-/// and the batches of `aborted` transactions are marked as void, because they must not be delivered.
+/// and the batches of `aborted` transactions are marked with `is_skipped`, because they must not be
+/// delivered.
 pub(super) fn batches(
     slice: &LogSlice,
     from: i64,
