@@ -112,8 +112,8 @@ impl AutoTopics {
     }
 
     /// Creates the topics that a client's request needs, and returns whether it has waited for them. If
-    /// waiting is disabled, returns false immediately. The response must then contain the error that Kafka
-    /// returns, even if the topics exist by then.
+    /// waiting is disabled, this starts the creation and returns false immediately. The caller must then respond
+    /// with the error that Kafka returns for a topic that is being created, even if the topics exist by then.
     pub(crate) async fn create_for_request(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -168,8 +168,8 @@ impl AutoTopics {
         own
     }
 
-    /// Starts creating the topics that are not pending yet. Returns the new creation, and those already in
-    /// progress for the other topics.
+    /// Starts one creation for all topics that are not pending yet. Returns that creation, together with the
+    /// creations that are already in progress for the pending topics.
     fn begin(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -186,7 +186,7 @@ impl AutoTopics {
             }
         }
 
-        // Create the rest in a separate task, which continues even if the caller stops waiting.
+        // Create the missing topics in a separate task, which continues even if the caller stops waiting.
         if !missing.is_empty() {
             let creation =
                 Creation { began: Instant::now(), ended: CancellationToken::new(), rejected: Arc::default() };
@@ -247,8 +247,8 @@ impl CreationTask {
         }
     }
 
-    /// Returns the topics to create, without those whose metadata is lost and may still be restored by an
-    /// operator.
+    /// Returns the topics to create. A topic whose metadata was lost is left out, because an operator may still
+    /// restore that metadata.
     async fn without_lost_topics(&self) -> Vec<CreatableTopic> {
         let names = self.topics.iter().map(|topic| topic.name.to_string()).filter(|name| is_valid_name(name));
         let gaps = self.auto_topics.metadata.image().gaps.clone();

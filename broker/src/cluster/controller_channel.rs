@@ -17,7 +17,7 @@ use protocol::{Encodable, ErrorCode, Request, guard};
 pub struct ControllerResponse {
     /// The response header and body.
     pub response: Bytes,
-    /// The metadata offset of the change. -1 if nothing has changed.
+    /// The metadata offset of the change that the request has made, or -1 if it has changed nothing.
     pub committed_offset: i64,
 }
 
@@ -56,15 +56,15 @@ pub trait ControllerChannel: Send + Sync + 'static {
         Box::pin(async { Err(ControllerUnavailable) })
     }
 
-    /// Completes when the active controller may not know that this broker is alive: there is a new controller
-    /// since the last heartbeat, or the connection has ended. A channel that cannot detect this never
-    /// completes.
+    /// Completes when the active controller may not know that this broker is alive: either the controller has
+    /// changed since the last heartbeat, or the connection has ended. If a channel cannot detect these events,
+    /// the future never completes.
     fn connection_lost(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(std::future::pending())
     }
 
-    /// The epoch of this broker's newest registration, if the channel registers it again by itself. That
-    /// happens in ZooKeeper mode, for example after a session expiry.
+    /// The epoch of this broker's newest registration, or `None` if this channel never registers the broker by
+    /// itself. In ZooKeeper mode, the channel registers the broker again, for example after a session expiry.
     fn registered_epoch(&self) -> Option<i64> {
         None
     }

@@ -4,8 +4,8 @@
 //!   running → heartbeat (want shut down) until the controller agrees → stopped
 //!
 //! A registration request from an earlier process of this broker may reach the controller late. If it arrives
-//! after this process has registered, it takes over the broker id, and this process's heartbeats have a stale
-//! epoch. This process then registers again. Kafka's broker does not, and stays fenced until it is restarted.
+//! after this process has registered, it replaces this process's registration, so the heartbeats now have a
+//! stale epoch. This process then registers again, whereas Kafka's broker stays fenced until it is restarted.
 //!
 //! Source: `BrokerLifecycleManager`, KIP-631, KIP-841.
 
@@ -135,7 +135,8 @@ impl Lifecycle {
         self.epoch.load(Ordering::Acquire)
     }
 
-    /// Like [`Lifecycle::epoch`], but includes a registration that the next heartbeat has yet to discover.
+    /// Like [`Lifecycle::epoch`], but more current in ZooKeeper mode. There, the channel may register the broker
+    /// again by itself, and `epoch` changes only after the next heartbeat.
     pub(crate) fn newest_epoch(&self) -> i64 {
         self.channel.registered_epoch().unwrap_or_else(|| self.epoch())
     }
@@ -152,8 +153,8 @@ impl Lifecycle {
         self.metadata.wait_until(|image| is_live(image, self.node_id)).await;
     }
 
-    /// Reports the applied metadata offset to the controller soon. Clients wait until every broker knows a
-    /// new topic.
+    /// Triggers an early heartbeat, which reports the applied metadata offset to the controller. This shortens
+    /// the wait of clients that create a topic, because they wait until every broker knows the topic.
     pub(crate) fn notify_applied(&self) {
         self.applied.notify_one();
     }
@@ -190,7 +191,8 @@ impl Lifecycle {
             return;
         }
 
-        // After an outage, one delta may fence the broker and unfence it again.
+        // After an outage, one delta may fence the broker and unfence it again. The delta then lists the broker
+        // as changed, although its registration is the same as before.
         if after.fenced || after == before {
             let silent_ms = self.rules.lock().recent_silence_ms(self.now_ms());
             tracing::warn!(
@@ -227,8 +229,8 @@ impl Lifecycle {
                 return state;
             }
 
-            // Send the request, if any, and wait for the next input. Only a shutdown can interrupt a request:
-            // either it begins, or its deadline passes. The response is not needed in either case.
+            // Send the request, if any, and wait for the next input. A request in flight is abandoned only when
+            // the controlled shutdown begins or times out. Its response is not needed in either case.
             let sends_heartbeats = matches!(state, BrokerState::Fenced | BrokerState::Running);
             input = tokio::select! {
                 () = self.leaving.cancelled(), if sends_heartbeats => LifecycleInput::ShutDown { replicas: self.replicas.all().len() },
@@ -281,8 +283,8 @@ impl Lifecycle {
         let (response, committed_offset) =
             send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
 
-        // The broker epoch is also the metadata offset of the registration. It is the only offset available
-        // if the controller is on another node.
+        // The broker epoch is also the metadata offset of the registration. Take the higher of the two values,
+        // because `committed_offset` is not available if the controller is on another node.
         self.registered_at.store(committed_offset.max(response.broker_epoch), Ordering::Relaxed);
         Ok(LifecycleInput::Registration(response))
     }
@@ -302,8 +304,8 @@ impl Lifecycle {
         let is_accepted = response.error_code == 0 && !response.is_fenced;
         self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
 
-        // Include the epoch of the newest known registration, so that the state machine can detect that this
-        // one was replaced.
+        // Include the epoch of this broker's newest known registration. If it is higher than the epoch in use,
+        // the state machine knows that this process's registration was replaced.
         let in_metadata = || self.metadata.image().cluster.broker(self.node_id).map(|known| known.epoch);
         Ok(LifecycleInput::Heartbeat(response, self.channel.registered_epoch().or_else(in_metadata)))
     }

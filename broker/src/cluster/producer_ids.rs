@@ -1,13 +1,13 @@
 //! Producer ids. The controller grants them to the broker in blocks of a thousand (KIP-730).
 //!
-//! A controller that was restored from a backup would grant the same blocks a second time. A partition would
-//! then acknowledge the first batch of a new producer as a duplicate, without storing it. Two measures
-//! prevent this, and both advance the controller's counter for all brokers:
+//! A controller that was restored from a backup would grant the same blocks a second time. A new producer could
+//! then get the id of an old one, and a partition would acknowledge its first batch as a duplicate, without
+//! storing it. Two measures prevent this. Both advance the controller's counter, so they protect all brokers:
 //!
-//! - A broker that knows about a restore accepts only ids in the range of that restore
-//!   ([`metadata::restore`]).
-//! - In case a restore was not announced, a starting broker requests blocks until they are above the ids in
-//!   its logs.
+//! - Each restore has its own range of ids ([`metadata::restore`]). A broker that knows about a restore accepts
+//!   no block below that range.
+//! - In case the broker was not notified of a restore, it requests blocks at startup until it gets one above
+//!   the ids in its logs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,8 +25,8 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::cluster::lifecycle::Lifecycle;
 
-/// An id in the logs that is further than this ahead of the controller's counter is assumed to be made up by
-/// a client, and is not skipped.
+/// The maximum number of ids to skip. If an id in the logs is further ahead of the controller's counter, a
+/// client is assumed to have made it up, and the counter is not advanced past it.
 const MAX_SKIPPED_IDS: i64 = 10_000_000;
 /// The pause after a failed attempt to skip ids.
 const SKIP_RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ pub(crate) struct ProducerIds {
     controller: Arc<dyn ControllerChannel>,
     block: Mutex<Block>,
     restore: Option<Restore>,
-    /// The last id of each block that was in use in the logs before this broker started.
+    /// The blocks of ids that appear in the logs found at startup. Each block is represented by its last id.
     used: watch::Receiver<BTreeSet<i64>>,
 }
 
@@ -75,8 +75,9 @@ impl ProducerIds {
     /// Advances the controller's counter past the ids in this broker's logs, even if no producer requests an
     /// id here. `granted` is a lower bound of that counter. Runs until it is dropped.
     ///
-    /// The allocated blocks are discarded, because a block above the ids in these logs may still have been
-    /// used in another broker's logs.
+    /// The counter is advanced by allocating blocks, which are then discarded. Even the last block, which is
+    /// above the ids in this broker's logs, may contain ids that are in another broker's logs. That broker may
+    /// not have advanced the counter past them yet.
     pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
         let (mut used, mut counter) = (self.used.clone(), None);
         loop {
@@ -141,9 +142,9 @@ impl ProducerIds {
         request_done
     }
 
-    /// Requests that the controller advance its counter to the range of the restore. The request names no
-    /// real partition, because this broker may have none. The response is ignored, because the next block
-    /// shows whether the counter has moved.
+    /// Requests that the controller advance its counter to the id range of the restore. The request is an
+    /// AlterPartition with the restore's first leader epoch. It names no real partition, because this broker may
+    /// have none. The response is ignored, because the next block shows whether the counter has moved.
     async fn report(&self, restore: Restore) {
         let report =
             PartitionData::default().with_partition_epoch(-1).with_leader_epoch(restore.first_epoch());
@@ -169,7 +170,7 @@ impl ProducerIds {
 
         match sent.await {
             Ok((response, _)) if response.error_code == 0 && response.producer_id_len > 0 => {
-                // A block below the range of the restore may have been granted before.
+                // A block below the id range of the restore may already have been granted before the restore.
                 let next = response.producer_id_start.0;
                 if self.restore.is_some_and(|restore| next < restore.first_producer_id()) {
                     tracing::warn!(

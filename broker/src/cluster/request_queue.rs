@@ -20,8 +20,8 @@ pub(crate) trait Queued: Sized {
 
     fn request(node_id: i32, broker_epoch: i64, batch: &[Self]) -> Self::Request;
 
-    /// Removes the updates that the response completes from `batch`. If any remain to be retried, returns the
-    /// reason as an error.
+    /// Removes from `batch` the updates that the controller has accepted or rejected in this response. If any
+    /// updates remain to be retried, returns the reason as an error.
     fn handle_response(batch: &mut Vec<Self>, response: &ResponseTo<Self>) -> Result<(), String>;
 
     /// Logs that `count` updates will be retried after `pause_ms`.

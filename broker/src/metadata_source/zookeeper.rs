@@ -10,9 +10,9 @@
 //! Invariant: an older state of a znode never replaces a newer one. To ensure this, a reader holds the lock
 //! [`ZkMetadata::read_lock`] from the start of its read until the result is in [`ZkState`].
 //!
-//! The image is used for responses to clients, while replicas follow only LeaderAndIsr and StopReplica. There
-//! is one exception: a replica stops when the image shows that it was removed from its partition, because a
-//! broker that was offline at the time gets no StopReplica.
+//! The image is used for responses to clients, while replicas get their roles from LeaderAndIsr and
+//! StopReplica. UpdateMetadata changes a replica only in the cases that those two requests do not cover, which
+//! [`state`] lists.
 
 mod fencing;
 mod rules;
@@ -44,8 +44,8 @@ use crate::metadata_source::{MetadataSource, SourceRules};
 
 pub(crate) use self::fencing::{Arrival, LogState};
 
-/// The maximum number of znodes that a refresh reads while it holds the lock. Other changes wait in the
-/// meantime.
+/// The maximum number of znodes that a refresh reads in one batch. The refresh holds
+/// [`ZkMetadata::read_lock`] during each batch, so other znode changes have to wait for the batch.
 const REFRESH_STEP: usize = 500;
 /// How long a refresh waits for one batch of reads. After a timeout, the last known state is used.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -66,11 +66,11 @@ pub struct ControllerNode {
 /// Paths with their current znodes. `None` means that the znode does not exist.
 pub type Znodes = Vec<(String, Option<Znode>)>;
 
-/// Reads znodes on demand. This is needed because the configuration of a new topic has no change
-/// notification.
+/// Reads znodes on demand. This is needed because no change notification is written for the configuration of
+/// a new topic, so the broker has to read it when it learns of the topic.
 pub trait ZnodeReader: Send + Sync + 'static {
-    /// Reads these paths, and waits for as long as ZooKeeper takes to respond. A topic that ran without its
-    /// configuration could lose records.
+    /// Reads these paths, and waits for as long as ZooKeeper takes to respond. There is no timeout, because a
+    /// topic that ran without its configuration could lose records.
     fn read(&self, paths: Vec<String>) -> Pin<Box<dyn Future<Output = Znodes> + Send>>;
 
     /// Sets the data of a znode, and creates it and its parents if they are missing. This is needed only for
@@ -299,7 +299,7 @@ impl ZkMetadata {
 }
 
 impl Shared {
-    /// Publishes a delta. The caller's lock keeps the deltas in order.
+    /// Publishes a delta. The caller holds the lock on `inner`, which keeps the deltas in order.
     fn publish(&self, inner: &Inner, delta: Option<MetadataDelta>) {
         let Some(mut delta) = delta else { return };
         let provenance = delta.after().provenance;

@@ -1,9 +1,9 @@
 //! Dead-letter queues (KIP-1191): a topic receives the records that a share group rejects, or that reach the
 //! delivery limit.
 //!
-//! A dead-letter record is written at least once. While the topic is unavailable, the original stays in the
-//! archiving state and the caller retries, whereas Apache Kafka gives up after a few attempts. A topic that
-//! is not configured as a dead-letter queue receives nothing, and the reason is logged.
+//! A dead-letter record is written at least once. While the dead-letter topic is unavailable, the original record
+//! stays in the archiving state and the caller retries, whereas Apache Kafka gives up after a few attempts. If the
+//! topic is not configured as a dead-letter queue, the records are skipped and the reason is logged.
 
 use std::sync::Arc;
 
@@ -98,7 +98,7 @@ impl DeadLetterQueues {
     }
 
     /// Writes one batch of dead-letter records, and returns the source offset of the last one. On failure,
-    /// `letters` is narrowed to the affected records.
+    /// `letters` is narrowed to the records that this call tried to write.
     async fn try_write(
         &self,
         key: &ShareKey,
@@ -136,8 +136,8 @@ impl DeadLetterQueues {
 
             match produced.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) {
                 Ok(()) => return Ok(last),
-                // Retry with half the range, so that one invalid record, such as one without a key for a
-                // compacted topic, does not fail the others.
+                // Retry with the first half of the range, so that one invalid record does not fail the others. For
+                // example, a compacted topic rejects a record that has no key.
                 Err(ErrorCode::INVALID_RECORD) if last > letters.first => {
                     letters.last = letters.first + (last - letters.first) / 2
                 }

@@ -18,10 +18,10 @@
 //! Invariants:
 //! - A record is locked by one member at a time.
 //! - A record that was accepted or archived never becomes available again.
-//! - If the delivery limit is above two, a record on its final delivery attempt is the only one of its
-//!   partition in the response. So a poison record does not use up the attempts of its neighbours.
-//! - All records before the start offset are *finished*, which means accepted or archived. A later offset
-//!   without an entry has never been delivered.
+//! - If the delivery limit is above two, a record's final delivery attempt is made alone: the response has no
+//!   other record of that partition. So a poison record does not use up the attempts of its neighbours.
+//! - All records before the start offset are *finished*, which means accepted or archived. If no state is
+//!   tracked for a later offset, that record has never been delivered.
 
 use std::sync::Arc;
 
@@ -53,8 +53,9 @@ impl Limits {
     }
 
     /// Returns the maximum number of records that a fetch may acquire if it starts at this record, or `None`
-    /// if the record is not throttled. Once the delivery count reaches half the limit (and at least two),
-    /// each attempt halves the maximum, so that a poison record uses up the attempts of fewer other records.
+    /// if the record is not throttled. A record is throttled once its delivery count reaches half the delivery
+    /// limit, and at least two. The maximum starts at half the size of the record's first delivery, and halves
+    /// with each further attempt. So a poison record uses up the attempts of fewer other records.
     fn portion_of(self, delivery: &Delivery) -> Option<i64> {
         let halvings =
             u32::try_from(delivery.count.saturating_sub((self.deliveries.saturating_add(1) / 2).max(2)))
@@ -81,8 +82,8 @@ pub(crate) struct AcquireLimit {
     pub(crate) records: i64,
     /// Whether `records` is a strict limit (KIP-1206). Otherwise the member gets whole batches.
     pub(crate) is_exact: bool,
-    /// The number of records at which an acquired range stops growing. Where possible, the member
-    /// acknowledges each range with a single acknowledgement batch.
+    /// The number of records after which an [`AcquiredRange`] ends and the next one begins. Where possible, the
+    /// member acknowledges each range with a single acknowledgement batch.
     pub(crate) range: i64,
 }
 
@@ -230,7 +231,7 @@ impl Stable {
 pub(super) struct Write {
     number: u64,
     pub(super) start_offset: i64,
-    /// See [`PartitionState::finished`].
+    /// The number of accepted or archived records at or after the start offset ([`PartitionState::finished`]).
     pub(super) finished: i32,
     pub(super) batches: Vec<StateBatch>,
 }
@@ -315,7 +316,8 @@ impl InFlight {
         };
 
         for batch in batches {
-            // Beyond the in-flight limit, only redeliveries are allowed. They may cover just part of a batch.
+            // Once the in-flight limit is reached, only records that are already in flight may be acquired. They
+            // may cover just part of a batch.
             let is_full = next - self.start >= self.limits.records;
             let until = if is_full { batch.last.min(self.records.last().unwrap_or(-1)) } else { batch.last };
             if taken >= portion.records || is_full && until < next {
@@ -338,8 +340,8 @@ impl InFlight {
                     until
                 };
                 self.records.update(next, end, |(first, last), old| {
-                    // Skip records on their last attempt, and throttled ones, unless this fetch starts at
-                    // such a record. They are acquired by a later fetch, with a lower limit.
+                    // Skip a record that is throttled or on its last attempt, unless this fetch starts at such a
+                    // record. A later fetch will start there, and will then acquire fewer records.
                     let before = match old {
                         None => 0,
                         Some(delivery) if delivery.is_last_chance(limits) && !is_alone => {
@@ -383,8 +385,8 @@ impl InFlight {
         self.start.saturating_add(self.limits.records - 1).max(self.records.last().unwrap_or(-1))
     }
 
-    /// Completes an acquisition: stores the range size of first deliveries for throttling, and tracks the
-    /// lock's expiry.
+    /// Completes an acquisition. For records that are delivered for the first time, stores the size of their
+    /// range, which [`Limits::portion_of`] needs to throttle redeliveries. Also tracks when the lock expires.
     fn record_acquired(&mut self, acquired: &[AcquiredRange], lock: &Lock) {
         for range in acquired.iter().filter(|range| range.deliveries == 1) {
             let companions = range.last - range.first + 1;
@@ -563,7 +565,8 @@ impl InFlight {
             }
         }
 
-        // Complete the write in advance, so that an unavailable coordinator cannot keep the records locked.
+        // Apply the write before it is persisted, so that an unavailable coordinator cannot keep the records
+        // locked.
         for (first, last) in expired {
             self.finish(first, last, &mut write, Stable::Available);
         }

@@ -1,8 +1,8 @@
 //! The share partitions that this broker leads, for all groups.
 //!
-//! A share partition is loaded from the share coordinator at the first fetch, and dropped when the leadership
-//! or the group's last session ends. Acknowledgements are persisted by separate tasks, which continue if the
-//! member disconnects.
+//! A share partition is loaded from the share coordinator at the first fetch. It is unloaded when this broker
+//! loses the leadership, or when the group's last session ends. Acknowledgements are persisted by separate
+//! tasks, which continue if the member disconnects.
 //!
 //! The leader is not notified when an administrator alters a group's offsets or deletes the group. Both
 //! operations require an empty group, but a session can outlive its member and keep the share partition
@@ -42,8 +42,8 @@ use super::{
     AcknowledgeError, Acknowledgement, AcquiredRange, DeadLetterQueues, FetchedBatch, Outcome, Persister,
 };
 
-/// After this long without a fetch, the group may have been empty, so the state is checked with the
-/// coordinator.
+/// After this long without a fetch, a share partition's state is checked against the share coordinator. The
+/// group may have been empty in the meantime, which allows an administrator to change its offsets.
 const IDLE_BEFORE_RECHECK_MS: i64 = 1_000;
 /// The maximum time that a group's share partitions stay loaded after its last session ends, to finish
 /// writing dead-letter records.
@@ -308,9 +308,9 @@ impl SharePartitions {
             && let Ok(stored) = self.persister.send(key, &StateRequest::Summary).await
         {
             // Fencing usually means that there is a newer leader. But if the metadata was restored from a
-            // backup, the partition's leader epoch may never catch up with the coordinator's, so request an
-            // epoch bump. After a reset of the group's offsets, the summary no longer reports the epoch that
-            // fenced this leader, so assume at least the current epoch plus one.
+            // backup, the partition's leader epoch may stay below the epoch that the coordinator has stored. So
+            // request that the controller raise it above the stored epoch. After a reset of the group's offsets,
+            // the summary does not report the stored epoch, so assume at least the current epoch plus one.
             let fencing = stored.leader_epoch.max(leader_epoch.saturating_add(1));
             self.replicas.raise_epoch_above(partition.clone(), fencing);
         }
@@ -350,7 +350,8 @@ impl SharePartitions {
     pub(crate) async fn confirm(self: Arc<Self>, partition: Arc<SharePartition>) {
         let Ok(state) = self.persister.send(&partition.key, &StateRequest::Summary).await else { return };
         let (state_epoch, leader_epoch) = partition.epochs;
-        // A deleted and recreated group can have the same state epoch, but has no start offset.
+        // If the group was deleted and recreated, the state epoch can be the same. That case is detected by the
+        // missing start offset.
         let is_replaced =
             state.state_epoch != state_epoch || state.start_offset < 0 || state.leader_epoch > leader_epoch;
         if is_replaced {
@@ -418,7 +419,8 @@ impl SharePartitions {
         let (start, next) = (in_flight.start(), in_flight.next_offset());
         in_flight.log_starts_at(offset);
         if in_flight.start() > start {
-            // Nobody acknowledges deleted records, and they must not count as lag.
+            // Persist the new start offset now. Nobody acknowledges deleted records, so they would otherwise
+            // count as lag.
             self.persist_later(partition.clone(), in_flight.progress());
         }
         in_flight.next_offset() != next
@@ -450,8 +452,8 @@ impl SharePartitions {
                 return Err(AcknowledgeError { code: ErrorCode::INVALID_RECORD_STATE, message });
             }
 
-            // Mark the records under the lock, but release it before the write, so that other members are not
-            // blocked.
+            // Mark the records as persisting while `records` is locked. Unlock it before the write to the
+            // coordinator, so that other members are not blocked.
             let mut records = partition.records.lock();
             let in_flight = records.as_mut().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
             let write = in_flight.acknowledge(&lock, acks)?;
@@ -528,8 +530,8 @@ impl SharePartitions {
             };
             let _ = tokio::time::timeout(ARCHIVING_TIMEOUT, archived).await;
 
-            // Unload the group if it has no sessions left, because an administrator can then change its
-            // offsets without this leader being notified.
+            // Unload the group's partitions if it has no sessions left. An administrator can then change its
+            // offsets without this leader being notified, which would make the loaded state stale.
             this.sessions.if_unused(&group, || this.forget_of(&group, |_| true));
         });
     }

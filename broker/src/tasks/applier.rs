@@ -17,9 +17,9 @@ use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION
 use crate::replica::manager::LeadershipChange;
 use crate::replica::partition::Partition;
 
-/// Applies one change on a blocking thread. If that thread hangs in a log directory, it is abandoned once the
-/// directory is marked as skipped or goes offline. A new thread then applies the same change without that
-/// directory.
+/// Applies one metadata change on a blocking thread. If that thread hangs on a log directory, it is abandoned
+/// once the hang is detected or the directory goes offline. A new thread then applies the same change, and skips
+/// that directory.
 pub(crate) async fn apply_on_blocking_thread(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) {
     loop {
         let hangs = ctx.replicas.applier_hangs();
@@ -46,11 +46,12 @@ pub(crate) fn full_delta(ctx: &Context) -> Arc<MetadataDelta> {
 
 /// Applies one metadata change, and publishes the new image. This blocks on file operations.
 pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
-    // Revoke the previous thread's permission to apply metadata, in case that thread is still hung.
+    // An earlier thread may still be hung in this function. Revoke its permission to apply metadata, so that it
+    // stops if it ever resumes.
     let attempt = ctx.replicas.begin_attempt();
 
-    // Announce the image before the replicas and coordinators act on it. For example, a group shard that is
-    // loaded below checks its offsets against the topics in this image.
+    // The image is published only at the end, but the replicas and coordinators need it before that. For example,
+    // a group shard that is loaded below checks its offsets against the topics in this image.
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
     ctx.groups.metadata_coming(image.clone());
@@ -69,8 +70,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         ctx.bounds.quotas.set(quotas);
     }
 
-    // Reload the keystores. The node reloads those of the controller listeners itself, because they are
-    // needed before the broker starts, and on nodes without a broker.
+    // Reload the keystores, except those of the controller listeners. The `node` crate reloads those, because
+    // they are needed before the broker starts, and on nodes without a broker.
     for stores in ctx.config.stores.iter().filter(|stores| !stores.is_controller_listener) {
         stores.follow(ctx.config.node_id, &ctx.config.properties, delta);
     }
@@ -120,8 +121,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
 
     if !delta.changes.brokers.is_empty() {
         ctx.lifecycle.report_fencing(delta);
-        // A fenced broker cannot join an ISR, so writes stop waiting for it to catch up. This may let high
-        // watermarks advance.
+        // The high watermark also waits for a follower that is about to join the ISR, unless its broker is
+        // fenced. So after a change to the brokers, high watermarks may be able to advance.
         ctx.replicas.active().iter().for_each(|partition| partition.commit());
     }
 
@@ -151,9 +152,9 @@ pub(crate) fn propagate_settings(ctx: &Context) {
     }
 }
 
-/// Logs an error for each changed configuration that is invalid, and therefore suspends retention and
-/// compaction. Skips missing or unreadable configurations (`gaps`), which the metadata source has already
-/// logged.
+/// Logs an error for each changed configuration that is invalid. Its logs get no retention and no compaction
+/// until it is corrected. Skips missing or unreadable configurations (`gaps`), which the metadata source has
+/// already logged.
 fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
     let image = delta.after();
     for resource in delta.changes.configs.iter().filter(|resource| !image.gaps.configs.contains(*resource)) {
@@ -217,9 +218,9 @@ fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, ch
     };
 
     if !change.leads {
-        // The partition was deleted, has another leader, or must recover before this broker leads it. A
-        // recovering leader later loads the shard in this same epoch, so resign with the previous epoch.
-        // After a deletion, pass no epoch, because a new topic with the same name may start at epoch 0.
+        // The partition was deleted, has another leader, or must recover before this broker leads it. In the
+        // last case, the shard is loaded later in this same epoch, so resign with the previous epoch to allow
+        // that load. After a deletion, pass no epoch, because a new topic with the same name may start at epoch 0.
         let last_epoch = if is_elected { epoch - 1 } else { epoch };
         let epoch_may_restart = change.is_deleted || epoch < 0;
         coordinator.resign(index, (!epoch_may_restart).then_some(last_epoch));
@@ -240,8 +241,8 @@ fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, ch
 }
 
 /// Returns the partition count of a coordinator's topic, and logs an error if it has grown. minikafka's
-/// controller rejects adding partitions to these topics, but Apache Kafka's allows it, and a tool can write
-/// them to ZooKeeper.
+/// controller rejects adding partitions to these topics, but Apache Kafka's controller allows it, and a tool can
+/// add partitions directly in ZooKeeper.
 fn coordinator_partitions(delta: &MetadataDelta, name: &str) -> Option<i32> {
     let topic = delta.after().topics.by_name(name)?;
     let (before, now) = (

@@ -47,8 +47,8 @@ use crate::tasks::maintenance;
 const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(100);
 /// The shortest sleep for throttling. Shorter pauses accumulate until they reach this.
 const MIN_THROTTLE_SLEEP: Duration = Duration::from_millis(2);
-/// How long a follower waits for confirmation of the ISR. After a timeout, it cleans the log but keeps all
-/// tombstones and transaction markers.
+/// How long a follower waits for the metadata source to confirm that all replicas are in the ISR. After a
+/// timeout, the follower cleans the log but keeps all tombstones and transaction markers.
 const ISR_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Keeps `log.cleaner.threads` workers running until the tasks are cancelled. Returns immediately if
@@ -96,7 +96,8 @@ pub(crate) fn roll_and_clean(
 ) -> Option<u64> {
     let cleaner = Cleaner::new(ctx, cancel);
 
-    // A log that is being moved or recovered must not be rolled either.
+    // Check this before rolling, because a log that is being moved or recovered must be neither cleaned nor
+    // rolled.
     cleaner.wait_for_cleanable(partition)?;
     let rolled = partition.lock_unless_offline().ok()?.log.roll(clock::now_ms());
     if let Err(error) = rolled {
@@ -170,8 +171,8 @@ impl Cleaner {
                 return;
             }
 
-            // Clean until no log is due. If a hung directory goes offline, stop waiting for the current
-            // thread, which may be blocked in it, and continue with the next log.
+            // Clean until no log is due. If a hung directory goes offline, the cleaning thread may be blocked on
+            // that directory. So stop waiting for the thread, and continue with the next log.
             let mut cleaned = true;
             while cleaned && !self.cancel.is_cancelled() {
                 let cleaner = self.clone();
@@ -226,8 +227,9 @@ impl Cleaner {
     fn clean_claimed(&self, claim: &Claim, cleanable: &Cleanable) -> Option<Cleaned> {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
 
-        // A record must be durable before the older record with the same key is removed. The same holds for
-        // the marker that commits or aborts it, which can be anywhere below the high watermark.
+        // Sync first, because a record must be durable before the older record with the same key is removed. The
+        // marker that ends the record's transaction must be durable too, and can be anywhere below the high
+        // watermark.
         let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
         let cleaned =
@@ -279,8 +281,8 @@ impl Cleaner {
             self.cancel.is_cancelled() || partition.is_deleted() || is_moving(replicas, partition)
         };
 
-        // Claim memory before each large allocation. The claim is released by the next claim or the next
-        // batch.
+        // The cleaner calls `free_memory` before each large allocation, which claims that much of the process's
+        // memory. The claim is released at the next call, or before the next batch.
         let space = SpaceGuard::new(&replicas.dirs()[partition.log_dir()], &partition.name);
         let memory = Cell::new(MemoryClaim::default());
         let args = CleanArgs {
@@ -396,7 +398,7 @@ impl Cleaner {
 
 /// The rate limiter that all workers share.
 struct Pace {
-    /// The number of bytes in excess of the rate, as of `at`.
+    /// The number of bytes that had been read or written beyond the allowed rate, at the time `at`.
     debt: f64,
     at: Instant,
 }
@@ -429,7 +431,8 @@ fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> 
         return None;
     }
 
-    // Read both under the same lock. This periodic check must not mark an idle replica as active.
+    // Read the cleanable range and the replication state under the same partition lock. This periodic check must
+    // not mark an idle replica as active.
     let mut state = partition.lock_unless_stalled()?;
     let found = state.without_activating().log.cleanable(clock::now_ms()).transpose()?;
     let view = View {

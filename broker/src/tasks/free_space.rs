@@ -1,5 +1,5 @@
-//! Measures the free space of a log directory that has a [reserve](crate::replica::reserve), and logs when it
-//! is reached.
+//! Measures the free space of a log directory that has a [reserve](crate::replica::reserve), and logs an error
+//! when the free space has shrunk to the reserve.
 //!
 //! Each directory has its own task, so a hung disk delays no other.
 
@@ -18,7 +18,8 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two measurements while the free space is changing. Counting appends is not enough,
 /// because other writers may share the volume.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
-/// The maximum number of stray directories that one log message lists.
+/// The maximum number of stray directories that one log message lists. A stray directory holds the log of a
+/// removed replica, and is kept until an administrator deletes it.
 const NAMED_STRAYS_MAX: usize = 10;
 
 /// Runs until it is cancelled or the directory fails. Returns immediately if the directory has no reserve.
@@ -36,8 +37,8 @@ async fn watch(replicas: Arc<ReplicaManager>, log_dir: usize) {
         let measured = blocking(move || shared.dirs()[log_dir].update_reserve()).await;
 
         if let Some(space) = measured.filter(|space| space.usable <= dir.reserve.bytes(*space)) {
-            // Directories can become strays later, so list them each time, and log again if the list has
-            // changed.
+            // The message lists the stray directories, because deleting them frees space. More may appear later,
+            // so look them up each time, and log again if the list has changed.
             let path = dir.dir.path().to_owned();
             let strays = blocking(move || stray_dirs(&path)).await;
             if reported.as_ref() != Some(&strays) {

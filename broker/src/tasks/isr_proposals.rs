@@ -1,7 +1,7 @@
 //! Sends the ISR changes of leaders to the controller in AlterPartition requests, and passes the results
 //! back.
 //!
-//! A proposal becomes invalid when its partition changes.
+//! A proposal becomes invalid when the partition's leader epoch or partition epoch changes.
 //!
 //! Source: Kafka's `AlterPartitionManager`, `Partition.handleAlterPartitionError`.
 
@@ -25,8 +25,8 @@ use crate::replica::partition::{CommittedIsr, IsrProposal};
 /// The number of checks for lagging followers per `replica.lag.time.max.ms`.
 const CHECKS_PER_LAG: i64 = 4;
 
-/// Checks for lagging followers four times per `replica.lag.time.max.ms`, until cancelled. Kafka checks
-/// twice, so a hung follower can block writes for longer there.
+/// Checks for lagging followers four times per `replica.lag.time.max.ms`, until cancelled. Apache Kafka checks
+/// only twice in that time, so it takes longer to remove a hung follower that is blocking writes.
 pub(crate) async fn watch_lag(ctx: Arc<Context>, cancel: CancellationToken) {
     loop {
         let period = millis(ctx.settings().replica_lag_time_max_ms / CHECKS_PER_LAG);
@@ -68,7 +68,8 @@ impl Queued for IsrProposal {
                 .with_partition_index(proposal.partition.name.partition)
                 .with_leader_epoch(proposal.leader_epoch)
                 .with_new_isr_with_epochs(isr.collect())
-                // A leader that was elected from outside the ISR proposes nothing before it has recovered.
+                // This is always `Recovered`, because a leader that was elected from outside the ISR proposes
+                // nothing before it has recovered.
                 .with_leader_recovery_state(LeaderRecoveryState::Recovered.code())
                 .with_partition_epoch(proposal.partition_epoch);
             topics.entry(proposal.partition.topic_id).or_default().push(data);
@@ -84,8 +85,8 @@ impl Queued for IsrProposal {
     fn handle_response(batch: &mut Vec<Self>, response: &AlterPartitionResponse) -> Result<(), String> {
         let code = ErrorCode(response.error_code);
         if code.is_error() {
-            // Retry the whole batch. This includes STALE_BROKER_EPOCH, because the next registration brings a
-            // new epoch.
+            // Retry the whole batch. Do so even after STALE_BROKER_EPOCH, because the retry uses the new epoch
+            // once the broker has registered again.
             return Err(code.name().to_owned());
         }
 

@@ -64,8 +64,8 @@ pub(crate) async fn run(
     cancel.run_until_cancelled(work).await;
 }
 
-/// Runs a move until it is complete or aborted. An error is the reason why it is blocked and must be resumed
-/// later.
+/// Runs a move until it is complete or aborted. If the move is blocked and must be resumed later, returns the
+/// reason as an error.
 async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> {
     while !must_abort(ctx, moving) {
         // Pause the move if the target directory is low on space. Skip this check once the controller has
@@ -154,8 +154,8 @@ async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     let (topic_id, partition) = (moving.partition.topic_id, moving.partition.name.partition);
     let dir = ctx.replicas.dirs()[moving.to].id;
 
-    // Set this before sending, because the controller may store the directory even if its response is lost.
-    // An abort must then report the old directory again.
+    // Set `was_reported` before sending, because the controller may store the new directory even if its response
+    // is lost. If the move is then aborted, the old directory must be reported again.
     moving.was_reported.store(true, Ordering::Release);
     let result = controller_requests::send_now(ctx, vec![DirAssignment { topic_id, partition, dir }]).await;
     result.map_err(|error| format!("cannot notify the controller: {error}"))?;

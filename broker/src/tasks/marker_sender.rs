@@ -1,5 +1,5 @@
-//! Sends the markers of decided transactions to the leaders of their partitions (WriteTxnMarkers). Partitions
-//! that this broker leads need no request.
+//! Sends the commit and abort markers of transactions to the leaders of their partitions (WriteTxnMarkers).
+//! Markers for partitions that this broker leads are written directly, without a network request.
 //!
 //! There is usually one request in flight to each broker. Markers that are added in the meantime go into the
 //! next request, so many transactions share few requests. The leader responds once all markers of a request

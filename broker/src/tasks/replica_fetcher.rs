@@ -1,8 +1,8 @@
 //! The replica fetchers, which copy the leaders' logs to the followers on this node.
 //!
 //! ```text
-//!   applier ── FollowOrder ──▶ run ──┬──▶ Fetcher of leader 2: one connection, one fetch session
-//!                                    └──▶ Fetcher of leader 3
+//!   applier ── FollowRequest ──▶ run ──┬──▶ Fetcher of leader 2: one connection, one fetch session
+//!                                      └──▶ Fetcher of leader 3
 //! ```
 //!
 //! There is one fetcher for each leading broker and log directory, so a hung disk does not delay the others.

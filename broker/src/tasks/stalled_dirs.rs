@@ -18,8 +18,8 @@ use tokio::runtime::Handle;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::stall_detector::{CHECK_INTERVAL, DirHealth, HUNG_AFTER};
 
-/// For this long after a directory stalls, requests for other directories are woken at each check: a blocked
-/// thread may have been about to wake them.
+/// For this long after a directory stalls, each check wakes the waiting requests of the other directories. A
+/// thread that was about to wake them may now be blocked on the stalled disk.
 const WAKE_OTHERS_FOR: Duration = Duration::from_millis(100);
 /// The spare threads keep running until nothing has hung for this long.
 const SPARE_WORKER_LINGER: Duration = Duration::from_secs(1);
@@ -40,8 +40,8 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
     let mut last_hang = last;
 
     loop {
-        // While the probe task on the data runtime has not run, its workers may be hung, so check at a fixed
-        // interval. Otherwise let the stall detector schedule the next check.
+        // A probe task is spawned on the data runtime to test its workers. Until it has run, they may be hung, so
+        // check at a fixed interval. Otherwise let the stall detector schedule the next check.
         tokio::select! {
             () = cancelled.cancelled() => return,
             () = tokio::time::sleep(CHECK_INTERVAL), if spares.may_be_missed() => {}

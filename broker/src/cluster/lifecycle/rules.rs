@@ -1,7 +1,8 @@
 //! The state machine that decides when a broker registers, sends heartbeats and gives up. The code is pure:
 //! the caller does the IO.
 //!
-//! At most one request is in flight. A new request replaces it.
+//! At most one request is in flight. If the state machine returns another request, the caller abandons the
+//! earlier one.
 
 use protocol::ErrorCode;
 use protocol::messages::{BrokerHeartbeatResponse, BrokerRegistrationResponse};
@@ -18,9 +19,9 @@ const SHUTDOWN_TIMEOUT_MS: i64 = 5_000;
 /// stopped too. If they are running, they move the broker's leaderships when they notice that its process has
 /// ended.
 const CONTROLLER_LOST_MS: i64 = 1_500;
-/// The time added to `SHUTDOWN_TIMEOUT_MS` for each replica, because the other brokers must first apply the
-/// partition changes. A quarter of it is added to `CONTROLLER_LOST_MS`, because the controller must write
-/// those changes before it responds.
+/// The time added to `SHUTDOWN_TIMEOUT_MS` for each replica on this broker, because the other brokers must
+/// apply the partition changes before this one may stop. A quarter of this time per replica is also added to
+/// `CONTROLLER_LOST_MS`, because the controller must write those changes before it responds.
 const SHUTDOWN_MS_PER_REPLICA: i64 = 2;
 /// The time between two heartbeats during a controlled shutdown.
 const SHUTDOWN_HEARTBEAT_MS: i64 = 20;
@@ -63,7 +64,7 @@ pub(crate) enum LifecycleInput {
     Registration(BrokerRegistrationResponse),
     /// The response to a heartbeat, and the epoch of the newest known registration of this broker.
     Heartbeat(BrokerHeartbeatResponse, Option<i64>),
-    /// The request in flight has failed for this reason.
+    /// The request in flight has failed. The string is the reason.
     NoResponse(String),
 }
 
@@ -99,9 +100,10 @@ pub(crate) struct LifecycleRules {
     heard_ms: i64,
     /// The time between the last two responses to heartbeats.
     last_gap_ms: i64,
-    /// The extra time that the controlled shutdown gets for this broker's replicas.
+    /// The time that is added to the controlled shutdown's timeout: `SHUTDOWN_MS_PER_REPLICA` for each replica.
     allowance_ms: i64,
-    /// The time of the last warning while fenced. Initially, the time at which heartbeats began.
+    /// When the broker, while fenced, last warned about a failed heartbeat. Before the first warning, this is the
+    /// time at which heartbeats began.
     warned_ms: i64,
 }
 
@@ -242,8 +244,8 @@ impl LifecycleRules {
         })
     }
 
-    /// Schedules the next request after one has completed. Fails the registration instead if its timeout has
-    /// expired.
+    /// Schedules the next request after the previous one has completed. If the broker is still registering and
+    /// the registration timeout has expired, enters the `Failed` state instead.
     fn pause(&mut self, now_ms: i64) {
         let pause_ms = match self.state {
             BrokerState::Registering if now_ms >= self.deadline_ms => {

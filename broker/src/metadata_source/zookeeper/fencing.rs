@@ -1,5 +1,5 @@
-//! Fences stale control requests, as a whole and for each replica. All rules are those of Apache Kafka 3.9,
-//! except the one about a controller's earlier connections.
+//! Fences stale control requests: either a whole request, or its entry for one replica. All rules are those of
+//! Apache Kafka 3.9, except that requests on a controller's earlier connections are rejected too.
 //!
 //! Source: `KafkaApis.isBrokerEpochStale`, `ReplicaManager.becomeLeaderOrFollower`,
 //! `ReplicaManager.stopReplicas`.
@@ -58,8 +58,8 @@ stamp_of!(LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest);
 
 impl Stamp {
     /// Rejects a request that is meant for an earlier registration of this broker, or is not from the newest
-    /// controller. A higher broker epoch is accepted, because the controller may learn of it before this
-    /// broker does. Returns the sender of an accepted request.
+    /// controller. A higher broker epoch is accepted, because the controller may learn of a new registration
+    /// before this broker does. Returns the sender of an accepted request.
     pub(super) fn check(self, newest: Sender, arrival: Arrival) -> Result<Sender, ErrorCode> {
         if self.is_kraft_controller {
             // Only a migration to KRaft sends this.
@@ -72,9 +72,9 @@ impl Stamp {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
 
-        // After a timeout, a controller resends its request on a new connection. If the first attempt arrived
-        // late, it would undo the requests sent since then. The damage would be permanent, because
-        // UpdateMetadata is incremental and has no version.
+        // After a timeout, a controller resends its request on a new connection. So reject requests on its older
+        // connections: if the first attempt arrived late, it would undo the requests sent since then. The damage
+        // would be permanent, because UpdateMetadata is incremental and has no version.
         if self.controller_epoch == newest.epoch && arrival.connection_number < newest.connection_number {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
@@ -100,8 +100,8 @@ pub(crate) enum LogState {
     Unavailable,
     /// There is no log. If there was one, it may be in a directory that has failed.
     PerhapsOffline,
-    /// The topic's logs are open under a topic id that ZooKeeper has lost. They get the new id at the next
-    /// startup.
+    /// The topic's logs are open under an earlier topic id, which ZooKeeper has lost. The logs get the topic's new
+    /// id at the next startup.
     OpenWithLostId,
 }
 
@@ -128,7 +128,8 @@ pub(super) fn check_role(
         return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
     }
     if is_known {
-        // An equal leader epoch is stale too: a new controller sends all states again.
+        // A role is accepted only if its leader epoch is higher than the known one. An equal epoch means that
+        // the replica already has this role, as when a new controller resends the state of every partition.
         return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
     }
     if !state.replicas.contains(&me) {
@@ -137,7 +138,8 @@ pub(super) fn check_role(
     Ok(())
 }
 
-/// Checks whether StopReplica applies to a replica. It succeeds for a replica that this broker does not have.
+/// Checks whether StopReplica may be applied to a replica. The check also passes if this broker does not have
+/// the replica.
 pub(super) fn check_stop(
     known: Option<ZkRole>,
     log: LogState,

@@ -1,6 +1,6 @@
 //! The [`SourceRules`] of ZooKeeper mode. The broker's metadata can be incomplete or stale: a new controller
-//! may name a leader before it has sent all topics, and there are no heartbeats. So facts that must be
-//! certain are read directly from ZooKeeper.
+//! may name a leader before it has sent all topics, and no heartbeats show whether the broker is still in
+//! contact with the controller. So facts that must be certain are read directly from ZooKeeper.
 
 use std::sync::Arc;
 
@@ -37,9 +37,9 @@ impl SourceRules for ZnodeRules {
         self.read(paths).map(move |znodes| {
             let mut lost = Vec::new();
             for (name, znodes) in names.into_iter().zip(znodes.as_chunks().0) {
-                // A deletion removes both znodes, so a configuration without its topic suggests that the
-                // topic was lost. It counts as lost if this broker saw it vanish, or if the configuration is
-                // not empty.
+                // A deletion removes both znodes, so a configuration znode without a topic znode suggests that the
+                // topic was lost. The topic counts as lost if, in addition, this broker saw it vanish from the
+                // metadata or the configuration is not empty.
                 let [(_, Some(config)), (_, None)] = znodes else { continue };
                 if gaps.vanished_topics.contains(&name)
                     || ConfigZnode::decode(&config.data) != Ok(ConfigZnode::default())

@@ -38,7 +38,7 @@ impl SettingZnodes {
             _ => "Its unreadable credentials and quotas are ignored",
         };
 
-        // If the znode is unreadable, replay substitute records that have the consequence described above.
+        // If the znode is unreadable, replay substitute records instead. `consequence` describes their effect.
         let result = match diff::data(delta.after(), path, znode, &mut |_| Uuid::nil()) {
             Ok(difference) => replay(delta, &difference.records),
             Err(error) => {
@@ -49,7 +49,7 @@ impl SettingZnodes {
         self.record_result(path, result.map_err(|error| format!("{error}. {consequence}")));
     }
 
-    /// Replays the configuration of a broker, or of a topic that need not be in the image yet.
+    /// Replays the configuration of a broker or a topic. The topic does not have to be in the image yet.
     pub(super) fn apply_config(
         &mut self,
         delta: &mut MetadataDelta,
@@ -84,7 +84,8 @@ fn replay_config(
     resource: &ConfigResource,
     znode: Option<&Znode>,
 ) -> Result<(), String> {
-    // Kafka creates this znode before the topic, even if the topic overrides nothing.
+    // A missing topic configuration is an error, because Kafka creates this znode before the topic, even if the
+    // topic overrides nothing.
     if resource.kind == resource_type::TOPIC && znode.is_none() {
         return Err("it does not exist".to_owned());
     }

@@ -1,10 +1,14 @@
 //! Builds a broker's metadata from control requests and znodes. The code is pure: each request produces a
 //! delta.
 //!
-//! The image is used for responses to clients. The local replicas follow only LeaderAndIsr and StopReplica,
-//! because UpdateMetadata can be ahead of those. At the end of a reassignment, for example, UpdateMetadata
-//! omits a replica that is still in the ISR. If that replica were deleted and the controller then died, the
-//! replica could be elected without its records.
+//! The image is used for responses to clients. The local replicas get their roles from LeaderAndIsr and
+//! StopReplica instead, because UpdateMetadata can be ahead of those. At the end of a reassignment, for example,
+//! UpdateMetadata omits a replica that is still in the ISR. If that replica were deleted and the controller then
+//! died, the replica could be elected without its records.
+//!
+//! UpdateMetadata changes a replica only in two cases, which the other two requests do not cover:
+//! - The partition has changed, but has the same leader and leader epoch. No LeaderAndIsr is sent for that.
+//! - The partition was deleted or reassigned, and this broker has missed the StopReplica.
 //!
 //! Invariants: the first delta contains all configurations and the brokers that the controller knows.
 //! Metadata offsets number the deltas from 0.
@@ -75,9 +79,9 @@ impl ZkState {
         &self.image
     }
 
-    /// Returns the image, or `None` if no znodes have been read yet. Before the first UpdateMetadata, its
-    /// offset is reported as 0 instead of -1 so that its ACLs take effect. The controller may need one of
-    /// those ACLs to send that request.
+    /// Returns the image, or `None` if no znodes have been read yet. Before the first UpdateMetadata, the image's
+    /// offset is reported as 0 instead of -1, because its ACLs would otherwise not take effect. The controller may
+    /// need one of those ACLs to be allowed to send that UpdateMetadata.
     pub(super) fn observed(&self) -> Option<MetadataImage> {
         let mut image = self.image.clone();
         image.provenance.last_offset = image.provenance.last_offset.max(0);
@@ -173,10 +177,10 @@ impl ZkState {
         self.publish(delta, local)
     }
 
-    /// Removes the roles of replicas that were reassigned away, but whose StopReplica was lost in a
-    /// controller failover or a new registration. This is safe because a full UpdateMetadata is never ahead
-    /// of ZooKeeper. The replicas become strays instead of being deleted, because ZooKeeper may have been
-    /// restored from a backup.
+    /// Removes the roles of replicas that were reassigned to other brokers, but whose StopReplica was lost in a
+    /// controller failover or when this broker registered again. This is safe because a full UpdateMetadata is
+    /// never ahead of ZooKeeper. The logs are not deleted, because ZooKeeper may have been restored from a
+    /// backup. They are kept as strays, in renamed directories that an administrator can recover.
     fn release_moved(&mut self, image: &MetadataImage, local: &mut LocalChanges) {
         self.roles.retain(|_, role| {
             let now =
@@ -189,7 +193,7 @@ impl ZkState {
     }
 
     /// Stops a replica whose partition was deleted or reassigned. A broker gets no StopReplica for changes
-    /// that were made while it was not registered, so it would otherwise remain the leader forever.
+    /// that were made while it was not registered. Without this check, a leader would keep its role forever.
     fn stop_if_replaced(
         &mut self,
         dropped: &DroppedReplica,
@@ -229,7 +233,8 @@ impl ZkState {
         }
     }
 
-    /// Forgets the stopped replicas of deleted topics if this request has a new topic with the same name.
+    /// Forgets the stopped replicas of a deleted topic if this request has a new topic with the same name.
+    /// Otherwise the new topic's roles would be rejected with INCONSISTENT_TOPIC_ID.
     fn forget_predecessors(&mut self, request: &LeaderAndIsrRequest) {
         let topics: HashMap<&str, _> =
             request.topic_states.iter().map(|topic| (&*topic.topic_name, topic)).collect();
@@ -274,8 +279,8 @@ impl ZkState {
                 });
 
                 if checked.is_ok() {
-                    // Even after an unclean election, the leader serves immediately, because it cannot hand
-                    // over to another replica in this mode.
+                    // Even after an unclean election, the leader skips recovery and serves immediately. In ZooKeeper
+                    // mode, it could not hand its leadership over to another replica.
                     let leader_recovery_state = LeaderRecoveryState::Recovered;
                     let state = PartitionRegistration { leader_recovery_state, ..decode::role(state) };
                     let topic = StrBytes::from_string(topic.topic_name.clone());
@@ -436,8 +441,8 @@ fn config_path(topic: &str) -> Option<String> {
     ConfigEntity::Resource(ConfigResource::topic(topic)).path()
 }
 
-/// Marks a topic as vanished if `request` omits it or lists it with another id, without deleting it. A
-/// vanished topic keeps its records and committed offsets.
+/// Marks a topic as vanished if `request` omits it or lists it with another id, but does not announce its
+/// deletion. A vanished topic keeps its records and committed offsets.
 fn mark_vanished_topics(delta: &mut MetadataDelta, request: &UpdateMetadataRequest) {
     let deleted = request.topic_states.iter().filter(|topic| decode::is_deletion(topic));
     let deleted: BTreeSet<&str> = deleted.map(|topic| topic.topic_name.as_str()).collect();

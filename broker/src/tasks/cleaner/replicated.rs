@@ -5,8 +5,8 @@
 //! tombstone would keep the deleted value. A replica that missed a marker would end the transaction with the
 //! producer's next marker instead.
 //!
-//! While all replicas are in sync, the offset is the high watermark. Otherwise it is 0. The offset that the
-//! missing replica had reached cannot be used, because that replica may since have lost the end of its log.
+//! While all replicas are in sync, the offset is the high watermark. Otherwise it is 0. The offset that an
+//! out-of-sync replica had reached cannot be used, because that replica may since have lost the end of its log.
 //!
 //! A follower needs the offset too, because it may become the leader. It learns the high watermark from the
 //! leader, but it learns the ISR from the controller, possibly later. So it trusts a high watermark only
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 /// The time allowed for an ISR change to reach a follower that can reach the controller.
 const METADATA_DELAY: Duration = Duration::from_secs(2);
-/// No record is known to be in every replica.
+/// The replicated offset when no record is known to be in every replica.
 const NOTHING: i64 = 0;
 
 /// A replica's view of the partition's replication state at one point in time.
@@ -36,7 +36,7 @@ pub(super) struct View {
 #[derive(Debug, Default)]
 pub(super) struct Replicated {
     offset: i64,
-    /// An earlier view, whose high watermark is trusted once the delay has passed.
+    /// An earlier view. A follower trusts its high watermark once `METADATA_DELAY` has passed.
     unconfirmed: Option<View>,
 }
 
@@ -48,8 +48,8 @@ impl Replicated {
             _ if !now.is_all_in_sync => (NOTHING, None),
             _ if now.is_leader => (now.high_watermark, Some(now)),
             None => (NOTHING, Some(now)),
-            // Require two heartbeats, because the controller may have responded to the first one before the
-            // earlier view was taken.
+            // An accepted heartbeat shows that the controller was reachable after the earlier view was taken.
+            // Require two, because the controller may have responded to the first one before that view.
             Some(before)
                 if now.at >= before.at + METADATA_DELAY && now.heartbeats >= before.heartbeats + 2 =>
             {

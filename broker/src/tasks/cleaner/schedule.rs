@@ -21,7 +21,7 @@ const MAX_RETRY_BACKOFF: Duration = Duration::from_secs(300);
 pub(super) struct Schedule {
     /// Logs that are being cleaned.
     busy: HashSet<LogId>,
-    /// Logs that were taken in this round.
+    /// Logs that were taken in this round. In a round, each log that is due is cleaned once.
     taken: HashSet<LogId>,
     failing: HashMap<LogId, Failures>,
     /// Logs with damaged files. As in Kafka, the cleaner does not try them again before a restart.
@@ -35,7 +35,7 @@ struct Failures {
 }
 
 impl Schedule {
-    /// Takes the dirtiest of the logs that are due, and were not taken in this round. The caller calls
+    /// Takes the dirtiest log that is due and has not been taken in this round. The caller must call
     /// [`Schedule::release`] afterwards.
     pub(super) fn take<T>(
         &mut self,

@@ -2,9 +2,9 @@
 //! usually one request in flight. [`super::task`] does its network IO and its waiting.
 //!
 //! A second request is sent while the first is in flight only if a partition has just been added, or if a
-//! partition's backoff has ended. A backoff is common when the leader did not know yet that it leads. The
-//! leader responds to the first request as soon as the second arrives. So the partition does not have to wait
-//! until the long poll for the other partitions ends.
+//! partition's backoff has ended. (Backoffs are common, because a follower may fetch before the new leader knows
+//! that it leads.) The leader responds to the first request as soon as the second arrives. So the partition does
+//! not have to wait until the long poll for the other partitions ends.
 //!
 //! Before each request, the fetcher recomputes the fetch position only for the partitions that are *due*. A
 //! partition is due if it was in the last response, or if something other than the fetcher has changed it.
@@ -97,9 +97,9 @@ enum Link {
     Connecting,
     Up {
         version: i16,
-        /// Whether the leader may delay the next request until records arrive. False for the request that
-        /// opens the fetch session. Without a session, the fetcher cannot cut the wait short with a second
-        /// request, so newly added partitions would be delayed.
+        /// Whether the leader may delay its response to the next request until records arrive. This is false for
+        /// the request that opens the fetch session. Until the session exists, the fetcher cannot end that wait
+        /// with a second request, so newly added partitions would be delayed.
         may_wait: bool,
     },
     /// The connection must be closed.
@@ -144,7 +144,7 @@ pub(super) struct Fetcher {
     session: FollowerSession,
     /// Whether a partition was added since the last request.
     has_new: bool,
-    /// Whether the log directory had reached its reserve at the last request.
+    /// Whether the log directory's free space had shrunk to its reserve when the last request was built.
     was_short_of_space: bool,
     /// The earliest time at which a paused partition may be fetched again.
     resume_ms: Option<i64>,
@@ -261,7 +261,7 @@ impl Fetcher {
     }
 
     fn fetch(&mut self, version: i16, may_wait: bool, now_ms: i64, ctx: &Context) -> Option<Action> {
-        // Send a second request only for a partition that is new or whose pause has ended.
+        // While a request is in flight, send a second one only if a partition is new or its pause has ended.
         let is_urgent = self.has_new || self.resume_ms.is_some_and(|at| at <= now_ms);
         if self.session.in_flight() > 0 && !(is_urgent && self.may_pipeline()) {
             return None;
@@ -303,8 +303,8 @@ impl Fetcher {
             }
         }
 
-        // When the directory reaches or leaves its reserve, all partitions must report that to the leader,
-        // even idle ones. They share one log directory, so checking one partition is enough.
+        // When the log directory runs short of space, or has space again, every partition must report that to
+        // the leader, even an idle one. All partitions of a fetcher share one directory, so checking one is enough.
         let is_short = self
             .followed
             .values()
@@ -346,8 +346,8 @@ impl Fetcher {
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => self.session.opened(response.session_id),
             code => {
-                // The leader does not know the session, or its epoch is wrong. The next request begins a new
-                // session.
+                // The leader does not know the session, or the session epoch is wrong. Reconnect, which starts a
+                // new session.
                 tracing::debug!("leader {}: {}", self.leader, code.name());
                 self.link = Link::Failed;
                 return;
@@ -459,7 +459,8 @@ impl Followed {
         let index = partition.name.partition;
         let key = (TopicKey::Id(partition.topic_id), index);
 
-        // Register for notifications of changes, because the position is otherwise not computed again.
+        // Register to be notified when something else changes the partition. Otherwise the fetcher would not know
+        // that it must recompute the position.
         self.idle.get_or_insert_with(|| partition.waiters.add_idle(idle, key, WaitsFor::LogStarts));
         if !response::is_followed(&state, self.leader_epoch) || partition.is_offline() {
             return NextFetch::Gone;

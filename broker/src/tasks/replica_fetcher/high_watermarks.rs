@@ -5,11 +5,11 @@
 //!   this task                     Fetch: asks for no bytes ──▶   returns when they are committed ──▶ consumer
 //! ```
 //!
-//! A fetcher learns a new high watermark only with the next records, or at the end of its long poll. If the
-//! leader ended that poll early, the next record would have to wait for a new fetch, which costs producers a
-//! round trip. So this task requests the high watermark on separate connections, and only while a consumer is
-//! waiting for uncommitted records. Its requests run concurrently, so that a partition that commits slowly
-//! does not delay the others.
+//! A fetcher learns a new high watermark only with the next records, or at the end of its long poll. The leader
+//! could end that poll as soon as the high watermark moves. But the next record would then have to wait for a
+//! new fetch, which costs producers a round trip. So this task requests the high watermark on separate
+//! connections, and only while a consumer is waiting for uncommitted records. Its requests run concurrently, so
+//! that a partition that commits slowly does not delay the others.
 //!
 //! This task is only an optimization. If it fails, consumers get their records with the same delay as in
 //! Apache Kafka.
@@ -40,14 +40,15 @@ use crate::replica::partition::Partition;
 pub const HIGH_WATERMARK_CLIENT: &str = "high-watermarks";
 /// The maximum number of requests in flight to one leader.
 const IN_FLIGHT_MAX: usize = 4;
-/// The minimum time between a request that had no result and its retry, even if `replica.fetch.wait.max.ms`
-/// is lower.
+/// The minimum time between a request that found no newly committed records and its retry, even if
+/// `replica.fetch.wait.max.ms` is lower.
 const RETRY_MIN_MS: i32 = 100;
 /// How long to wait for a response beyond the fetch's maximum wait. The connections are often idle, so a
 /// firewall may have dropped them silently.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to stop sending requests to a leader that has responded with records. Such a leader treats the
-/// request as an ordinary fetch, as Apache Kafka does, so some records would be transferred twice.
+/// request as an ordinary fetch, as Apache Kafka does. The fetcher receives the same records, so they would be
+/// transferred twice.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The replicas of one request, each with its position at that time.
@@ -73,8 +74,8 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
     let peers = Arc::new(peers);
     let mut requests: JoinSet<(RequestedPartitions, Outcome)> = JoinSet::new();
     let mut in_flight: BTreeSet<Key> = BTreeSet::new();
-    // The partitions whose last request had no result. They are added to another request, so that they do not
-    // each occupy a request of their own.
+    // The partitions whose last request failed or found nothing committed. They are sent along with other
+    // partitions, so that they do not each use up one of the few requests in flight.
     let mut stuck = Partitions::new();
 
     loop {

@@ -74,9 +74,9 @@ pub(super) fn take(
                 let step = repair(ctx, partition, &mut state, chosen);
 
                 let ends_at_hole = state.hole().is_none() && state.log.log_end_offset() == hole;
-                // If the repair has truncated the log to the start of the hole, the records in this response
-                // now continue the log. Apply the response right away, because the session would not send its
-                // high watermark a second time.
+                // A hole is a range of lost records in the middle of the log, and the request has fetched from its
+                // start. If the repair has truncated the log to that offset, the records in this response continue
+                // the log. Apply the response right away, because the session would not resend its high watermark.
                 if ends_at_hole { append(ctx, partition, state, data) } else { step }
             }
             None => append(ctx, partition, state, data),
@@ -158,7 +158,8 @@ pub(super) fn handle_out_of_range(
 ) -> Option<FetcherStep> {
     let log_end = state.hole().unwrap_or(state.log.log_end_offset());
     let truncation = match into_range(log_end, earliest, latest)? {
-        // The log has a hole, so the repair logic decides what to do with the records after it.
+        // The log has a hole (a range of lost records), so `choose_repair` decides what happens to the records
+        // after it.
         Truncation::FullyAndStartAt(_) if state.hole().is_some() => {
             let leader = LeaderOffsets { high_watermark: earliest, log_start: earliest };
             let chosen = state.choose_repair(ctx.config.node_id, log_end, leader, &[]);
@@ -196,8 +197,9 @@ pub(super) fn is_short_of_space(ctx: &Context, partition: &Partition) -> bool {
     ctx.replicas.reserve_of(partition).blocks(&partition.name.topic)
 }
 
-/// Whether this replica is being added by a reassignment, and appending `bytes` would leave its disk nearly
-/// full.
+/// Whether this replica is a reassignment's copy, and appending `bytes` would leave its disk nearly full. A
+/// replica counts as a copy (`is_copy`) from when it is outside the ISR during a reassignment until it joins the
+/// ISR.
 fn is_copy_without_space(ctx: &Context, partition: &Partition, state: &PartitionState, bytes: usize) -> bool {
     static WARNINGS: LogPause = LogPause::new();
     if bytes == 0 || !state.is_copy {
@@ -228,8 +230,8 @@ fn append(
     mut state: Locked<'_>,
     data: &PartitionData,
 ) -> FetcherStep {
-    // After a truncation, append no records until the checkpoint files have been rewritten with the lower
-    // offsets.
+    // A truncation may leave offsets in the checkpoint files that are too high for the log. Append no records
+    // until those files have been rewritten.
     let must_wait = partition.unwritten_truncations() > 0;
     let records = data.records.as_deref().filter(|_| !must_wait).unwrap_or_default();
     let offered = up_to_epoch(records, state.leader_epoch);
