@@ -107,11 +107,11 @@ impl Service for BrokerService {
     /// Wakes the fetches that are waiting for the records appended in this turn. Doing this only at the end
     /// of the turn lets a fetch wake once and read all new batches.
     fn turn_ended(&self, connection: &mut ConnectionState) {
-        let Produced { appended_partitions: grown, decompression: unpacking, .. } = &mut connection.produced;
-        unpacking.turn_ended();
-        if !grown.is_empty() {
+        let Produced { appended_partitions, decompression, .. } = &mut connection.produced;
+        decompression.turn_ended();
+        if !appended_partitions.is_empty() {
             let mut waits = Vec::new();
-            for partition in grown.drain(..) {
+            for partition in appended_partitions.drain(..) {
                 partition.waiters.wake_consumers();
                 partition.waiters.list_follower_fetches(&mut waits);
             }

@@ -44,7 +44,7 @@ pub struct SavedAges {
     /// See [`Advances`].
     advances: Vec<(i64, i64)>,
     /// The log end offsets at the advances, by topic id and partition.
-    logs: BTreeMap<u128, BTreeMap<i32, AdvanceTimes>>,
+    logs: BTreeMap<u128, BTreeMap<i32, EndOffsetsAtAdvances>>,
     /// The transactional ids that have expired only because of an advance.
     expired_ids: BTreeMap<String, ExpiredId>,
     /// By how much each delegation token's lifetime has been shortened, in milliseconds, by token id.
@@ -53,7 +53,7 @@ pub struct SavedAges {
 
 /// The log end offsets that the replicas of a partition had at clock advances.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct AdvanceTimes {
+struct EndOffsetsAtAdvances {
     /// For each node, the total advance at the time when it last recorded its log end offset.
     noted_at: BTreeMap<i32, i64>,
     /// Each entry is a (leader epoch, log end offset) pair, and the total advance that preceded the records
@@ -61,7 +61,7 @@ struct AdvanceTimes {
     ends: Vec<((i32, i64), i64)>,
 }
 
-impl AdvanceTimes {
+impl EndOffsetsAtAdvances {
     /// Records the log end of the replica on `node`. The records below it have aged by every advance since
     /// that node's previous call.
     fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
