@@ -5,7 +5,8 @@
 //! - Shutdown: leave the cluster, stop serving, flush and close the logs, and write the clean shutdown
 //!   markers.
 //!
-//! A broker with very many logs may open most of them while it serves (`replica/manager/unopened.rs`).
+//! A broker with very many logs may start serving before it has opened most of them
+//! (`replica/manager/unopened.rs`).
 //!
 //! In ZooKeeper mode, the listeners open right after the registration, because the metadata arrives through
 //! them. Requests of clients are held back until the broker is ready ([`crate::limits::startup_gate`]).
@@ -106,7 +107,7 @@ pub enum StartError {
     /// All log directories have failed.
     #[error("Shutdown broker because all log dirs have failed")]
     NoLogDir,
-    /// A log has an intact batch that this version cannot read.
+    /// A log contains a batch that is not corrupt, but has a format that this version cannot read.
     #[error("{0}")]
     UnknownFormat(String),
     /// A partition has a log in two directories. This occurs only in ZooKeeper mode, where the metadata does
@@ -123,7 +124,7 @@ pub enum StartError {
         /// The directories of its two logs.
         paths: [PathBuf; 2],
     },
-    /// The node is already stopping.
+    /// The metadata source closed during the startup, because the node is already stopping.
     #[error("metadata updates stopped before the broker was ready")]
     NoMetadata,
     /// The startup was cancelled.
@@ -222,7 +223,8 @@ struct OpenedLogs {
 #[derive(Default)]
 struct Backlog {
     last: Option<Arc<MetadataDelta>>,
-    /// Whether other deltas came before `last`.
+    /// Whether other deltas came before `last`. They are not kept, because the image of `last` includes their
+    /// changes.
     has_earlier: bool,
 }
 
@@ -266,7 +268,7 @@ impl Broker {
     ) -> Result<Self, StartError> {
         node.probe.enter(Stage::LoadingLogs);
 
-        // Under `dev`, an injected disk failure outlasts a restart.
+        // Under `dev`, an injected disk failure stays in effect across a restart, so it must fail the startup too.
         let faults = bound.front.as_ref().map(|front| front.faults());
         if faults.as_ref().is_some_and(|faults| faults.before_read().is_err()) {
             return Err(StartError::NoLogDir);
@@ -360,7 +362,8 @@ impl Broker {
         let serving = tasks.serving.clone();
         background.spawn(marker_sender::run(ctx.clone(), pending_markers, background.cancelled()));
 
-        // Catch up with the metadata, and mark the logs that do not belong to this broker as strays.
+        // Catch up with the metadata. Then rename the logs that it does not assign to this broker to stray
+        // directories, which are kept on disk but not served.
         let listeners = if ctx.zk_metadata.is_some() {
             // The metadata arrives in control requests, so the listeners must open first. The logs of deleted
             // topics stay until the controller sends StopReplica for them.
@@ -387,7 +390,7 @@ impl Broker {
             net::tasks::run_blocking(|| ctx.replicas.end_restore());
         }
 
-        // In the background, make sure that producer ids which are already in use are not allocated again.
+        // In the background, skip the producer ids that the logs already use, so that they are not allocated again.
         let skip = ctx.producer_ids.clone().skip_used(ctx.metadata.image().next_producer_id);
         let cancelled = background.cancelled();
         background.spawn(async move { cancelled.run_until_cancelled(skip).await.unwrap_or(()) });
@@ -423,8 +426,8 @@ impl Broker {
         // The sender lives as long as `self`.
         let _ = failures.wait_for(|_| self.ctx.replicas.dirs().iter().all(DirState::is_offline)).await;
 
-        // If the injected disk failure is configured to keep the node alive, move the leaderships to other
-        // brokers and never complete.
+        // Under `dev`, an injected disk failure can be configured to keep the node alive. In that case, move
+        // the leaderships to other brokers, and never return.
         if self.ctx.replicas.stall_detector().faults.get().is_some_and(|faults| faults.spares_node()) {
             self.hand_over().await;
             std::future::pending::<()>().await;
@@ -465,7 +468,8 @@ impl Broker {
             tracing::warn!("{running} connections did not close in time");
         }
 
-        // Without a controlled shutdown, notify the controller only now that the connections are closed.
+        // If there was no controlled shutdown above, the controller does not know yet that this broker is leaving.
+        // Notify it now that the connections are closed.
         if !has_left {
             self.lifecycle.shut_down().await;
         }
@@ -517,8 +521,9 @@ async fn open(
     let log_config = settings_source.default_topic().log;
     let mut loaded = net::tasks::run_blocking(|| load_logs(&dirs, &log_config, zk_metadata.is_none()));
 
-    // With very many logs, `load_logs` leaves some unopened. Read the metadata to find out which of those
-    // must be opened before the broker registers, such as the logs of replicated partitions, and open them.
+    // If there are very many logs, `load_logs` leaves some unopened. Some of those must still be opened before
+    // the broker registers, such as the logs of replicated partitions. Read the metadata to find them, and open
+    // them.
     let mut backlog = Backlog::default();
     if !loaded.unopened.is_empty() && loaded.unknown_format.is_none() {
         let reading = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
@@ -569,8 +574,9 @@ fn transaction_coordinator(
     let log = Arc::new(InternalTopic::new(TRANSACTION_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let (transactions, pending_markers) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
-        // Report the producer id of every transactional id that is loaded, so that it is not assigned again.
-        // The partitions' logs may not contain that producer id, but the transactional id still owns it.
+        // The metadata comes from a backup, so the controller may allocate producer ids that are already in use.
+        // Record the producer id of each loaded transactional id as used, because the partitions' logs may not
+        // contain it.
         let replicas = replicas.clone();
         transactions.on_loaded_id(move |id| replicas.record_producer_id(id));
     }
@@ -727,7 +733,7 @@ fn start_background(
     task_receivers: TaskReceivers,
     control: &Handle,
 ) {
-    // The metadata applier. While some logs could not be created, it also retries them periodically.
+    // The metadata applier. If it could not create some logs, it periodically tries to create them again.
     let cancelled = background.cancelled();
     let applier_ctx = ctx.clone();
     background.spawn(async move {
@@ -829,8 +835,8 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
     let partitions = replicas.all();
     partitions.iter().for_each(|partition| partition.resign());
 
-    // Sync and close the logs, and then the copies that are being moved between directories. A directory in
-    // which this fails goes offline, so it gets no clean shutdown marker.
+    // Sync and close the logs. Then do the same for the future logs, which are the partial copies of replicas that
+    // are moving to another directory. If that fails, the directory goes offline and gets no clean shutdown marker.
     for (dir_index, dir) in replicas.dirs().iter().enumerate() {
         let dir_partitions: Vec<_> =
             partitions.iter().filter(|p| p.log_dir() == dir_index && !p.is_offline()).collect();
@@ -856,13 +862,13 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
 fn remove_shutdown_markers(replicas: &ReplicaManager) {
     in_each_dir(replicas, LogDir::remove_clean_shutdown);
     if replicas.has_lost_records {
-        // Some logs are shorter than their checkpointed recovery points, so write the lower values now.
-        // Otherwise new records at the lost offsets would be considered synced after a crash.
+        // Some logs have lost records, and now end below their checkpointed recovery points. Write the lower
+        // recovery points now. Otherwise, after a crash, new records at those offsets would be assumed to be synced.
         replicas.write_checkpoints();
     }
 }
 
-/// Updates the broker epoch in the clean shutdown markers that still exist.
+/// Writes `broker_epoch` to each existing clean shutdown marker. A directory without a marker does not get one.
 fn update_shutdown_markers(replicas: &ReplicaManager, broker_epoch: i64) {
     in_each_dir(replicas, |dir| match dir.clean_shutdown()? {
         Some(_) => dir.write_clean_shutdown(broker_epoch),

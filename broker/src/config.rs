@@ -83,8 +83,8 @@ pub struct BrokerConfig {
     pub waits_for_auto_created_topics: bool,
 }
 
-/// Information about the log directories, in addition to the opened directories that the node passes to the
-/// broker.
+/// Details of the log directories that a broker needs at startup. The opened directories themselves are passed
+/// to the broker separately.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct LogDirOptions {
@@ -118,12 +118,12 @@ impl BrokerConfig {
 /// and `follower.replication.throttled.replicas`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ThrottledReplicas {
-    /// None.
+    /// No replica is throttled.
     #[default]
     None,
-    /// `*`
+    /// All replicas are throttled (`*`).
     All,
-    /// The partition and the broker of each replica.
+    /// The throttled replicas, as pairs of partition index and broker id.
     Some(Vec<(i32, i32)>),
 }
 
@@ -143,7 +143,7 @@ impl ThrottledReplicas {
         }
     }
 
-    /// Whether this broker throttles its replica of the partition.
+    /// Whether the replica of `partition` on `broker` is throttled.
     pub(crate) fn has(&self, partition: i32, broker: i32) -> bool {
         match self {
             Self::None => false,
@@ -161,9 +161,9 @@ pub(crate) struct TopicSettings {
     pub(crate) log: Arc<LogConfig>,
     /// `replica.lag.time.max.ms`: a follower that lags longer leaves the ISR.
     pub(crate) replica_lag_max_ms: i64,
-    /// The followers to which this broker sends at a limited rate.
+    /// The replicas that, as leaders, send records to followers at a limited rate.
     pub(crate) leader_throttled: ThrottledReplicas,
-    /// The replicas of this broker that fetch at a limited rate.
+    /// The replicas that, as followers, fetch at a limited rate.
     pub(crate) follower_throttled: ThrottledReplicas,
 }
 
@@ -198,8 +198,8 @@ impl SettingsSource {
             TopicSettings::new(TopicConfig::of(&overrides, layers), &BrokerSettings::of(layers))
         });
 
-        // Suspend retention and compaction if any layer is missing or invalid. Falling back to defaults could
-        // delete records that should be kept.
+        // Suspend retention and compaction if the topic, broker or cluster-wide configuration is missing from the
+        // metadata or has an invalid cleanup value. Falling back to defaults could delete records that should be kept.
         let is_unknown =
             |layer| image.gaps.configs.contains(layer) || self.validate_cleanup(image, layer).is_err();
         let layers = [own, ConfigResource::broker(self.node_id), ConfigResource::cluster_default()];
@@ -344,7 +344,7 @@ pub(crate) fn group_config(broker: &BrokerSettings, member_bytes: usize) -> Grou
     let assignors: Vec<Assignor> = named.collect();
     let policy = broker.group_consumer_migration_policy.to_ascii_lowercase();
 
-    // The metadata applier sets the assignment intervals, because they can change at run time.
+    // The assignment intervals are left at 0 here. They can change at run time, so the metadata applier sets them.
     let consumer = ConsumerSettings {
         assignment_interval_ms: 0,
         max_size: count(broker.group_consumer_max_size),

@@ -35,8 +35,8 @@ pub struct ConnectionState {
     /// The address to report to this client for this broker, if it replaces the advertised address.
     pub(crate) reached: Option<Arc<Reached>>,
     pub(crate) produced: Produced,
-    /// The memory that the latest request holds while it waits. Most Produce requests hold none, because
-    /// their records are already in the log.
+    /// The request memory that the latest request keeps reserved while it is parked. Most Produce requests keep
+    /// none, because their records are already in the log.
     pub(crate) retained: RetainedMemory,
     /// Whether the connection is muted because the client has exceeded a quota.
     pub(crate) muting: Arc<Muting>,
@@ -70,8 +70,8 @@ impl InjectedError {
     }
 }
 
-/// The state of the Produce requests in one turn of a connection. Their deferred effects are applied when the
-/// turn ends.
+/// The state that a connection's Produce requests share during one turn. A turn is a run of buffered requests
+/// that the connection handles without yielding. Waiting fetches are woken only when the turn ends.
 #[derive(Default)]
 pub(crate) struct Produced {
     /// The partitions that have new records and whose waiting fetches must be woken.
@@ -106,7 +106,8 @@ impl ConnectionState {
         self.release = release;
     }
 
-    /// Copies the client's identity for the request log. The copy does not count as an open connection.
+    /// Copies the client's identity, for use after the request's handler has returned, as in the request log. The
+    /// copy does not count as an open connection.
     pub(crate) fn without_connection(&self) -> Self {
         Self {
             number: self.number,

@@ -3,7 +3,7 @@
 //! This module only counts. Names, rates and formatting are added by the users of [`crate::Probe`]. Requests
 //! are *watched* (counted and timed) only if the metrics can be scraped or request logging is on. An
 //! unwatched request costs one extra branch. A watched request costs two clock reads, and relaxed atomic
-//! additions in the worker's own shard.
+//! additions to the worker thread's own set of counters.
 //!
 //! Bytes and messages are counted under the partition's lock. A scrape takes its snapshot on a separate
 //! thread, so it works even while the workers are blocked.
@@ -36,7 +36,7 @@ pub(crate) struct Metrics {
     /// Whether requests are counted and timed. If the request log is on, they are also logged.
     is_watched: bool,
     requests: requests::Requests,
-    /// The number of errors in responses, by API key and error code. Errors are rare.
+    /// The number of errors in responses, by API key and error code. Errors are rare, so one lock is enough.
     errors: Mutex<BTreeMap<(i16, i16), u64>>,
     connections: Mutex<BTreeMap<Arc<str>, Arc<Connections>>>,
     pub(crate) cleaning: Cleaning,

@@ -37,7 +37,7 @@ pub trait Front: Send + Sync {
         tasks: &Tasks,
     );
 
-    /// The tolerance for slow nodes, which all brokers of the cluster share.
+    /// Whether the nodes wait for slow nodes and for auto-created topics. All brokers of the cluster share this.
     fn leniency(&self) -> net::Leniency;
 
     /// The clock that all brokers of the cluster share.

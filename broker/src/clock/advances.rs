@@ -1,11 +1,13 @@
-//! The clock advances of a `dev` cluster. All its brokers share them, and they outlive each broker.
+//! Records how far the control API has advanced the clock of a `dev` cluster. All brokers of the cluster share
+//! this state, and it survives their restarts.
 //!
 //! An advance changes no clock and no stored timestamp. Instead, everything that exists at that moment is
 //! treated as older:
-//! - A timestamp that a broker has assigned, such as that of an offset commit, ages if it precedes the
-//!   advance.
-//! - Producers choose the timestamps of records. So each replica records its log end offset at the advance,
-//!   or when it is next opened, and the records below that offset age.
+//! - A timestamp that a broker has assigned, such as that of an offset commit, is treated as older if it is
+//!   from before the advance.
+//! - Record timestamps are chosen by producers, so they do not show which records existed at the advance.
+//!   Instead, each replica records its log end offset, and the records below that offset are treated as older.
+//!   A log that is closed during the advance does this when it is next opened.
 //!
 //! Invariant: a replica records its log end offset before it appends any record that was sent after the
 //! advance.
@@ -37,7 +39,8 @@ struct State {
     released: Option<Instant>,
 }
 
-/// The ages of a cluster's stored data. They must be saved and restored together with its files.
+/// The clock advances and their effects on a cluster's stored data. This state must be saved and restored
+/// together with the cluster's files.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedAges {
@@ -54,16 +57,17 @@ pub struct SavedAges {
 /// The log end offsets that the replicas of a partition had at clock advances.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct EndOffsetsAtAdvances {
-    /// For each node, the total advance at the time when it last recorded its log end offset.
+    /// For each node, the sum of all advances at the time when it last recorded its log end offset.
     noted_at: BTreeMap<i32, i64>,
-    /// Each entry is a (leader epoch, log end offset) pair, and the total advance that preceded the records
-    /// below that offset. Later advances age those records. Both values are in ascending order.
+    /// Each entry is `((leader epoch, log end offset), before_ms)`. `before_ms` is the sum of the advances that were
+    /// made before the records below that offset were written, so only advances beyond it make those records older.
+    /// The entries are in ascending order of both the log end and `before_ms`.
     ends: Vec<((i32, i64), i64)>,
 }
 
 impl EndOffsetsAtAdvances {
-    /// Records the log end of the replica on `node`. The records below it have aged by every advance since
-    /// that node's previous call.
+    /// Records the log end of the replica on `node`. `advanced_ms` is the sum of all advances so far. The advances
+    /// since that node's previous call apply to all records below `end`.
     fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
         let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
         let Some(end) = end.filter(|_| before_ms < advanced_ms) else { return };

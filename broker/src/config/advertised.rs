@@ -1,5 +1,5 @@
-//! Validates a dynamic change of `advertised.listeners`, in the mode that allows one. The node then updates
-//! the broker's registration.
+//! Validates a dynamic change of `advertised.listeners`, which ZooKeeper mode allows. After a valid change, the
+//! node updates the broker's registration.
 
 use metadata::MetadataImage;
 use metadata::config::listeners::Endpoint;
@@ -9,8 +9,8 @@ use metadata::image::ConfigResource;
 
 const KEY: &str = "advertised.listeners";
 
-/// Returns the new advertised listeners if the broker's new dynamic configuration, `values`, changes the
-/// property.
+/// Returns the new advertised listeners, or `None` if `advertised.listeners` does not change. `values` is the
+/// broker's new dynamic configuration.
 pub(crate) fn changed(
     before: &MetadataImage,
     node_id: i32,

@@ -161,7 +161,8 @@ impl FromStr for Release {
 }
 
 impl Release {
-    /// Removes the APIs, versions and features that this release lacks from a response.
+    /// Removes everything from an ApiVersions response that this release does not support: APIs, versions and
+    /// features.
     pub(crate) fn narrow(self, response: &mut ApiVersionsResponse) {
         response.api_keys.retain_mut(|api| {
             let highest = usize::try_from(api.api_key).ok().and_then(|key| self.0.1.get(key));
@@ -169,8 +170,8 @@ impl Release {
             api.min_version <= api.max_version
         });
 
-        // Hide the features for releases before 4.0. A producer that sees `transaction.version` skips
-        // requests that the older versions of Produce depend on.
+        // Hide the features for releases before 4.0. A producer that sees `transaction.version` would use transactions
+        // v2 and skip AddPartitionsToTxn, which the older versions of Produce require.
         if self.0.0.starts_with(['2', '3']) {
             response.supported_features.clear();
             response.finalized_features.clear();

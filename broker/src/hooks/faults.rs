@@ -5,7 +5,7 @@ use std::io;
 
 use uuid::Uuid;
 
-/// The faults that are injected into one run of a node.
+/// The faults that are injected into a node between one start and the next stop.
 pub trait Faults: Send + Sync {
     /// Called before records are written or a log is created. It blocks for as long as the disk is slow.
     ///

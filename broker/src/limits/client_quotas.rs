@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use protocol::throttle::rate::{Rate, Window};
 use tokio::time::Instant;
 
-/// Idle rates are removed once there are this many rates. There can be many, because clients choose their own
-/// ids.
+/// Once this many rates are being tracked, those of idle clients are removed. The number can grow without limit,
+/// because clients choose their own ids.
 const RATES_BEFORE_CLEANUP: usize = 10_000;
 
 /// The resource that a quota limits.
@@ -80,7 +80,7 @@ pub(crate) struct ClientQuotas {
 struct Rates {
     /// The rates, by quota name and by the clients that share the quota.
     all: HashMap<(&'static str, Sharers), Rate>,
-    /// The number of rates at which idle ones are removed next.
+    /// When `all` reaches this size, the rates of idle clients are removed.
     cleanup_threshold: usize,
 }
 
@@ -111,7 +111,8 @@ impl ClientQuotas {
         let found = quota_of(&image.quotas, limited.key(), client.user, client.client_id);
         let Some(Quota { limit, sharers }) = found else { return 0 };
 
-        // Remove idle rates. Doubling the threshold keeps the amortized cost low when most rates are active.
+        // Remove the rates of idle clients. The next cleanup happens when the map has doubled in size, which keeps the
+        // amortized cost low if most clients are active.
         let now_ms = self.now_ms();
         let mut rates = self.rates.lock();
         if rates.all.len() >= rates.cleanup_threshold {
@@ -122,7 +123,7 @@ impl ClientQuotas {
         let rate = rates.all.entry((limited.key(), sharers)).or_insert_with(|| Rate::new(self.window));
         let throttle_ms = rate.record(now_ms, amount, limit);
         match limited {
-            // The time has already been spent, so the throttle is capped at one sample window.
+            // For the request time quota, limit the throttle time to the length of one quota sample.
             QuotaKind::RequestTime => throttle_ms.min(self.window.sample_ms()),
             QuotaKind::FetchedBytes if throttle_ms > 0 => {
                 // A throttled fetch is sent without its records, so do not count them.

@@ -17,13 +17,14 @@ use super::memory::MemoryShares;
 /// The limits of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capacity {
-    /// The memory of the node, which `limits::memory` divides.
+    /// The memory of the node. `limits::memory` divides it among requests, group members and other uses.
     pub memory_bytes: usize,
     /// The memory of the process, which may run several nodes.
     pub process_memory: ProcessMemory,
     /// The maximum number of file descriptors for this broker's connections.
     pub files: usize,
-    /// The maximum for the connections of all brokers together, if the process can run several.
+    /// The maximum number of file descriptors for the connections of all brokers together, if the process can run
+    /// several brokers.
     pub shared_files: Option<usize>,
 }
 
@@ -43,8 +44,8 @@ pub fn memory_budget(layers: &Layers<'_>, capacity: Capacity) -> Arc<MemoryBudge
     MemoryBudget::new(MemoryShares::new(capacity.memory_bytes, layers).request_bytes)
 }
 
-/// The limits for the listeners with these names. `exempt` is the inter-broker listener, if it is one of
-/// them.
+/// The connection and memory limits for the listeners with these names. `exempt` names the inter-broker listener,
+/// if it is among them.
 pub fn bounds(
     layers: &Layers<'_>,
     listeners: &[String],
@@ -99,7 +100,7 @@ pub(crate) fn connection_quotas(
     }
 }
 
-/// The limits for single addresses. An unknown host is skipped with a warning.
+/// Parses `max.connections.per.ip.overrides`. A host that cannot be resolved is skipped with a warning.
 fn per_ip_overrides(text: &str) -> HashMap<IpAddr, usize> {
     let mut overrides = HashMap::new();
     // The value was validated with the configuration, so parsing does not fail.

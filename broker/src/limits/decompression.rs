@@ -1,4 +1,5 @@
-//! Limits the decompression that the validation of produced batches may do on the threads that serve clients.
+//! Validating a produced batch requires decompressing it. This module limits how much of that work runs on the
+//! threads that serve clients.
 //!
 //! A few KiB can expand to many MiB, and no field of a batch reliably gives the size. So the thread that
 //! serves the connection decompresses only a small amount. If the batch is larger, its validation restarts as
@@ -14,12 +15,12 @@ use tokio::time::Instant;
 
 use crate::blocking::run_blocking;
 
-/// The maximum work that runs on the thread that serves the connection. The unit of work is one byte of lz4
-/// or snappy, which decompress at 1 to 5 GB/s.
+/// The maximum work that runs on the thread that serves the connection. One unit of work is the time to
+/// decompress one byte of lz4 or snappy, which run at 1 to 5 GB/s.
 const INLINE_BYTES: usize = 1024 * 1024;
 /// After this much work, a connection yields to others before its next request.
 const TURN_BYTES: usize = INLINE_BYTES / 2;
-/// Decompressing gzip or zstd takes this many times longer.
+/// Decompressing gzip or zstd takes this many times longer than decompressing lz4 or snappy.
 const SLOW_CODEC_WEIGHT: usize = 3;
 /// The work for each compressed byte of gzip or zstd. Their blocks can be slow to decode even if they produce
 /// no output.
@@ -29,8 +30,8 @@ const REWRITE_WEIGHT: usize = 8;
 
 /// Limits how many large batches are decompressed at once.
 ///
-/// A request cannot be parked once some of its batches are appended, so its thread waits here. That wait is
-/// short: a slot is held only for computation, never for IO.
+/// A thread that needs a slot blocks until one is free, because a request cannot be parked once some of its
+/// batches are appended. The wait is short: a slot is held only for computation, never for IO.
 #[derive(Debug)]
 pub(crate) struct DecompressionSlots {
     free: Mutex<usize>,
@@ -96,7 +97,7 @@ impl Drop for Slot<'_> {
 /// The recent decompression work of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct DecompressionBudget {
-    /// The work since the connection's turn began.
+    /// The work since the connection last yielded to other connections.
     used: usize,
     is_heavy: bool,
 }
@@ -107,7 +108,7 @@ impl DecompressionBudget {
         self.is_heavy
     }
 
-    /// Marks the next batch as heavy in advance.
+    /// Treats the next batch as heavy, so that it is validated in a slot without first being tried inline.
     pub(crate) fn expect_heavy(&mut self) {
         self.is_heavy = true;
     }
@@ -130,8 +131,8 @@ impl DecompressionBudget {
         args: &ValidateArgs<'_>,
         slots: &DecompressionSlots,
     ) -> Result<Validated, ValidateError> {
-        // Validate inline if the batch looks light, and restart in a slot if it expands too far. The inline
-        // limit ignores the work already done in this turn, because a restart wastes what was decompressed.
+        // If the batch looks light, validate it on this thread. If it then expands beyond `INLINE_BYTES`, start again
+        // in a slot. That limit is not reduced by `self.used`, because every restart wastes what was decompressed.
         let expected = expected_work(records, args.compression);
         let is_light = !self.is_heavy && self.used < INLINE_BYTES && expected <= INLINE_BYTES;
         let inline_args =
@@ -170,7 +171,8 @@ fn expected_work(records: &[u8], topic: CompressionType) -> usize {
     let Some(source) = BatchHeader::parse(records).ok().and_then(|header| header.codec()) else { return 0 };
 
     let weight = match (source, topic) {
-        // Even a batch with the topic's codec is compressed again if its offset deltas are not consecutive.
+        // A slow compression level makes every batch heavy. Even a batch that already has the topic's codec is
+        // compressed again if its offset deltas are not consecutive.
         (_, CompressionType::Codec { codec, level: Some(level) }) if is_slow_level(codec, level) => {
             usize::MAX
         }

@@ -11,8 +11,8 @@ use net::tasks::run_blocking;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
-/// The slots for heavy requests. A freed slot is not reserved for a waiting request, because that request's
-/// connection may be blocked by a slow peer.
+/// The slots for heavy requests. When a slot is freed, all waiting requests compete for it. It is not handed to
+/// one of them, because that request's connection may be blocked by a slow peer, and would leave the slot unused.
 pub(crate) struct Heavy {
     free: AtomicUsize,
     freed: Arc<Notify>,
@@ -44,7 +44,7 @@ impl Heavy {
 
     /// Takes a slot, or returns a future that completes when one is freed.
     pub(crate) fn take(&self) -> Result<Permit<'_>, OwnedNotified> {
-        // Created before the slots are checked, so that no wake-up is lost.
+        // Create the future before checking the slots, so that it also sees a slot that is freed in between.
         let freed = self.freed.clone().notified_owned();
         let taken = self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1));
         taken.map(|_| Permit(self)).map_err(|_| freed)

@@ -1,4 +1,5 @@
-//! Derives defaults from the memory of a node, which in a container is the container's limit.
+//! Divides the memory of a node into shares, from which the default memory limits are derived. In a container, the
+//! node's memory is the container's limit.
 //!
 //! Invariant: work that has used up its share waits or slows down. Only group members are rejected, because
 //! they cannot wait. Anything without a share is limited by the memory that is actually free
@@ -8,25 +9,26 @@ use std::fmt;
 
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
 
-/// The shares, in parts of [`WHOLE`].
+/// The shares of the node's memory. A share of `n` is the fraction `n` / [`WHOLE`].
 const REQUESTS: usize = 8;
 const GROUP_MEMBERS: usize = 8;
 const CLEANER: usize = 4;
 const REPLICA_FETCHES: usize = 3;
 const FETCH_SESSIONS: usize = 2;
-/// The program, connections, decompression, and what cannot be evicted: metadata, partitions, producers and
-/// committed offsets.
+/// The share for everything else: the program itself, connections, decompression, and state that cannot be
+/// evicted (metadata, partitions, producers and committed offsets).
 const REST: usize = 7;
 const WHOLE: usize = REQUESTS + GROUP_MEMBERS + CLEANER + REPLICA_FETCHES + FETCH_SESSIONS + REST;
 
 /// The memory that one partition in a fetch session uses.
 const SESSION_PARTITION_BYTES: usize = 400;
-/// Enough memory for 100,000 partitions. Fetch sessions may use this or a tenth of the request memory,
-/// whichever is larger, but never more than their share.
+/// Enough memory for 100,000 partitions in fetch sessions. The sessions may use this or a tenth of the request
+/// memory, whichever is larger, but never more than the [`FETCH_SESSIONS`] share.
 const AMPLE_SESSION_BYTES: usize = 100_000 * SESSION_PARTITION_BYTES;
 /// The expected memory use for decompressing one large batch.
 const DECOMPRESSION_BYTES: usize = 16 << 20;
-/// Matches the number of request handler threads in Apache Kafka.
+/// The maximum number of large batches that are decompressed at once. It matches the number of request handler
+/// threads in Apache Kafka.
 const MAX_DECOMPRESSIONS: usize = 8;
 
 /// The limits that follow from a node's memory and its settings.
@@ -40,9 +42,9 @@ pub(crate) struct MemoryShares {
     /// The memory for the fetch responses from all leaders together. `None` if
     /// `replica.fetch.response.max.bytes` is set.
     replica_fetch_bytes: Option<usize>,
-    /// The partitions in all fetch sessions.
+    /// The maximum number of partitions in all fetch sessions together.
     pub(crate) session_partitions: usize,
-    /// The metadata and assignments of all group members.
+    /// The memory for the metadata and assignments of all group members.
     pub(crate) member_bytes: usize,
     /// How many connections may decompress large batches at once.
     pub(crate) decompressions: usize,

@@ -17,7 +17,7 @@ pub struct CleaningCounts {
     pub last_end: Option<Instant>,
     /// The duration of the longest cleaning.
     pub longest: Duration,
-    /// The sizes of the cleaned part of the last log, before and after.
+    /// The size in bytes of the log range that was cleaned last, before and after the cleaning.
     pub last_bytes: (u64, u64),
     /// The number of partitions that are excluded from cleaning until a restart, because their files are
     /// corrupt.

@@ -30,7 +30,7 @@ impl Verifications {
     }
 }
 
-/// The backlog of transactions that are decided, but cannot be completed yet.
+/// The remaining work for transactions whose commit or abort is decided, but cannot be completed yet.
 #[derive(Debug, Default)]
 pub(crate) struct MarkerBacklog {
     markers: AtomicU64,
@@ -38,8 +38,8 @@ pub(crate) struct MarkerBacklog {
 }
 
 impl MarkerBacklog {
-    /// Sets the number of markers that are waiting for a retry, and the number of unwritten completion
-    /// records.
+    /// Sets the number of transaction markers that are waiting for a retry, and the number of transactions whose
+    /// final state has not been written to the transaction log yet.
     pub(crate) fn set(&self, markers: usize, ends: usize) {
         self.markers.store(markers as u64, Ordering::Relaxed);
         self.ends.store(ends as u64, Ordering::Relaxed);
@@ -76,10 +76,11 @@ pub struct VerificationCounts {
 pub struct TransactionSnapshot {
     /// The number of producers that have state in this broker's replicas.
     pub producers: usize,
-    /// Partitions that this broker leads, with a transaction that should have ended long ago.
+    /// The number of partitions that this broker leads and that have a transaction that should have timed out long
+    /// ago.
     pub late: usize,
-    /// The number of markers that are waiting for a leader or a retry, and the number of unwritten completion
-    /// records.
+    /// The number of transaction markers that are waiting for a leader or a retry, and the number of transactions
+    /// whose final state has not been written to the transaction log yet.
     pub backlog: (u64, u64),
     /// The verification requests to transaction coordinators.
     pub verifications: VerificationCounts,
@@ -92,7 +93,7 @@ pub struct ShareSnapshot {
     pub sessions: (usize, usize),
     /// Records that members have accepted, released, rejected and renewed.
     pub acknowledged: [u64; 4],
-    /// The partitions that groups read here, sorted by group, topic and partition.
+    /// The partitions that share groups read from this broker, sorted by group, topic and partition.
     pub partitions: Vec<SharePartitionSnapshot>,
 }
 
@@ -107,6 +108,6 @@ pub struct SharePartitionSnapshot {
     pub partition: i32,
     /// The number of records from the first unfinished one to the last one that was delivered to a member.
     pub records: i64,
-    /// The number of ranges of records that are in the same state.
+    /// The number of ranges that those records form. A range is a run of consecutive records in the same state.
     pub ranges: usize,
 }

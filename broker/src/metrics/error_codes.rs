@@ -1,8 +1,8 @@
 //! Counts the error codes in the response that a thread is writing.
 //!
 //! The API table lists the fields that contain error codes. Produce, Fetch and ApiVersions encode their
-//! responses directly, and call [`record`] instead. If the request is not watched, a call only reads
-//! thread-local cells.
+//! responses directly, and call [`record`] instead. If request metrics are off, recording a code costs only the
+//! reads of two thread-local cells.
 
 use std::cell::{Cell, RefCell};
 
@@ -34,7 +34,7 @@ impl Tally {
 }
 
 thread_local! {
-    /// `None` if the request is not watched.
+    /// The codes of the response that this thread is writing. `None` if they are not being counted.
     static TALLY: RefCell<Option<Tally>> = const { RefCell::new(None) };
     /// The first error so far. `None` outside of [`with_first_error`].
     static FIRST: Cell<Option<ErrorCode>> = const { Cell::new(None) };

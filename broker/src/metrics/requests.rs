@@ -1,4 +1,5 @@
-//! Requests by API: their number per version, their time, and how many are parked (`RequestMetrics`).
+//! The request metrics of each API, like Kafka's `RequestMetrics`: the number of requests per version, their
+//! durations, and how many are parked.
 //!
 //! Each worker thread has its own shard of counters, so that workers do not compete for a cache
 //! line. A reader adds the shards up. If there are more threads than shards, they share shards.
@@ -20,7 +21,7 @@ pub const BUCKETS_MS: [f64; 17] = [
 const BUCKETS_NS: [u64; BUCKETS_MS.len()] = bucket_ns();
 /// The number of versions that are counted separately. No API has more.
 const VERSIONS: usize = 24;
-/// No API has this key or a higher one.
+/// An exclusive upper bound for all API keys.
 const KEYS: usize = 128;
 /// The largest number of shards. Additional workers share shards.
 const SHARDS_MAX: usize = 16;
@@ -74,8 +75,8 @@ pub struct ApiSnapshot {
     pub name: &'static str,
     /// (version, requests) for the versions that were used.
     pub versions: Vec<(i16, u64)>,
-    /// The number of requests by time, from the start of the handling to the response.
-    /// The buckets are [`BUCKETS_MS`] and one for longer times. They are not cumulative.
+    /// A histogram of request durations, from the start of the handling until the response is ready. The buckets
+    /// are [`BUCKETS_MS`] and one for longer times. They are not cumulative.
     pub times: [u64; BUCKETS_MS.len() + 1],
     /// The total time spent working.
     pub local: Duration,
@@ -108,7 +109,8 @@ fn shard_of_thread() -> usize {
 }
 
 impl Requests {
-    /// If the requests are not watched, there are no shards. Then nothing is counted, and no memory is used.
+    /// Creates the counters. If `is_watched` is false, there are no shards, so nothing is counted and no memory is
+    /// used.
     pub(super) fn new(is_watched: bool) -> Self {
         let shards = if is_watched { serving_threads().next_power_of_two().min(SHARDS_MAX) } else { 0 };
         let shard = |_| Shard(versions::APIS.iter().map(|_| ApiCounters::default()).collect());
@@ -124,7 +126,7 @@ impl Requests {
     /// The counters of an API in the shard of this thread.
     fn of(&self, api_key: i16) -> Option<&ApiCounters> {
         let index = *self.api_indexes.get(usize::try_from(api_key).ok()?)?;
-        // The number of shards is a power of two.
+        // The number of shards is a power of two, so the mask computes the remainder.
         let shard = self.shards.get(shard_of_thread() & self.shards.len().wrapping_sub(1))?;
         shard.0.get(usize::from(index))
     }

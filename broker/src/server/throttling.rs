@@ -49,7 +49,7 @@ pub(crate) fn call(
         return RequestOutcome::Early(Box::pin(tokio::time::sleep_until(until)));
     }
 
-    // `serve` rejects a malformed header, and there is no client id to charge.
+    // A request with a malformed header has no client id to charge. Pass it to `serve`, which rejects it.
     let Ok(header) = HeaderView::parse(frame) else { return serve(connection, frame, out) };
     let charge = QuotaCharge {
         ctx: ctx.clone(),

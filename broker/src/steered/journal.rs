@@ -1,12 +1,13 @@
 //! The request log: a ring buffer with the latest requests of all brokers in a cluster.
 //!
-//! Every request under `dev` passes through here, and takes the lock briefly. The requests that a connection
-//! handles in one turn (before it sends their responses) share their clock readings, and take the lock once
-//! more to complete their entries. Readers hold the lock only to copy a few entries at a time.
+//! Every request under `dev` passes through here, and briefly locks the ring buffer to add its entry. A
+//! connection handles its buffered requests in a run, called a *turn*, before it sends their responses. The
+//! requests of a turn share their timestamps, and their entries are completed under a single lock. Readers hold
+//! the lock only to copy a few entries at a time.
 //!
 //! Invariants:
 //! - An entry is created when its request arrives, and is complete before the response is sent.
-//! - A frame that is dispatched again keeps its entry.
+//! - A request that has to wait and is dispatched a second time keeps its first entry.
 //! - From the body of a request, an entry stores only names and offsets, and never records.
 
 mod contents;
@@ -39,13 +40,13 @@ const MAX_ENTRIES: usize = 10_000;
 /// How many entries a reader copies before it releases the lock for waiting requests.
 const COPY_STEP: usize = 128;
 
-/// A rule that has fired for a request.
+/// A fault injection rule that has fired for a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Fired {
     /// The id of the rule.
     pub rule: u64,
-    /// The error that the rule injects, if any. The rule then counts as affecting only the parts of the
-    /// request that get this error.
+    /// The error that the rule injects, if any. If there is one, only the parts of the request that get this error
+    /// count as affected by the rule.
     pub error: Option<ErrorCode>,
 }
 
@@ -78,7 +79,7 @@ pub struct Entry {
     pub api: i16,
     /// The API version.
     pub version: i16,
-    /// See [`weak_acks`].
+    /// The `acks` of a Produce request, unless it is `acks=all`. See [`weak_acks`].
     pub weak_acks: Option<i16>,
     /// Whether this is a Fetch request with `isolation.level=read_uncommitted`.
     pub reads_uncommitted: bool,
@@ -287,7 +288,7 @@ impl Journal {
     }
 
     /// Makes the selected parked fetches on `nodes` respond immediately with the available data, and returns
-    /// their sequence numbers. A fetch keeps waiting if it is reserved by one of the `exempt_rules`.
+    /// their sequence numbers. A fetch keeps waiting if one of the `exempt_rules` is expected to fire for it.
     pub fn complete_parked_fetches(
         &self,
         selector: &Selector,
@@ -318,8 +319,8 @@ impl Journal {
         }
     }
 
-    /// Stores the outcomes of requests. Notifies the waiters even if `ends` is empty, because a request
-    /// without an entry may have changed something.
+    /// Stores the outcomes of requests, and notifies the tasks that wait on `changed`. They are notified even if
+    /// `ends` is empty, because a request without an entry may have changed the state that they are waiting for.
     fn end(&self, ends: &[Completion]) {
         if !ends.is_empty() {
             let (now, mut ring) = (Instant::now(), self.ring.lock());
@@ -378,8 +379,8 @@ pub struct Recorder {
     from: Option<i32>,
     /// See [`Entry::connection`].
     connection: Arc<()>,
-    /// Whether any request was handled in this turn. Requests without an entry count too, because a
-    /// follower's fetch can commit records that a waiter is interested in.
+    /// Whether any request was handled in this turn, in which case `Journal::changed` must be notified. Requests
+    /// without an entry count too. For example, a follower's fetch can commit records that a task is waiting for.
     has_served: bool,
     /// The arrival time that all requests of this turn share.
     arrived: Option<Instant>,
@@ -438,8 +439,8 @@ impl Recorder {
             (None, _) => (self.broker.call(connection, frame, out), ErrorCode::NONE),
         };
 
-        // A finished request is queued for `turn_ended`, which completes all entries of the turn under one
-        // lock. The entry of any other request stays open.
+        // Queue the outcome of a finished request for `turn_ended`, which completes all entries of the turn under one
+        // lock. If the request is parked or will be dispatched again, its entry stays open.
         let response_bytes = match outcome {
             RequestOutcome::Responded | RequestOutcome::NoResponse => {
                 Some(out.len().saturating_sub(len_before))
@@ -590,7 +591,8 @@ impl Drop for Parked {
 /// The `acks` of a Produce request. `None` for `acks=all`, for other APIs, and for transactional requests,
 /// which always use `acks=all`.
 pub fn weak_acks(header: &HeaderView, frame: &[u8]) -> Option<i16> {
-    // `acks` follows the transactional id, which exists from version 3. These are its encodings for null.
+    // From version 3, `acks` follows the transactional id. Only a null id is of interest, so expect the bytes that
+    // encode null in this version.
     let no_transactional_id: &[u8] = match (header.api_key, header.api_version) {
         (ApiKey::PRODUCE, ..3) => &[],
         (ApiKey::PRODUCE, 3..9) => &[0xff, 0xff],

@@ -101,7 +101,7 @@ impl BrokerService {
         let info = ConnectionInfo { listener: "".into(), peer: localhost, local: localhost, principal };
         let mut connection = ConnectionState::new(&info, None, OpenConnection::default());
 
-        // After `Early`, the same frame must be dispatched again once the wait is over.
+        // `RequestOutcome::Early` means that the request cannot be handled yet. Wait, and dispatch it again.
         let mut out = loop {
             let mut out = Outbox::new();
             let outcome = api::dispatch(&self.ctx, &mut connection, &mut frame, &mut out);
@@ -122,8 +122,8 @@ impl BrokerService {
         Ok(Bytes::from(std::mem::take(out.buffer())).split_off(size_of::<i32>()))
     }
 
-    /// All properties of a topic, as DescribeConfigs returns them. They come from the broker's metadata,
-    /// because ZooKeeper may be unavailable.
+    /// All properties of a topic, as DescribeConfigs returns them. They come from the broker's metadata even in
+    /// ZooKeeper mode, because ZooKeeper may be unavailable.
     pub fn topic_configs(&self, topic: &str) -> Vec<DescribeConfigsResourceResult> {
         let resource = DescribeConfigsResource::default()
             .with_resource_type(resource_type::TOPIC)

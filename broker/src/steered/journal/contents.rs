@@ -16,7 +16,7 @@ use crate::steered::refusals::{Observer, Subject};
 
 /// The maximum number of names and partitions in one entry.
 const MAX_ITEMS: usize = 256;
-/// The maximum total size of the names in one entry.
+/// The maximum total size of the names in one entry, in bytes.
 const TEXT_BYTES: usize = 2048;
 const NO_OFFSET: i64 = i64::MIN;
 
@@ -54,8 +54,8 @@ pub(super) struct Contents {
 
 impl Contents {
     pub(super) fn new(client: &str) -> Self {
-        // Truncate the client id to one character more than the longest filter, so that a truncated id never
-        // equals a filter.
+        // A query's filter on the client id has at most 255 bytes. Truncate the id to one character more than that, so
+        // that a truncated id never equals a filter.
         let client_len = client.ceil_char_boundary(usize::from(u8::MAX) + 1);
         Self { text: client[..client_len].into(), client_len, ..Self::default() }
     }

@@ -76,7 +76,7 @@ impl LedLog {
         let slice = partition.read(&state, offset, max_bytes, ReadBound::HighWatermark, true).ok()?;
 
         // Collect the aborted and open transactions under the same lock, so that they are consistent with the
-        // slice. The producers are listed only if a transaction is open.
+        // slice. If no transaction is open, there is no need to list the producers.
         let aborted = state.log.aborted_transactions(offset, slice.upper_offset).ok()?;
         let producers = state.log.producers();
         let all = producers.first_undecided_offset().map(|_| producers.producers()).unwrap_or_default();
@@ -116,7 +116,8 @@ impl BrokerService {
 /// Returns a handle for a leader's log. If the leader is new, waits until its high watermark is reliable, or
 /// until `deadline`.
 async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog> {
-    // A leader's high watermark is reliable once it has reached the start of the leader's epoch.
+    // Returns the handle, and whether its high watermark is reliable. That is the case once the high watermark has
+    // reached the first offset of the leader's epoch.
     let read_offsets = || {
         let state = partition.lock_unless_stalled()?;
         let Role::Leader(leadership) = &state.role else { return None };
