@@ -50,7 +50,7 @@ impl OpenDirs {
 /// Why a node cannot use its directories.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
-    /// The directory is in use, or it cannot be read although it must be.
+    /// A directory is in use, or a required directory cannot be read.
     #[error(transparent)]
     Dir(#[from] DirError),
     /// The metadata was written by an incompatible release.
@@ -134,8 +134,8 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
 }
 
 /// Rejects a controller that is configured for a live migration from ZooKeeper and has no metadata yet. Only
-/// Apache Kafka's controller can copy the metadata. minikafka's would start an empty cluster with the same
-/// id.
+/// Apache Kafka's controller can copy the metadata during a live migration. A minikafka controller would start
+/// an empty cluster with the same cluster id.
 fn check_migration(config: &NodeConfig) -> Result<(), OpenError> {
     const KEY: &str = "zookeeper.metadata.migration.enable";
     let is_enabled =

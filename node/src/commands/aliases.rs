@@ -25,7 +25,8 @@ enum Target {
     Program(Program),
 }
 
-/// Kafka's scripts that are neither tools nor commands of `minikafka`. All names here are without `.sh`.
+/// Kafka's stop scripts and its ZooKeeper shell, each with the function that implements it. Names in this file
+/// omit the `.sh` suffix.
 static KAFKA_PROGRAMS: &[(&str, Program)] = &[
     ("kafka-server-stop", stop::kafka),
     ("zookeeper-server-stop", stop::zookeeper),
@@ -36,7 +37,8 @@ static KAFKA_PROGRAMS: &[(&str, Program)] = &[
 static HELPERS: &[(&str, Program)] =
     &[("cub", wait::cub), ("dub", wait::cub), ("nc", wait::nc), ("ub", wait::cub)];
 
-/// Programs that only the container image links to. Elsewhere, the links would shadow the real programs.
+/// Programs that get a symlink only in the container image. On other machines, such a symlink would shadow the
+/// real program.
 static ONLY_IN_IMAGE: &[(&str, Program)] = &[
     ("curl", wait::curl),
     ("getent", wait::getent),
@@ -84,7 +86,8 @@ pub(crate) fn scripts() -> impl Iterator<Item = (&'static str, bool)> {
 
 /// Resolves a command line by the program's name, or else by its first argument.
 pub(crate) fn resolve(mut args: Vec<OsString>) -> Invocation {
-    // Rewrite `minikafka help NAME` as `minikafka NAME --help`, because clap does not know these names.
+    // Rewrite `minikafka help NAME` as `minikafka NAME --help`, because clap does not know the names of Kafka's
+    // scripts and tools.
     if let [program, help, name, ..] = args.as_slice()
         && help == "help"
         && target_of(&name_of(program)).is_none()
@@ -121,7 +124,8 @@ fn call(script: &Script, mut args: Vec<OsString>) -> Invocation {
         args.retain(|arg| arg != "-daemon");
     }
 
-    // This parse only reports errors, so that the usage shows the script instead of the command.
+    // Parse the arguments here only to report errors and print help, so that the usage text shows the script's
+    // name instead of the `minikafka` command. The real parse comes later.
     if let Some(command) =
         script.command.first().and_then(|name| Cli::command().find_subcommand(name).cloned())
     {

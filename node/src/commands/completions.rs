@@ -12,7 +12,8 @@ use tools::Candidate;
 use crate::cli::{Cli, Shell};
 use crate::commands::names;
 
-/// The scripts. `{program}` is this program, and `{names}` are all its names.
+/// The templates of the completion scripts. `{program}` stands for this executable's path, and `{names}` for
+/// the commands to complete: `minikafka` and Kafka's tools.
 const BASH: &str = r#"_minikafka() {
     local word
     COMPREPLY=()
@@ -66,8 +67,8 @@ pub(crate) fn complete(shell: Shell, line: &str) -> ExitCode {
 struct Line {
     /// The words without their quotes. `--option=value` is two words. The last word is the one to complete.
     args: Vec<String>,
-    /// The length in bytes of the last word's prefix that bash keeps. Bash replaces only the text after a colon, an
-    /// equals sign or an open quote.
+    /// How many bytes at the start of the last word bash leaves in place. Bash replaces only the text after a
+    /// colon, an equals sign or an open quote.
     prefix_len: usize,
     /// The quote that is still open.
     quote: Option<char>,

@@ -67,8 +67,8 @@ fn run_node(environment: Environment) -> Result<ExitCode, Box<dyn Error>> {
     Ok(start::run_translated(properties))
 }
 
-/// Formats any new log directories. In ZooKeeper mode, the broker does that at startup. `file` is used only in
-/// messages.
+/// Formats any new log directories in KRaft mode. In ZooKeeper mode, the broker initializes its directories
+/// itself at startup. `file` is used only in messages.
 fn format_if_new(
     file: &Path,
     config: &NodeConfig,
@@ -100,7 +100,7 @@ fn format_if_new(
     Ok(())
 }
 
-/// Writes SCRAM credentials to ZooKeeper, with the broker's identity.
+/// Writes SCRAM credentials to ZooKeeper, connecting with the broker's own ZooKeeper security settings.
 fn set_passwords(config: &NodeConfig, variables: &Pairs, credentials: &[[&str; 3]]) -> Result<(), String> {
     let java_options = variables.get("KAFKA_OPTS").map_or("", String::as_str);
     let security = listener_security::zookeeper::read(&config.properties, java_options, SetAcl::IfLoggedIn)?;
@@ -108,9 +108,11 @@ fn set_passwords(config: &NodeConfig, variables: &Pairs, credentials: &[[&str; 3
     tools::set_scram_passwords(address, security, credentials)
 }
 
-/// Replaces the cluster id in `options` with the id on disk, for `storage format --ignore-formatted` with a
-/// properties file that the image wrote. Startup scripts often generate a new id on each run, because Apache
-/// Kafka 3.3 did not check the id of a directory that it skipped.
+/// Returns `options` with the cluster id that is already on disk, if they use `--ignore-formatted` and a
+/// properties file that the container image wrote.
+///
+/// Startup scripts often generate a new id on each run, which would otherwise be rejected as a mismatch. They
+/// work with Apache Kafka 3.3, which did not check the id of a directory that it skipped.
 pub(crate) fn with_id_on_disk(config: &NodeConfig, options: &FormatOptions) -> FormatOptions {
     let mut options = options.clone();
     if options.ignore_formatted && files::is_of_image(&options.config) {

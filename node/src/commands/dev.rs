@@ -8,7 +8,8 @@
 //! nodes communicate over the network. The Nth node stores its data in `DIR/N`, regardless of its id. Only
 //! the first node, or the first three, are controllers, so the number of brokers can change between runs.
 //!
-//! This module builds each node's configuration. The `steering` crate owns the nodes' ports and threads.
+//! This module builds each node's configuration. The `steering` crate, which implements the control API, owns
+//! the nodes' ports and threads.
 
 mod built_in_zookeeper;
 mod command;
@@ -105,7 +106,7 @@ impl Default for Plan {
 /// resources in field order.
 pub(crate) struct DevCluster {
     steering: Arc<steering::Cluster>,
-    /// The first node. Its controller ports are still 0, because [`DevCluster::start`] binds them.
+    /// The first node. Its controller ports are 0 here, because they are not bound until [`DevCluster::start`].
     first: Member,
     plan: Arc<Plan>,
     data_dir: Arc<DataDir>,
@@ -230,7 +231,8 @@ impl DevCluster {
         // The control API keeps this closure, and also calls it to restart a node.
         let (plan, data_dir) = (self.plan.clone(), self.data_dir.clone());
         let launch = move |slot: &Arc<Slot>| {
-            // A single node may take its id from `node.id`, so the id does not give its position.
+            // Derive the node's position from its id. A single node is always first, because `node.id` may have given
+            // it any id.
             let index = if first.brokers == 1 { 0 } else { slot.id().abs_diff(first.first_id) };
             let port = if plan.port == 0 { 0 } else { plan.port + index as u16 };
             run_node(&plan, &data_dir, &Member { number: index + 1, port, ..first.clone() }, Some(slot))
@@ -295,8 +297,8 @@ fn metadata_of(
 ) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
     match plan.zookeeper.as_deref() {
         None => {
-            // The directory may be from a cluster with three voters, whose first node can lack committed
-            // records.
+            // If the data is from a cluster with three voters, convert it first. The first node is about to become the
+            // only voter, but its metadata log may lack committed records.
             if plan.controllers == 1 && !data_dir.is_temporary && !data_dir.is_single_node_dir() {
                 old_quorum::migrate(&data_dir.data, &data_dir.nodes(), first_id)
                     .map_err(|error| StartError::Unsupported(error.to_string()))?;
@@ -384,8 +386,8 @@ fn setup(
 fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
     let Some(requested) = &plan.host else { return Ok(String::new()) };
     let host = match listeners {
-        // `listeners` would override `--host`, so the node could listen on an interface that the user
-        // excluded.
+        // Reject the combination: `listeners` would override `--host`, so the node could listen on an interface that
+        // the user meant to exclude.
         Some(listeners) => Err(format!("listeners is also set, to {listeners}. Remove one of them")),
         None => host::checked(requested),
     };
@@ -409,7 +411,8 @@ enum Metadata {
     },
 }
 
-/// The cluster's data directory. A node uses it unless the environment or an override sets another one.
+/// The cluster's data directory. The nodes keep their logs in it, unless the user sets `log.dirs` or
+/// `metadata.log.dir`.
 struct DataDir {
     data: PathBuf,
     /// Whether the directory is deleted on exit.
@@ -450,8 +453,8 @@ impl DataDir {
         self.data.join("zookeeper")
     }
 
-    /// Rejects data that was written in the other mode, or that needs an external ZooKeeper whose address is
-    /// missing. `zookeeper` is the value of `--zookeeper`.
+    /// Rejects existing data from KRaft mode if ZooKeeper mode is requested, and vice versa. Also rejects data from
+    /// an external ZooKeeper if no address is given. `zookeeper` is the value of `--zookeeper`.
     fn check_mode(&self, zookeeper: Option<&str>) -> Result<(), StartError> {
         let Some(stored) = self.meta_properties(1) else { return Ok(()) };
 
@@ -479,7 +482,8 @@ impl DataDir {
             3 if brokers < 3 => {
                 "every controller is also a broker, so three brokers are required. Add --brokers 3".to_owned()
             }
-            // The two new voters have no metadata log, but could elect a leader without the first node.
+            // Growing from one voter to three could lose the metadata: the two new voters have empty logs, but form a
+            // majority that can elect a leader without the first node.
             3 if has_metadata() && old_quorum::is_only_voter(&first) => {
                 format!("the data in {} is from a cluster with one controller", self.data.display())
             }
@@ -546,7 +550,7 @@ fn was_killed(dir: &Path) -> Result<bool, DirError> {
     Ok(dir.clean_shutdown()?.is_none() && !dir.partition_dirs()?.is_empty())
 }
 
-/// One of the nodes, and the values that differ between them.
+/// The values from which one node's default properties are built.
 #[derive(Clone)]
 struct Member {
     /// The node's position in the cluster, starting at 1.
@@ -565,7 +569,7 @@ struct Member {
 }
 
 impl Member {
-    /// The id of the node at this position, unless a single node has `node.id` set.
+    /// The id of the node at position `number`. In a single-node cluster, `node.id` can override this id.
     fn id_of(&self, number: u32) -> i32 {
         self.first_id + (number - 1).cast_signed()
     }
@@ -580,8 +584,8 @@ fn run_node(
 ) -> Result<(), StartError> {
     let data = data_dir.of_node(member.number).display().to_string();
     let mut properties = properties_of(member, &data, plan.properties.clone());
-    // Only one node can bind the address of `--metrics`, so the others keep their default. `off` applies to
-    // all.
+    // Only one node can bind the address of `--metrics`, so it goes to the first node, and the others keep their
+    // default. `--metrics off` applies to all nodes.
     let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");
     let own = start::prepare(&mut properties, metrics)?;
     let mut config = configure(properties)?;
@@ -600,8 +604,8 @@ fn run_node(
     Ok(())
 }
 
-/// Returns the reason why several brokers cannot start from this first port and share these properties, if
-/// any.
+/// Checks whether several brokers can use consecutive ports from `port` and share `user_properties`. Returns the
+/// reason if they cannot.
 fn conflict(brokers: u32, port: u16, user_properties: &BTreeMap<String, String>) -> Option<String> {
     if port != 0 && u32::from(port) + brokers - 1 > u32::from(u16::MAX) {
         return Some(format!("each broker needs a port, and there are not enough after --port {port}"));
@@ -624,8 +628,8 @@ fn conflict(brokers: u32, port: u16, user_properties: &BTreeMap<String, String>)
     })
 }
 
-/// Undoes the splitting of `log.dirs` at commas: the data directory is a single one, even if its name has a
-/// comma.
+/// Keeps the data directory as one log directory even if its path contains a comma, at which the parser of
+/// `log.dirs` has split it.
 fn keep_data_dir_unsplit(config: &mut NodeConfig, data: &str) {
     if config.properties.original("log.dirs") == Some(data) {
         config.log_dirs = vec![data.to_owned()];
@@ -696,8 +700,8 @@ fn defaults(
         ("metrics.listener", owned("http://127.0.0.1:0")),
     ];
 
-    // Set the node's id, and how it finds the cluster. The user can set the id only for a single node,
-    // because `conflict` rejects these properties otherwise.
+    // Set the node's id, and how it finds the cluster. The user can set the id only for a single node, because
+    // `conflict` rejects `node.id` and `broker.id` if there are several brokers.
     let configured_id = user_properties.get("node.id").or_else(|| user_properties.get("broker.id"));
     let id_of =
         |number| configured_id.map_or_else(|| member.id_of(number).to_string(), |id| owned(id.trim()));
@@ -714,7 +718,7 @@ fn defaults(
         ]),
         Metadata::ZooKeeper { connect, .. } => {
             properties.extend([("zookeeper.connect", connect.clone()), ("broker.id", id_of(*number))]);
-            // With id generation enabled, ids above this limit are reserved.
+            // While id generation is enabled, ids above this limit are reserved for it. Disable it to use such ids.
             if member.id_of(*brokers) > RESERVED_ID_MAX {
                 properties.push(("broker.id.generation.enable", owned("false")));
             }
@@ -728,8 +732,8 @@ fn defaults(
     }
 
     if *brokers > 1 {
-        // With Kafka's default of 50 partitions, the first group or transaction would create 150 logs. An
-        // existing topic keeps its partition count.
+        // Use one partition per broker. With Kafka's default of 50 partitions and three replicas, the first group or
+        // transaction would create 150 logs. An existing topic keeps its partition count.
         for key in ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"] {
             properties.push((key, brokers.to_string()));
         }

@@ -90,8 +90,8 @@ pub(crate) fn by_options(
         print_line(&format!("Formatting {kind} directory {directory} with metadata.version {release}."));
     }
 
-    // Voters are identified by node id and directory id, so the metadata directory gets the id in the voter
-    // set.
+    // A voter is identified by its node id and directory id. If this node is an initial voter, its metadata
+    // directory must therefore get the directory id that the voter set lists for it.
     let metadata_id = own_voter.and_then(|voter| voter.key.directory_id);
     let bootstrap = bootstrap_records(version, &levels, credentials);
     let (cluster_id, voters) = (&*options.cluster_id, voters.as_ref());
@@ -132,8 +132,8 @@ pub(crate) fn id_on_disk(directories: &[PathBuf]) -> Result<Option<String>, Form
 
 /// Formats a node that has no formatted directory, or whose formatting was interrupted.
 ///
-/// `sync` is false for a temporary directory. Its files need not be durable, and no older release will open
-/// them, so it gets the newest level of every feature.
+/// `sync` is false for a temporary directory, whose files need not be durable. Such a directory also gets the
+/// newest level of every feature, because no older release will ever open it.
 ///
 /// # Errors
 ///
@@ -142,8 +142,9 @@ pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Resul
     let all = directories(config);
     let count = |file: &str| all.iter().filter(|directory| Path::new(directory).join(file).exists()).count();
     let formatted = count("meta.properties");
-    // Formatting writes the bootstrap file into all directories first. Without a metadata log, the node has
-    // never run.
+    // Formatting writes the bootstrap file into all directories before any `meta.properties`. So it was
+    // interrupted if all have the bootstrap file, some lack `meta.properties`, and the node has never run, which
+    // would have created a metadata log.
     let was_interrupted = formatted < all.len()
         && count(controller::kraft::format::BOOTSTRAP_FILE) == all.len()
         && count(storage::dirs::CLUSTER_METADATA_DIR) == 0;
@@ -159,8 +160,9 @@ pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Resul
     write(config, &all.into_iter().collect::<Vec<_>>(), &plan)
 }
 
-/// The feature levels that are enabled beyond the metadata version's defaults, unless the user names a
-/// release. Clients expect share groups since Apache Kafka 4.2, and 4.1 brokers can serve them.
+/// The feature levels to enable in addition to the metadata version's defaults, unless the user chooses a
+/// release. Share groups are enabled because clients expect them since Apache Kafka 4.2, and even 4.1 brokers
+/// can serve them.
 fn newest_levels() -> BTreeMap<String, i16> {
     BTreeMap::from([(SHARE_VERSION.to_owned(), 1)])
 }
@@ -168,7 +170,7 @@ fn newest_levels() -> BTreeMap<String, i16> {
 /// The content of the new files.
 pub(crate) struct Plan<'a> {
     pub(crate) cluster_id: &'a str,
-    /// Id of the metadata directory, if the options name it.
+    /// The directory id for the metadata directory, if this node is an initial voter. Otherwise the id is random.
     pub(crate) metadata_id: Option<Uuid>,
     pub(crate) bootstrap: Vec<Record>,
     pub(crate) voters: Option<&'a VoterSet>,

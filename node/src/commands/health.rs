@@ -15,7 +15,7 @@ use tokio::net::UnixStream;
 use crate::observe::MetricsListener;
 
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
-/// Includes the time to connect.
+/// The timeout for the whole check, including the time to connect.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The address of `minikafka dev` without options.

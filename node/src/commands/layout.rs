@@ -112,8 +112,8 @@ fn entries(program: &str, uses_zookeeper: bool) -> Vec<Entry> {
     scripts.chain(config).collect()
 }
 
-/// Returns the text of a script in `bin/`. A symlink would not do, because users run these scripts with `sh`
-/// and edit them. Such edits often use `base_dir`.
+/// Returns the text of a script in `bin/`. A symlink would not do, because users run these scripts with `sh` and
+/// edit them. Lines that users add often refer to the shell variable `base_dir`, so server scripts define it.
 fn script(program: &str, name: &str, is_server: bool) -> String {
     let is_relative = Path::new(program).is_relative();
     let mut text = String::from("#!/bin/sh\n");
@@ -124,14 +124,15 @@ fn script(program: &str, name: &str, is_server: bool) -> String {
         text += "export LOG_DIR=\"${LOG_DIR:-${base_dir%/*}/logs}\"\n";
     }
 
-    // A server keeps the path of its script in its command line, where health checks look for it.
+    // Pass a server the full path of its script, because health checks look for that path in the process's
+    // command line.
     let name = if is_server { format!("\"$base_dir/{name}.sh\"") } else { name.to_owned() };
     let home = if is_relative { "\"${base_dir%/*}\"/" } else { "" };
     text + &format!("exec {home}'{}' {name} \"$@\"\n", program.replace('\'', r"'\''"))
 }
 
 /// Returns the path that this program was started by, without resolving symlinks. An upgrade by a package
-/// manager keeps the symlink, but removes its target.
+/// manager keeps the symlink but removes its old target, which would break scripts that name the target.
 fn own_path() -> io::Result<PathBuf> {
     let file = crate::process::limits::program()?;
     let program_arg = PathBuf::from(std::env::args_os().next().unwrap_or_default());

@@ -8,10 +8,10 @@
 //! Partition logs do not change, including those with committed offsets. Only a missing `partition.metadata`
 //! file is added.
 //!
-//! Nodes are converted one at a time, and every controller gets an identical snapshot. A controller without
-//! the snapshot has a shorter log, so it cannot win an election against the others. Topics created before
-//! Kafka 2.8 have no id, so every node derives the same id from the topic's name. If a conversion is
-//! interrupted, the node starts in neither mode until the command completes or reverts it.
+//! Nodes are converted one at a time, and every initial controller gets an identical snapshot. A controller
+//! without the snapshot has a shorter log, so it cannot win an election against the others. Topics created
+//! before Kafka 2.8 have no id, so every node derives the same id from the topic's name. If a conversion is
+//! interrupted, the node cannot start in either mode until the command is run again to complete or undo it.
 
 mod controllers;
 mod dirs;
@@ -57,10 +57,10 @@ enum MigrateError {
     Dirs(#[from] OpenError),
     #[error(transparent)]
     ZooKeeper(#[from] MigrationError),
-    /// Some files may be written already.
+    /// Preparing the directories for formatting failed. Some files may already have changed.
     #[error("{0}. Run the command again to complete the conversion, or with --undo to roll it back")]
     Prepare(DirError),
-    /// Some files may be written already.
+    /// Formatting the directories failed. Some files may already have been written.
     #[error("{0}. Run the command again to complete the conversion, or with --undo to roll it back")]
     Write(FormatError),
     #[error("{0}. Run the command again to complete the rollback")]
@@ -113,8 +113,8 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     // Verify the cluster id before changing anything, because the chroot may belong to another cluster.
     dirs.verify(&runtime.block_on(migration::cluster_id(&ensemble))?, Some(config.node_id))?;
 
-    // Freeze and read the metadata. If this node cannot be converted, unfreeze the metadata again, unless an
-    // earlier conversion depends on it.
+    // Freeze the metadata, which keeps brokers from starting in ZooKeeper mode, and read it. If this node cannot
+    // be converted, unfreeze the metadata again, unless another node has already been converted.
     let departure = runtime.block_on(migration::begin(&ensemble, config.node_id))?;
     if let Err(e) = check(&config, &dirs, &departure) {
         if departure.is_first {

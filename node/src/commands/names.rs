@@ -11,7 +11,7 @@ pub(crate) struct Script {
     pub(crate) name: &'static str,
     /// The subcommand and options that precede the script's arguments.
     pub(crate) command: &'static [&'static str],
-    /// Present if the script starts a server.
+    /// The names of the server's log files. `None` if the script does not start a server.
     pub(crate) log_files: Option<LogFiles>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn name_of(arg: &OsStr) -> String {
 pub(crate) fn as_minikafka(args: &[OsString]) -> Option<Vec<OsString>> {
     let script_at =
         |at: usize| SCRIPTS.iter().find(|script| args.get(at).is_some_and(|arg| name_of(arg) == script.name));
-    // The binary may have been renamed.
+    // Also accept this executable's own file name, because the binary may have been renamed.
     let program = name_of(args.first()?);
     let is_ours = program.starts_with("minikafka")
         || std::env::current_exe().is_ok_and(|own| name_of(own.as_os_str()) == program);

@@ -39,7 +39,7 @@ type Properties = BTreeMap<String, String>;
 struct Selection {
     node_id: Option<String>,
     roles: Option<String>,
-    /// Other arguments. Kafka's script ignores them, and tutorials pass a properties file.
+    /// Other arguments, such as the properties file that tutorials pass. They are ignored, as in Kafka's script.
     ignored: Vec<String>,
 }
 
@@ -53,7 +53,7 @@ impl Selection {
             let option = match name {
                 "--node-id" => &mut selection.node_id,
                 "--process-role" => &mut selection.roles,
-                // A misspelled option must not select every node.
+                // Reject a misspelled option. Ignoring it would stop every node.
                 _ if ["node", "process", "role", "broker"]
                     .iter()
                     .any(|word| name.starts_with('-') && name.contains(word)) =>
@@ -66,7 +66,8 @@ impl Selection {
                 }
             };
 
-            // An empty value is usually an unset variable, and must not select every node.
+            // Reject an empty value, which usually comes from an unset shell variable. Ignoring the option would stop
+            // every node.
             let value =
                 value.map(str::to_owned).or_else(|| arguments.next()).filter(|value| !value.is_empty());
             *option = Some(value.ok_or_else(|| format!("{name} needs a value"))?);

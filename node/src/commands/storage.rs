@@ -86,8 +86,8 @@ fn info(config: &NodeConfig) -> ExitCode {
         }
     }
 
-    // `meta.properties` has version 0 in ZooKeeper mode only, so this detects directories from the other
-    // mode.
+    // Report directories that were written in another mode than the configured one. `meta.properties` has
+    // version 0 in ZooKeeper mode only.
     let is_kraft = config.mode == Mode::KRaft;
     if first.as_ref().is_some_and(|first| (first.version == 0) == is_kraft) {
         let (file, dirs) = if is_kraft {

@@ -32,7 +32,7 @@ enum ServerError {
     /// The container is not set up correctly.
     #[error(transparent)]
     Container(#[from] container::ContainerError),
-    /// The user has to change something outside of the container.
+    /// The container's AdminServer port is invalid.
     #[error("{0}")]
     Rejected(String),
     /// The runtime or a signal handler cannot be created.

@@ -26,8 +26,8 @@ pub(crate) struct CertificateWatcher {
 
 struct Listener {
     stores: ListenerStores,
-    /// Whether nodes could connect to each other on this listener at startup. If so, new certificates must
-    /// allow that too.
+    /// Whether nodes could connect to each other on this listener at startup. If so, new certificates are accepted
+    /// only if nodes can still connect with them.
     joins_nodes: bool,
 }
 
@@ -47,8 +47,8 @@ impl Contents {
 }
 
 impl CertificateWatcher {
-    /// Removes [`KEY`] from properties whose placeholders are not resolved yet. Returns `None` if the watcher
-    /// is disabled.
+    /// Removes [`KEY`] from `properties`, and creates the watcher that it configures. The placeholders in
+    /// `properties` must still be unresolved. Returns `None` if the watcher is disabled.
     pub(crate) fn take(properties: &mut BTreeMap<String, String>) -> Result<Option<Self>, String> {
         let Some(value) = properties.remove(KEY) else { return Ok(None) };
         let invalid = |_| format!("Invalid value {value} for configuration {KEY}: expected milliseconds");
@@ -94,8 +94,8 @@ impl CertificateWatcher {
         }
         let fixed = Arc::new(StaticConfig::new(contents.properties.clone()).map_err(|e| e.to_string())?);
 
-        // Check all listeners before renewing any, because only the listeners between nodes can detect an
-        // expired or untrusted certificate.
+        // Check all listeners before renewing any. Only the check of a listener between nodes includes a trial
+        // handshake, which detects an expired or untrusted certificate. The other listeners would load it unnoticed.
         for Listener { stores, joins_nodes } in listeners {
             stores
                 .check_renewal(&fixed, *joins_nodes)

@@ -31,8 +31,9 @@ pub(crate) struct OwnProperties {
 }
 
 impl OwnProperties {
-    /// Extracts the own properties that are not passed as arguments. `metrics` is the value of `--metrics`,
-    /// which overrides [`METRICS_LISTENER`].
+    /// Removes the remaining minikafka-specific properties from `properties`, and combines them with the values
+    /// that the caller has already parsed. `metrics` is the value of `--metrics`, which overrides
+    /// [`METRICS_LISTENER`].
     ///
     /// # Errors
     ///

@@ -1,8 +1,8 @@
 //! Finds security settings that this node would not enforce.
 //!
 //! A missing protection is easy to overlook, because everything works. If Apache Kafka would enforce the
-//! setting, startup fails. If Apache Kafka ignores it too, the node starts with a prominent warning.
-//! Properties for the listeners of other nodes cause neither, because many clusters share one file among all
+//! setting, startup fails. If Apache Kafka ignores it too, the node starts with a prominent warning. Properties
+//! for the listeners of other nodes cause no error or warning, because many clusters share one file among all
 //! nodes.
 
 use metadata::config::Layers;
@@ -65,7 +65,7 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
     Ok(warnings)
 }
 
-/// Removes the parts of a name that users often get wrong: case and separators.
+/// Lowercases a name and removes its separators, because users often get case and separators wrong.
 fn normalized(name: &str) -> String {
     name.chars().filter(char::is_ascii_alphanumeric).map(|character| character.to_ascii_lowercase()).collect()
 }

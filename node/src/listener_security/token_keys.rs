@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The minimum interval between refreshes caused by an unknown key id, which unauthenticated clients can
-/// send.
+/// The minimum interval between refreshes. A token with an unknown key id triggers a refresh, so without this
+/// limit, unauthenticated clients could flood the JWKS endpoint.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The error for an empty key set. It fails the startup, because no client could authenticate.

@@ -62,7 +62,7 @@ impl UnclaimedDirs {
     }
 
     /// Writes the cluster id and the broker id to the directories. ZooKeeper mode stores no directory ids, so
-    /// `random_id` provides ids that last until the process exits.
+    /// `random_id` provides temporary ones, which are kept only in memory.
     ///
     /// # Errors
     ///

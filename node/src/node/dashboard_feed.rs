@@ -8,7 +8,7 @@ use broker::{MetadataSource, SourceRules};
 use metadata::delta::MetadataDelta;
 use steering::Slot;
 
-/// A metadata source that also passes each delta to the node's slot.
+/// A metadata source that also passes each delta to the node's [`Slot`], its link to the control API.
 struct ObservedSource {
     source: Box<dyn MetadataSource>,
     slot: Arc<Slot>,

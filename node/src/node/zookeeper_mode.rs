@@ -37,7 +37,7 @@ use crate::log_dirs::{self, OpenDirs, OpenError};
 /// Why a node does not join a cluster in ZooKeeper.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClusterError {
-    /// ZooKeeper does not respond, or another process is this broker.
+    /// ZooKeeper does not respond, or another live process has this broker id.
     #[error(transparent)]
     Join(#[from] JoinError),
     /// The TLS, SASL or ACL settings are invalid.
@@ -136,8 +136,9 @@ pub(crate) async fn start(
     let znodes = Arc::new(Znodes { member: member.clone(), control: control.clone() });
     let zk_metadata = ZkMetadata::new(config.node_id, &config.inter_broker_listener_name, znodes);
 
-    // Pass znode changes to the broker. `ZkMetadata` owns `ZkBroker`, which owns the observer, so the
-    // observer needs a weak reference. A cycle would keep both, and the runtime, alive after the node stops.
+    // Pass znode changes to the broker. `ZkMetadata` owns `ZkBroker`, which owns the `observe` callback below, so
+    // the callback may hold only a weak reference to `ZkMetadata`. A reference cycle would keep them, and the
+    // runtime, alive after the node stops.
     let known = Arc::new(zk_metadata.clone());
     let (follower, weak_metadata, update_lock) =
         (member.clone(), Arc::downgrade(&known), zk_metadata.read_lock());
@@ -188,7 +189,7 @@ async fn follow_controller(
     }
 }
 
-/// Gives the broker access to znodes: it reads configurations, and stores the offsets of legacy consumers.
+/// Gives the broker access to znodes, to read configurations and to store the offsets of legacy consumers.
 struct Znodes {
     member: ZkBroker,
     control: Handle,

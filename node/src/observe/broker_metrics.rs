@@ -273,8 +273,8 @@ fn write_partitions(text: &mut Text, partitions: &[PartitionSnapshot]) {
         }),
     ];
 
-    // The format requires a family's samples to be contiguous, so iterate over the partitions once per
-    // family.
+    // The Prometheus text format requires a family's samples to be contiguous, so iterate over the partitions
+    // once per family.
     for (name, help, value) in families {
         let mut family = text.family(name, Kind::Gauge, help);
         for partition in partitions.iter().take(PARTITIONS_MAX) {

@@ -19,10 +19,10 @@ use super::Observed;
 
 /// An event loop that does not respond within this time is considered stuck.
 const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the broker may take to apply the metadata that is committed now.
+/// How long a readiness check waits for the broker to apply the metadata that was committed when the check began.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
-/// The time for the host names of containers that start together to become resolvable. After it, a controller
-/// without a leader reports the voters that it is waiting for.
+/// How long after startup a controller without a leader begins to list the voters that it is waiting for. The
+/// delay gives the host names of containers that start together time to become resolvable.
 const START_GRACE_PERIOD: Duration = Duration::from_secs(4);
 
 /// The result of a health check.
@@ -143,8 +143,8 @@ pub(super) async fn ready(observed: &Observed) -> HealthResult {
 /// Like [`ready`], but also requires that the replicas have rejoined their ISRs since startup. A rolling
 /// restart can then move on to the next node.
 ///
-/// The first success is final. Otherwise, falling behind under load could take all brokers out of service at
-/// once.
+/// Once the replicas have been in sync, they are not checked again. Otherwise, replicas that fall behind under
+/// load could take all brokers out of service at once.
 pub(super) async fn caught_up(observed: &Observed) -> HealthResult {
     let mut result = ready(observed).await;
     if result.reasons.is_empty() && !observed.has_caught_up.load(Ordering::Relaxed) {
@@ -156,8 +156,8 @@ pub(super) async fn caught_up(observed: &Observed) -> HealthResult {
     result
 }
 
-/// The reasons why a node that is otherwise ready cannot take over from its peers yet. As with [`caught_up`],
-/// the first success is final.
+/// Returns the problems that keep this node from working with its peers, for `/health/ready?peers`. Once a check
+/// has found no problem, later calls skip the check, as in [`caught_up`].
 pub(super) async fn peer_problems(observed: &Observed) -> Vec<String> {
     let parts = observed.controller.get().zip(observed.peer_access.get());
     let Some((controller, access)) = parts.filter(|_| !observed.is_accepted.load(Ordering::Relaxed)) else {

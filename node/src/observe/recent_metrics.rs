@@ -9,8 +9,8 @@ use controller::ControllerSnapshot;
 use super::process_metrics::cpu_seconds;
 use super::text::Text;
 
-/// Kafka's default for `metrics.sample.window.ms`. With frequent scrapes, an average covers one to two
-/// windows.
+/// The length of a sample window, which is Kafka's default for `metrics.sample.window.ms`. With frequent
+/// scrapes, an average covers one to two windows.
 const WINDOW: Duration = Duration::from_secs(30);
 
 /// The values of the cumulative counters at one instant.

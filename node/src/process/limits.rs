@@ -20,8 +20,8 @@ pub(crate) fn memory(configured: Option<usize>) -> ProcessMemory {
     ProcessMemory::new(configured.unwrap_or_else(detected))
 }
 
-/// Raises the open file limit as far as the system allows, like a JVM. Sets the share for log segments, and
-/// returns the broker's limits.
+/// Raises the open file limit as far as the system allows, like a JVM. Allots an eighth of that limit to log
+/// segments, and returns the broker's limits on memory and connections.
 pub(crate) fn capacity(configured_memory: Option<usize>) -> Capacity {
     let eighth = raise_open_files().and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX) / 8;
     storage::limit_open_files(eighth);
@@ -35,9 +35,10 @@ pub(crate) fn capacity(configured_memory: Option<usize>) -> Capacity {
     }
 }
 
-/// Returns the limits for one of the `brokers` of `dev`. The brokers share one pool of file descriptors,
-/// which leaves an eighth of the process's limit for the control API and its ports. Memory is divided instead
-/// of pooled, because a frozen broker would never release its part of a pool.
+/// Returns the limits for one broker in a `dev` cluster of `brokers` brokers. Their connections share one pool of
+/// file descriptors, which is sized to leave an eighth of the process's limit for the control API and its ports.
+/// Memory is divided instead of pooled, because a broker that fault injection has frozen would never release its
+/// part of a pool.
 pub(crate) fn shared_capacity(configured_memory: Option<usize>, brokers: usize) -> Capacity {
     let Capacity { memory_bytes, process_memory, files, .. } = capacity(configured_memory);
     Capacity {
@@ -48,8 +49,8 @@ pub(crate) fn shared_capacity(configured_memory: Option<usize>, brokers: usize) 
     }
 }
 
-/// Returns the canonical path of this executable. macOS reports the path that it was started by, which may be
-/// relative or a symlink.
+/// Returns the canonical path of this executable. On macOS, `current_exe` alone returns the path that the program
+/// was started by, which may be relative or a symlink.
 pub(crate) fn program() -> io::Result<PathBuf> {
     std::env::current_exe()?.canonicalize()
 }

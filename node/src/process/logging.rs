@@ -70,7 +70,8 @@ pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
     let (levels, ignored) = levels::parse(options.log_level.as_deref().unwrap_or_default());
     let (levels, handle) = tracing_subscriber::reload::Layer::new(levels);
     let registry = tracing_subscriber::registry().with(levels);
-    // Do not report write errors: printing one would panic if standard error is the same closed pipe.
+    // Do not report errors in writing the log. The report would go to standard error, and printing it would panic
+    // if that is the same closed pipe.
     let lines = tracing_subscriber::fmt::layer().with_writer(writer).log_internal_errors(false);
     // This fails only if a subscriber is already installed, which then stays in use.
     let installed = match options.log_format {
@@ -113,7 +114,8 @@ fn current_node_id() -> Option<i32> {
         .map(|process| process.node())
 }
 
-/// Opens a log file in append mode, because several nodes may share it, as in tutorials, and logrotate may truncate it.
+/// Opens a log file in append mode. Several nodes may share the file, as they do in tutorials, and logrotate may
+/// truncate it.
 pub(crate) fn open_log(path: &Path) -> io::Result<File> {
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     File::options().append(true).create(true).open(path)

@@ -9,12 +9,13 @@ use std::panic;
 /// The exit status after a panic, the same as that of Rust's own `main`.
 const STATUS: i32 = 101;
 
-/// From now on, a panic ends the process unless it is contained.
+/// From now on, a panic ends the process, unless it occurs in a task that serves a single connection.
 pub(crate) fn exit_on_panic() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         if net::process::Process::current().is_some_and(|process| process.is_killed()) {
-            // A killed node's tasks are dropped in any order, so one may panic because another is gone.
+            // Ignore a panic in a `dev` node that has been killed. Its tasks are dropped in any order, so one may panic
+            // because another is gone.
             return;
         }
         print(info);

@@ -1,8 +1,9 @@
 //! Lets the image's `server.properties` work with the quick starts of both Kafka 3 and Kafka 4.
 //!
-//! Kafka 3 ships that file for ZooKeeper mode, and Kafka 4 for a dynamic quorum. The image's file has a
-//! static quorum with one placeholder voter, so that `storage format` needs no quorum option. A copy of the
-//! file is treated the same way. A file that the user has mounted, or that lists other voters, is used
+//! Kafka 3 ships that file for ZooKeeper mode, and Kafka 4 for a dynamic quorum. The image's file has a static
+//! quorum with one placeholder voter, so that `storage format` needs no quorum option. This module drops the
+//! placeholder if the user's commands call for a dynamic quorum or for ZooKeeper mode. It does so for the
+//! image's file and for copies of it. A file that the user has mounted, or that lists other voters, is used
 //! unchanged.
 
 use std::path::Path;
@@ -23,8 +24,8 @@ fn is_placeholder(voters: &str) -> bool {
     voters.split_once('@').is_some_and(|(_, address)| address == PRIVATE_CONTROLLER)
 }
 
-/// Drops the placeholder voter if the options of `storage format` request a dynamic quorum. The voters of
-/// that quorum take precedence at startup.
+/// Drops the placeholder voter if the options of `storage format` request a dynamic quorum. The file still
+/// lists the placeholder, but at startup the voters that formatting has stored take precedence.
 pub(crate) fn allow_dynamic_quorum(config: &mut NodeConfig, options: &FormatOptions) {
     if (options.quorum.standalone || options.quorum.initial_controllers.is_some())
         && config.properties.original(VOTERS).is_some_and(is_placeholder)
@@ -38,7 +39,7 @@ pub(crate) fn allow_dynamic_quorum(config: &mut NodeConfig, options: &FormatOpti
 /// directory is formatted for KRaft.
 pub(crate) fn allow_zookeeper_mode(mut options: StartOptions) -> StartOptions {
     let is_packaged = options.sources == Sources::File && files::is_of_image(&options.file);
-    // The startup itself reports a file that cannot be read.
+    // If the file cannot be read, change nothing. `start` reads it again and reports the error.
     if is_packaged
         && let Ok(configured) = properties::load(Some(&options.file), std::iter::empty(), &options.overrides)
         && configured.get(VOTERS).is_some_and(|voters| is_placeholder(voters))
@@ -53,7 +54,8 @@ pub(crate) fn allow_zookeeper_mode(mut options: StartOptions) -> StartOptions {
     options
 }
 
-/// Whether a log directory may be formatted for KRaft. A path that cannot be checked is assumed to be.
+/// Whether a log directory may be formatted for KRaft. Also true if a path cannot be checked, for example
+/// because it contains a `${...}` placeholder.
 fn may_have_kraft_data(configured: &Pairs) -> bool {
     let lists = ["log.dirs", "log.dir", "metadata.log.dir"].into_iter().filter_map(|key| configured.get(key));
     lists.flat_map(|list| list.split(',')).chain(["/tmp/kafka-logs"]).any(|directory| {

@@ -108,16 +108,16 @@ fn rename(from: &Path, to: &Path) -> Result<(), StorageError> {
     [to, from].into_iter().filter_map(Path::parent).try_for_each(storage::durable::sync_dir)
 }
 
-/// Whether a node last ran as the only voter. The quorum state takes precedence, because a migrated log still
-/// starts with several voters.
+/// Whether a node last ran as the only voter. If its quorum state lists one voter, the log is not consulted,
+/// because the first epoch of a migrated log still has several voters.
 pub(super) fn is_only_voter(node: &Path) -> bool {
     let log = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)).ok();
     let voters = log.and_then(|log| log.quorum_state().ok()??.current_voters);
     voters.is_some_and(|voters| voters.len() == 1) || !had_several_voters(node)
 }
 
-/// Whether a node's quorum state, or the first epoch in its log, has several voters. This is the only cost
-/// for a directory that needs no migration. Read errors are ignored, because the node reports them at
+/// Whether a node's quorum state, or the first epoch in its log, has several voters. If no migration is needed,
+/// [`migrate`] reads nothing beyond this check. Read errors are ignored, because the node reports them at
 /// startup.
 fn had_several_voters(node: &Path) -> bool {
     let Ok(log) = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)) else { return false };
@@ -149,7 +149,8 @@ fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, Migratio
         controller::check_readable(dir.path(), false)?;
     }
 
-    // Choose the log to keep, and the offset to copy it up to.
+    // Choose the log to keep, and the offset to copy it up to. The candidates are the first node and the rival,
+    // another node with possibly committed records that the first node lacks.
     let (node, end) = match choice::rival(&histories) {
         Some(rival) if rival_wins(&rival, dirs, &logs[0])? => {
             // Stop before any records that the rival fetched from the first node and that contradict its own.
@@ -188,9 +189,9 @@ fn rival_wins(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool,
         return Ok(true);
     }
 
-    // The first node's log has client activity, so check the rival's. Newer records on other brokers count
-    // only if those brokers never followed the first node, because they could have fetched the records from
-    // it.
+    // The first node's log has client activity, so check whether the rival's has any too. Partition data from a
+    // newer leader epoch on another broker counts as such activity, unless other brokers have followed the first
+    // node. In that case, they may have just replicated the data from the first node.
     if rival.has_changes || !alone.has_followers && has_newer_records(&dirs[1..], &common)? {
         let (first, other) = (dirs[0].path().to_owned(), dirs[rival.node].path().to_owned());
         return Err(MigrationError::Conflict { first, other });

@@ -5,8 +5,9 @@ use base64::prelude::BASE64_STANDARD;
 use metadata::scram::{ITERATIONS, ScramMechanism};
 use protocol::records::Record;
 
-/// Parses `SCRAM-SHA-256=[name=alice,password=secret]`. `iterations` and a base64 `salt` are optional. A
-/// base64 `saltedpassword` can replace the password (`ScramParser`). Without a `salt`, `random_salt` is used.
+/// Parses `SCRAM-SHA-256=[name=alice,password=secret]`, like Kafka's `ScramParser`. `iterations` and a base64
+/// `salt` are optional. Without a `salt`, `random_salt` is used. A base64 `saltedpassword` with its `salt` can
+/// replace the password.
 ///
 /// # Errors
 ///

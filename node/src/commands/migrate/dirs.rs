@@ -1,8 +1,8 @@
 //! A node's directories during the conversion between ZooKeeper mode and KRaft mode.
 //!
-//! The version of `meta.properties` determines the mode: 0 for ZooKeeper and 1 for KRaft. A node starts only
-//! if all its directories have the same version. After an interrupted conversion, it therefore starts in
-//! neither mode until the command is run again.
+//! The version of `meta.properties` determines the mode: 0 for ZooKeeper and 1 for KRaft. A node starts only if
+//! all its directories have the same version. An interrupted conversion can leave a mix of versions, and the
+//! node then cannot start in either mode until the command is run again.
 
 use std::fs;
 use std::path::Path;
@@ -107,15 +107,15 @@ impl<'a> Dirs<'a> {
     }
 }
 
-/// Whether a node has opened the metadata log. Before that, the directory has only the snapshot from
-/// ZooKeeper.
+/// Whether the node has started in KRaft mode. Until then, the metadata log directory contains at most the
+/// snapshot that was migrated from ZooKeeper.
 fn has_started(path: &Path) -> Result<bool, StorageError> {
     let metadata_dir = path.join(CLUSTER_METADATA_DIR);
     if !metadata_dir.exists() {
         return Ok(false);
     }
     let entries = fs::read_dir(&metadata_dir).map_err(StorageError::of("list", &metadata_dir))?;
-    // The Finder of macOS leaves a `.DS_Store` in directories that it has shown.
+    // Ignore snapshots, and hidden files such as the `.DS_Store` that the macOS Finder creates.
     let is_of_log = |name: &str| !name.contains(".checkpoint") && !name.starts_with('.');
     Ok(entries.flatten().any(|entry| is_of_log(&entry.file_name().to_string_lossy())))
 }

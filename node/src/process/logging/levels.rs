@@ -29,8 +29,8 @@ const WELL_KNOWN: &str = "minikafka minikafka_broker minikafka_controller minika
     org.apache.kafka.coordinator.group.GroupMetadataManager org.apache.kafka.raft.KafkaNetworkChannel \
     org.apache.kafka.raft.KafkaRaftClient org.apache.kafka.storage.internals.log.LogCleaner org.apache.zookeeper \
     state.change.logger";
-/// The limit on the number of loggers and on the length of a logger's name. Each event is compared with every
-/// logger.
+/// The limit on the number of loggers, and also on the length of a logger's name in bytes. A limit is needed
+/// because each event is compared with every logger.
 const MAX_LOGGERS: usize = 256;
 
 /// The filter of the running process.
@@ -95,8 +95,8 @@ pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
         }
     }
 
-    // Add the renamed modules first, so that an entry with a module's current name overrides one with its old
-    // name.
+    // An entry may name a module by its old name. Apply such entries to the renamed modules first, so that an entry
+    // with a module's current name overrides them.
     let mut levels = Targets::new().with_default(default);
     for (target, level) in &own {
         levels = levels.with_targets(successors(target).map(|successor| (successor, *level)));

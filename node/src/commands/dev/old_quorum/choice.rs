@@ -6,8 +6,8 @@
 //! diverging logs. Batches are therefore compared by checksum as well:
 //!
 //! ```text
-//!   first node   common │ uncommitted │ alone ...
-//!   rival        common │ its own records │ records of the first node ...
+//!   first node   common │ uncommitted │ written as the only voter ...
+//!   other node   common │ its own records │ records of the first node ...
 //! ```
 
 use protocol::batch::compute_crc;
@@ -22,7 +22,7 @@ pub(super) struct Entry {
     base_offset: i64,
     next_offset: i64,
     epoch: i32,
-    /// `None` if the entry stands for a snapshot.
+    /// The batch's checksum. `None` if the entry stands for a snapshot.
     crc: Option<u32>,
     /// Whether the batch starts an epoch with only one voter.
     begins_alone: bool,
@@ -91,7 +91,8 @@ pub(super) struct History {
 }
 
 impl History {
-    /// `snapshot` is the node's latest snapshot. If it ends after the last batch, it replaces `entries`.
+    /// Creates a node's history. `snapshot` is its latest snapshot. If the snapshot ends after the last batch, a
+    /// single entry for the snapshot replaces `entries`.
     pub(super) fn new(
         entries: Vec<Entry>,
         snapshot: Option<OffsetAndEpoch>,
@@ -137,7 +138,8 @@ pub(super) fn is_converged(histories: &[History]) -> bool {
     })
 }
 
-/// A node that has possibly committed records which the first node lacks.
+/// A node whose log competes with the first node's: it has records that the first node lacks, and that may have
+/// been committed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Rival {
     /// The node's index among the nodes.
@@ -146,9 +148,9 @@ pub(super) struct Rival {
     pub(super) common_end: i64,
     /// The end offset of the records that the first node lacks.
     pub(super) end: i64,
-    /// Whether those records include changes made by clients.
+    /// Whether the records that the first node lacks include changes made by clients.
     pub(super) has_changes: bool,
-    /// Present if the first node has run as the only voter without those records.
+    /// Present if the first node has run as the only voter while it lacked the rival's records.
     pub(super) first_alone: Option<Alone>,
 }
 

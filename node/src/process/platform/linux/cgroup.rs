@@ -36,8 +36,8 @@ fn group_limit(line: &str, mounts: &str) -> Option<u64> {
         found.push(Mount { root: "/".into(), point: if is_v1 { V1_MOUNT } else { V2_MOUNT }.into() });
     }
 
-    // Use only the mounts that contain this process's group. If none does, the container can see nothing but
-    // the mounted group, so use that group.
+    // Use only the mounts that contain this process's group. If none does, the process is in a container that
+    // sees only its own group, so read the limit at the root of the first mount.
     let group = Path::new(group);
     let mut own: Vec<_> =
         found.iter().filter_map(|mount| Some((mount, group.strip_prefix(&mount.root).ok()?))).collect();
@@ -75,8 +75,8 @@ fn has_memory(list: &str) -> bool {
 fn limit_in(dir: &Path, is_v1: bool) -> Option<u64> {
     let read = |file: &str| fs::read_to_string(dir.join(file)).ok();
     let limits = if is_v1 {
-        // The statistics include the limits of parents that a container cannot see, such as the task on
-        // Amazon ECS.
+        // `memory.stat` also reflects the limits of parent groups that a container cannot see, such as the limit of
+        // the enclosing task on Amazon ECS.
         let inherited = read("memory.stat").and_then(|stat| {
             stat.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit ")).map(str::to_owned)
         });
