@@ -10,7 +10,7 @@ use protocol::scram::ScramMechanism;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// Kafka's default and minimum.
+/// The number of SCRAM iterations, which is both Kafka's default and its minimum.
 const SCRAM_ITERATIONS: i32 = 4096;
 
 /// A generated SASL user.
@@ -43,7 +43,7 @@ impl Login {
 pub struct Access {
     /// The certificate that clients must trust, as PEM.
     pub authority: Option<String>,
-    /// The user for clients, and the super user.
+    /// Two logins: first the ordinary user for applications, then the super user.
     pub logins: Option<(Login, Login)>,
 }
 
@@ -132,9 +132,9 @@ impl Access {
 /// The SCRAM credentials of the generated users. They are not stored in the metadata, so that they never end up in a data directory or snapshot.
 #[derive(Default)]
 pub(super) struct ScramUsers {
-    /// The SCRAM mechanism in the client settings. Unset if they use PLAIN.
+    /// The SCRAM mechanism that the client settings name. Unset if the client settings use SASL/PLAIN.
     pub(super) mechanism: OnceLock<ScramMechanism>,
-    /// Indexed by user, and then by mechanism. Each credential is derived when it is first used to log in.
+    /// Indexed by user (ordinary, super) and then by mechanism (SHA-256, SHA-512). Each credential is derived at the first login that needs it.
     credentials: [[OnceLock<Arc<UserScramCredentialRecord>>; 2]; 2],
 }
 

@@ -12,11 +12,10 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Cluster;
 
-/// The bounds of the pause between two checks.
+/// The shortest and the longest pause that is enforced between two checks of the state.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The polling interval for changes that are not reported, such as a stalled disk that responds again, or an
-/// elected controller that becomes active.
+/// How often to poll for changes that send no notification, for example when a stalled disk responds again or an elected controller becomes active.
 const UNREPORTED_CHANGE_DELAY: Duration = Duration::from_millis(100);
 
 impl Cluster {
@@ -32,8 +31,7 @@ impl Cluster {
     }
 }
 
-/// A subscription to changes. Check the state, call [`Changes::next`], and repeat. No change after the
-/// creation of the subscription is missed.
+/// A subscription to changes in the cluster. Check the state, call [`Changes::next`], and repeat. The subscription sees every change that happens after it was created.
 pub(super) struct Changes<'a> {
     cluster: &'a Cluster,
     listener: ChangeListener,
@@ -56,7 +54,7 @@ impl<'a> Changes<'a> {
         self.next_by(self.deadline).await
     }
 
-    /// Like [`Self::next`], but also polls. Use it for a state that depends on a disk or on the controller.
+    /// Like [`Self::next`], but also returns after [`UNREPORTED_CHANGE_DELAY`] if nothing was reported. Use it for a state that depends on a disk or on the controller, whose changes may send no notification.
     pub(super) async fn next_or_unreported(&mut self) -> bool {
         self.next_by(self.deadline.min(Instant::now() + UNREPORTED_CHANGE_DELAY)).await
     }

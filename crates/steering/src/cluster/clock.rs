@@ -30,17 +30,17 @@ use super::route::{NoParameters, Route};
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// The maximum number of advance steps between two resets. Each step may store an entry for every partition.
+/// The maximum number of steps that all advances together may take until the next reset. The limit bounds memory, because each step may store an entry for every partition.
 const ADVANCES_MAX: usize = 10_000;
-/// How long an advance waits for its jobs.
+/// How long an advance waits for its jobs: the brokers' work that depends on age, such as retention.
 const ADVANCE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a call waits for a node that has just come back to catch up, or for a broker that may be disconnected.
+/// The timeout for short waits: for a restarted or unfrozen node to catch up with the clock, and for a broker that may be disconnected.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long an advance waits for group members to reconnect. It exceeds the default heartbeat interval of every protocol.
+/// How long an advance waits for disconnected group members to reconnect before it ages their sessions. This is longer than the default heartbeat interval of every group protocol.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The jobs that can start other timers. They run before each step of an advance.
+/// The jobs whose effects can start another timeout, such as aborting a transaction. They run before each step of an advance.
 const STEP_JOBS: [AgeJob; 3] = [AgeJob::Transactions, AgeJob::Compaction, AgeJob::Sessions];
 /// The jobs that run at the end of an advance, in this order.
 const JOBS: [AgeJob; 8] = [
@@ -73,11 +73,11 @@ pub enum Sessions {
     Held,
 }
 
-/// Whether a running producer can still use a transactional id that an advance has expired (`keep`) or not (`expire`).
+/// What happens to a running producer if advancing the clock expires its transactional id: it can still use the id (`keep`), or it gets an error (`expire`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum IdleProducers {
-    /// The producer carries on, as if it had been active during that time.
+    /// The producer carries on, as if it had been active during the skipped time.
     #[default]
     Keep,
     /// The producer gets `INVALID_PRODUCER_ID_MAPPING`, as an idle one does in Kafka.
@@ -96,7 +96,7 @@ pub struct ClockView {
     pub sessions: Sessions,
 }
 
-/// Counts of what was deleted, compacted or expired by advancing the clock. Replicas are not counted separately.
+/// Counts of what was deleted, compacted or expired by advancing the clock. Each item counts once, however many replicas it had.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Advanced {
@@ -193,14 +193,12 @@ impl Cluster {
             return Err(Problem::conflict(detail));
         }
 
-        // An advance by zero finishes the work of the previous advance, so it keeps that advance's
-        // `producers` option unless it asks for expiry.
+        // Callers advance by zero to finish the work of the previous advance. In that case, leave the previous `producers` option in force, unless this call specifies `Expire`.
         if by_ms > 0 || producers == IdleProducers::Expire {
             clock.expire_producers(producers == IdleProducers::Expire);
         }
 
-        // Ignore job timeouts until the end, so that the clock still advances by the full amount. The final
-        // jobs then report what is stuck.
+        // If a job does not finish by the deadline, carry on, so that the clock still advances by the full amount. The jobs that run after the loop report what is stuck.
         let _ = self.run_age_jobs(&[AgeJob::Prepare(by.min(RECONNECT_TIMEOUT))], &report, deadline).await;
         let mut passed_ms = 0;
         while passed_ms < by_ms {
@@ -209,8 +207,7 @@ impl Cluster {
             let timeout_ms = report.lock().timeouts_ms.drain(..).min().filter(|_| done.is_ok());
             let step_ms = next_step_ms(passed_ms, by_ms, timeout_ms);
 
-            // Hold the cluster's lock, so that no node restarts while the step records the ages of its
-            // replicas.
+            // Hold `lifecycle_lock`, so that no node restarts while this step records the ages of that node's replicas.
             let (clock, limit) = (clock.clone(), deadline.max(Instant::now() + CATCH_UP_TIMEOUT));
             let _nodes = timeout_at(limit, self.lifecycle_lock.lock()).await.map_err(|_| {
                 Problem::conflict(format!(
@@ -239,7 +236,7 @@ impl Cluster {
         })
     }
 
-    /// Runs the jobs that a node may have missed while it was down or frozen. Otherwise they would run only at their next regular interval.
+    /// Runs the jobs that a node may have missed because it was down or frozen during an advance. Without this call, the node would run them only at their next regular interval.
     pub(super) async fn catch_up_with_clock(&self) {
         if self.clock.of_brokers.advanced().0 > 0 {
             // Wait for leaders first, because only a leader knows which records are committed and may be
@@ -309,7 +306,7 @@ impl Cluster {
     }
 }
 
-/// Returns the length of the next step, which ends at the next timeout if there is one. The minimum length grows as the advance proceeds, which keeps the number of steps small.
+/// Returns the length of the next step. It ends at the next session or transaction timeout, if there is one. To keep the number of steps small, a step is at least one second and at least an eighth of `passed_ms`, unless less than that remains.
 fn next_step_ms(passed_ms: i64, by_ms: i64, timeout_ms: Option<i64>) -> i64 {
     timeout_ms.unwrap_or(i64::MAX).max(passed_ms / 8).max(1_000).min(by_ms - passed_ms)
 }

@@ -73,10 +73,9 @@ impl Cluster {
             faults.is_failing = change.failing.unwrap_or(before.is_failing);
             faults.latency = change.latency.map_or(before.latency, |latency| latency.0);
             if !faults.is_healthy() {
-                // The lock is still held, so the fault is recorded before any write can encounter it.
+                // Record the fault while `faults` is still locked, so that no write can encounter it earlier.
                 self.links.network.record_fault();
-                // If this node is the only controller, keep it alive when its log directories fail. Otherwise
-                // the other nodes could not fail over as they do for any other disk.
+                // A node normally exits when all its log directories have failed. Keep it alive if it is the only controller, because the other nodes need a controller to take over its partitions.
                 faults.spares_node = self.is_only_controller_of_others(node);
             }
             before
@@ -89,16 +88,14 @@ impl Cluster {
             return Ok(disk);
         }
 
-        // A failed log directory recovers only after a restart. The broker can also give up on a disk that is
-        // too slow, which `has_injected_error` does not show because no error was injected.
+        // A failed log directory recovers only after a restart, so find out whether one has failed. Checking `has_injected_error` is not enough: the broker can also take a directory offline because the disk is too slow, without any injected error.
         let is_damaged = before.has_injected_error
             || match slot.running() {
                 Some(running) => running.broker.has_offline_dir(),
                 None => !before.latency.is_zero(),
             };
         if is_damaged && matches!(slot.state(), NodeState::Running | NodeState::Failed) {
-            // Stopping is rejected if the node has already failed. Any other error also makes the start fail,
-            // which reports it.
+            // Ignore an error from the stop. Either the node has already failed and needs no stop, or the same problem makes the start fail too, and is reported then.
             let _ = self.set_state(node, NodeState::Stopped).await;
             self.set_state(node, NodeState::Running).await?;
         }

@@ -1,8 +1,7 @@
 //! Human-readable cluster events: metadata changes, node states, group membership, rules and other control
 //! API calls.
 //!
-//! Every node eventually applies each metadata change. The change is reported once, as the difference from
-//! the last reported image.
+//! Every node eventually applies each metadata change, but the change must produce its events only once. Events therefore describe the difference from the last metadata image that any node reported.
 
 mod membership;
 mod subscriptions;
@@ -26,7 +25,7 @@ use super::route::Route;
 
 /// The number of events that are kept.
 const MAX_EVENTS: usize = 1000;
-/// The maximum length of an event's text. Longer texts are truncated.
+/// The maximum length of an event's text, in bytes. Longer texts are truncated.
 const TEXT_BYTES: usize = 2048;
 
 /// A cluster event, such as a leader change.
@@ -41,7 +40,7 @@ pub struct Event {
     /// The group id, if the event is about a group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// What happened to the group: `joined`, `left` or `rebalance`. Changes made through this API are `offsets` or `deleted`.
+    /// The kind of group event. It is `joined` or `left` for a member, and `rebalance` when a rebalance starts. It is `offsets` if this API set the group's offsets, and `deleted` if this API deleted the group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<&'static str>,
 }
@@ -146,7 +145,7 @@ impl Cluster {
         self.changed.notify_waiters();
     }
 
-    /// With `true`, removes all events and drops new ones until it is called with `false`. Sequence numbers are not reused.
+    /// Mutes or unmutes events. Muting removes all stored events, and drops new ones until unmuting. Sequence numbers are not reused.
     pub fn mute_events(&self, is_muted: bool) {
         let mut newest = self.events.newest.lock();
         newest.is_muted = is_muted;
@@ -155,7 +154,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the subscribed topics of the members that have left a group since a member last joined it.
+    /// Returns the topics that departed members of a group subscribed to. Only members that left after the group's latest join count.
     pub(super) fn former_topics(&self, group: &str) -> BTreeSet<String> {
         self.events.subscriptions.lock().former(group)
     }
@@ -198,9 +197,9 @@ impl Cluster {
         page::events_of(step).into_iter().for_each(|(_, text)| self.note_event(text));
     }
 
-    /// Returns whether the metadata changes of `node` are the ones to report in ZooKeeper mode, where the offsets of different nodes cannot be compared.
+    /// Returns whether `node` is the reporter: the one node whose metadata changes become events. ZooKeeper mode needs a single reporter, because the metadata offsets of different nodes cannot be compared.
     ///
-    /// The broker on the controller's node misses no change, so it is the reporter. Without a controller, the `last` reporter continues as long as it runs.
+    /// The reporter is the controller's node, because its broker misses no change. Without a controller, the previous reporter (`last`) continues while it is running, and after that any running node can take over.
     fn is_reporter(&self, node: i32, last: Option<i32>) -> bool {
         let runs = |node| self.slot(node).is_ok_and(|slot| slot.state() == NodeState::Running);
         let reporter = self.controller().map(|slot| slot.id()).or(last.filter(|last| runs(*last)));
@@ -218,7 +217,7 @@ impl Cluster {
             NodeState::Failed => "has failed",
         };
 
-        // Do not report the end of a start whose beginning was muted, such as the restart in a reset.
+        // If the node began to start while events were muted, as during a reset, omit its "is running" event too.
         let mut newest = self.events.newest.lock();
         if !(newest.muted_starts.remove(&node) && state == NodeState::Running) {
             newest.push(&format!("Node {node} {description}"), None, None);
@@ -229,7 +228,7 @@ impl Cluster {
         drop(newest);
 
         if self.slots.iter().all(|slot| slot.state().is_down()) {
-            // The nodes may restart with different files, and therefore with lower metadata offsets.
+            // Forget the last reported image. The nodes may restart with different files and lower metadata offsets, and their changes would then look as if they had already been reported.
             *self.events.last_reported.lock() = None;
         }
     }

@@ -27,7 +27,7 @@ use super::topics::asking::{check_partition, topic_in};
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// The maximum number of expectations in a request, and its maximum wait.
+/// The maximum number of expectations in a request, and the maximum value of `within` and of `stays`.
 const EXPECTATIONS_MAX: usize = 100;
 const WITHIN_MAX: Duration = Duration::from_secs(600);
 
@@ -70,7 +70,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// Waits until all expectations hold. On failure, the `context` of the problem has the actual values.
+    /// Waits until all expectations hold. If they do not, the returned error has the actual values in its `context`.
     pub async fn expect(&self, expect: &Expect) -> Result<Met, Problem> {
         let subjects = self.subjects_of(expect)?;
 
@@ -111,7 +111,7 @@ impl Cluster {
 
     /// Checks all conditions, twice if there are several.
     ///
-    /// They are checked one after another, so the first may become false before the last becomes true. If two passes succeed, all conditions were true between the passes, unless a value changed and changed back.
+    /// The conditions are checked one after another, so a single pass can succeed although they were never all true at once. If two passes succeed, all conditions were true at the moment between the passes, unless a value changed and changed back.
     async fn check(&self, subjects: &[Subject<'_>], expect: &Expect) -> Check {
         let first = self.check_once(subjects, expect).await;
         if first.failed.is_empty() && subjects.len() > 1 {
@@ -246,8 +246,7 @@ impl Cluster {
         if let Some(name) = &expectation.topic {
             let topic = topic_in(&*self.newest_metadata()?, name)?;
             expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
-            // Consumers that use `assign()` are known only by their commits. If the group reads this topic,
-            // also count the selected partitions without a commit, because the test has named them.
+            // For consumers that use `assign()`, `group.offsets` lists only the partitions with a commit. If the group reads this topic at all, add the other partitions that the expectation selects, so that their lag counts too.
             let is_left_out = |index: &&i32| {
                 reads_topic
                     && expectation.partition.is_none_or(|one| one == **index)
@@ -271,12 +270,11 @@ impl Cluster {
         Ok(Found {
             state: Some(group.state),
             members: i64::try_from(group.members.len()).ok(),
-            // A negative lag must not cancel the lag of another partition.
+            // Treat a negative lag as unknown. In the sum, it would hide the lag of another partition.
             lag: total(group.offsets.iter().map(|offset| offset.lag.filter(|lag| *lag >= 0))),
             unknown_lag: group.offsets.iter().find_map(why_lag_is_unknown),
             not_reading,
-            // No commits count as 0, except in a share group, whose offsets are stored on other nodes that
-            // may be unavailable.
+            // If the group has no committed offsets, report 0. For a share group, report the value as unknown instead: its offsets are stored on other nodes, and may be missing only because those are unavailable.
             committed: committed.or((group.kind != "share").then_some(0)),
             ..Found::default()
         })

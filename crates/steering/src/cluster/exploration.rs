@@ -1,8 +1,6 @@
-//! The cluster's part in `minikafka explore`: it adds the planned rule when a test begins, and logs what the
-//! test did.
+//! The cluster's part in `minikafka explore`, which reruns tests with injected faults. When a test begins, the cluster adds the fault rule that the command has planned for it. Afterwards it logs what the test did.
 //!
-//! Invariant: this module has no effect unless the environment variable [`VARIABLE`] names the directory of
-//! an exploration.
+//! Invariant: this module has no effect unless the environment variable [`VARIABLE`] names the directory that the command uses to communicate with its clusters.
 
 #[doc(hidden)]
 pub mod exchange;
@@ -49,7 +47,7 @@ const FAULT_ROUTES: [&str; 12] = [
     "/v1/zookeeper",
     "/v1/zookeeper/expire",
 ];
-/// If a test fails sooner than this after its fault, it cannot have timed out waiting for a recovery.
+/// The shortest timeout that a test is assumed to have. A test that fails sooner than this after its fault has not simply run out of time while the application was recovering.
 const SHORTEST_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The beginning or the end of a test.
@@ -100,7 +98,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 pub(super) struct Exploration {
     plan: Plan,
-    /// Whether tests that share the cluster are ignored, so that the whole command counts as one test.
+    /// If true, the beginning and end of tests that report a shared cluster are ignored, and the whole test command counts as one test.
     ignores_shared_tests: bool,
     log: Mutex<File>,
     /// Held while a test begins or ends.
@@ -123,8 +121,7 @@ impl Exploration {
     fn open(dir: &Path) -> io::Result<Self> {
         let plan = serde_json::from_slice(&fs::read(dir.join(PLAN_FILE))?)?;
 
-        // One process can run several clusters, so take the first unused number. The lock shows that the
-        // cluster is running.
+        // Name the log after the process id and the first unused number, because one process can run several clusters. Then take a file lock on it, which shows `minikafka explore` that this cluster is still running.
         let mut number = 0;
         let log = loop {
             match File::create_new(dir.join(format!("{}-{number}.{LOG_EXTENSION}", std::process::id()))) {
@@ -180,8 +177,7 @@ impl Exploration {
                     &if passed { Event::Passed } else { Event::Failed(message.unwrap_or_default()) },
                 );
             }
-            // Two tests overlap. A subtest, or a second handle with the same name, is part of the running
-            // test and does not count.
+            // Another test begins while one is running, so log that they overlap. The guard excludes subtests and a second call with the same name, which are part of the running test.
             (Some(test), None) if !format!("{name}/").starts_with(&format!("{}/", test.name)) => {
                 self.write(&test.name, &Event::Overlapped);
                 self.write(&name, &Event::Overlapped);
@@ -209,11 +205,11 @@ impl Exploration {
 
     fn disarm(&self, cluster: &Cluster) {
         let rule = self.test.lock().take().and_then(|test| test.rule);
-        // A reset may have deleted it already.
+        // Ignore the error, because a reset may have deleted the rule already.
         drop(rule.map(|id| cluster.delete_rule(&id)));
     }
 
-    /// Gives an application that is behind the baseline time to catch up. This distinguishes a late record from a lost one, and a slow consumer from one that has stopped.
+    /// Gives the application time to catch up if it has done less work than in the run without a fault. This distinguishes a late record from a lost one, and a slow consumer from one that has stopped.
     async fn await_recovery(&self, cluster: &Cluster, test: &Test, has_passed: bool) {
         let Some((fired, injection)) = test.fired.zip(self.plan.get(&test.name)) else { return };
         let Injection { recovery, baseline, running, .. } = *injection;
@@ -255,7 +251,7 @@ async fn catch_up(cluster: &Cluster, test: &Test, goal: Progress, timeout: Durat
 }
 
 impl Cluster {
-    /// Joins the exploration that the environment names, if any. Call it once the nodes are ready.
+    /// If the environment variable [`VARIABLE`] is set, reads the plan from that directory and starts logging to it. Call this once the nodes are ready.
     pub(super) async fn join_exploration(&self) -> Result<(), String> {
         let Some(dir) = std::env::var_os(VARIABLE).filter(|dir| !dir.is_empty()) else { return Ok(()) };
         let opened = Exploration::open(dir.as_ref())
@@ -272,7 +268,7 @@ impl Cluster {
         }
     }
 
-    /// Counts the work of the running test before a deletion. Many tests delete their topics and groups before they end.
+    /// Counts the running test's records and commits before a topic or group is deleted. Many tests delete their topics and groups before they end, and their work could not be counted afterwards.
     pub(super) async fn observe_before_deletion(&self) {
         let Some(exploration) = self.exploration.get() else { return };
         let Some(Test { name, origin, .. }) = exploration.current() else { return };
@@ -282,7 +278,7 @@ impl Cluster {
         }
     }
 
-    /// Delays a DeleteTopics or DeleteGroups request until [`Self::observe_before_deletion`] has run. The request is then passed in again, and `last_held` recognizes it by its correlation id.
+    /// Delays a DeleteTopics or DeleteGroups request until [`Self::observe_before_deletion`] has run. After the delay, the same request reaches this method again. `last_held` stores its correlation id, so that it is not delayed twice.
     pub(super) fn hold_deletion(
         self: &Arc<Self>,
         frame: &[u8],
@@ -328,7 +324,7 @@ impl Cluster {
         }
     }
 
-    /// Logs that the test has inspected a topic through the control API after the planned fault fired. This counts only if the fault's rule selects that topic, or has no topic, as for a whole transaction.
+    /// Logs that the test has inspected a topic through the control API after the planned fault fired. The inspection counts only if the fault's rule selects that topic, or names no topic at all, as a rule for a whole transaction does.
     pub(super) fn record_check(&self, topic: &str) {
         if let Some(exploration) = self.exploration.get()
             && let Some(test) = &mut *exploration.test.lock()

@@ -1,5 +1,4 @@
-//! The disk and ISR faults that a broker consults. They belong to the slot, so they survive a restart of the
-//! node.
+//! The injected disk and ISR faults that a broker consults. They are stored in the node's `Slot`, the state that survives restarts of the node.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,13 +14,13 @@ use uuid::Uuid;
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 
-/// The faults of one slot.
+/// The injected faults of one node.
 #[derive(Default)]
 pub(super) struct NodeFaults {
     pub(super) disk: Mutex<DiskFaults>,
     /// Writes to a slow disk wait here.
     writers: Condvar,
-    /// The nodes that are kept out of the ISR, by topic id and partition. Every slot has an identical copy.
+    /// The nodes that may not join the ISR, by topic id and partition. Every node has an identical copy of this map.
     pub(super) kept_out: Mutex<HashMap<(Uuid, i32), Vec<i32>>>,
 }
 
@@ -30,14 +29,13 @@ pub(super) struct DiskFaults {
     pub(super) is_full: bool,
     pub(super) is_failing: bool,
     pub(super) latency: Duration,
-    /// Whether an error was injected into the node's latest run. If so, its log directory has failed or is
-    /// about to.
+    /// Whether a read or write has returned an injected error since the node last started. If so, a log directory has failed or is about to.
     pub(super) has_injected_error: bool,
     /// See [`broker::Faults::spares_node`].
     pub(super) spares_node: bool,
 }
 
-/// The faults of a slot for one run of its node.
+/// A node's faults as its broker sees them during one run, from a start of the node until its exit.
 struct Run {
     faults: Arc<NodeFaults>,
     process: Option<Arc<Process>>,
@@ -51,7 +49,7 @@ impl DiskFaults {
 }
 
 impl NodeFaults {
-    /// Call this after changing the latency, and after stopping or killing the node.
+    /// Wakes the writes that are waiting for a slow disk. Call this after changing the latency, and after stopping or killing the node.
     pub(super) fn wake_writers(&self) {
         let _disk = self.disk.lock();
         self.writers.notify_all();

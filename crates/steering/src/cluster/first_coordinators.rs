@@ -1,8 +1,6 @@
 //! Delays client requests until the first group or transaction coordinators are ready.
 //!
-//! A broker returns the coordinator in FindCoordinator as soon as it knows the new internal topic. The
-//! coordinator itself may receive that metadata later, and would respond with NOT_COORDINATOR until then. The
-//! delay is controlled by the setting `waitForAutoCreatedTopics`.
+//! `__consumer_offsets` and `__transaction_state` are created on first use. A broker names the coordinator in its FindCoordinator response as soon as that broker knows the new topic. The coordinator's own node may receive the metadata later, and would respond with NOT_COORDINATOR until then. The setting `waitForAutoCreatedTopics` controls the delay.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +15,7 @@ use tokio::time::Instant;
 
 use super::Cluster;
 
-/// The APIs of the first request that a client sends to a coordinator.
+/// The APIs that a client may use for its first request to a coordinator.
 const FIRST_REQUESTS: [i16; 7] = [
     ApiKey::JOIN_GROUP,
     ApiKey::CONSUMER_GROUP_HEARTBEAT,
@@ -38,14 +36,13 @@ struct State {
 
 #[derive(Default)]
 pub(super) struct FirstCoordinators {
-    /// Whether [`State::since`] is set. This is cheaper to read for every request.
+    /// Whether [`State::since`] is set. Every request checks this flag, which is cheaper than locking `state`.
     is_holding: AtomicBool,
     state: Mutex<State>,
 }
 
 impl FirstCoordinators {
-    /// Starts delaying requests if this change creates an internal topic. A node calls it before clients can
-    /// see the change.
+    /// Starts delaying requests if this metadata change creates the groups or transactions topic. A node calls this method before its clients can see the change.
     pub(super) fn record(&self, delta: &MetadataDelta) {
         let mut state = self.state.lock();
         for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC] {
@@ -79,8 +76,7 @@ impl Cluster {
 
     fn are_coordinators_up(&self) -> bool {
         let first = &self.first_coordinators;
-        // Release this lock before querying the brokers. They call `record` while holding their own locks, so
-        // keeping it could deadlock.
+        // Copy the state, so that `first.state` is unlocked while the brokers are queried. Brokers call `record`, which locks it, while they hold their own locks, so holding it here could deadlock.
         let (topics, since) = {
             let state = first.state.lock();
             (state.topics.clone(), state.since)

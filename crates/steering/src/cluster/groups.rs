@@ -86,7 +86,7 @@ struct LastCommit {
     time: Option<i64>,
 }
 
-/// A rebalance has no options.
+/// The body of a rebalance request, which has no fields.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Rebalance {}
@@ -242,7 +242,7 @@ impl Cluster {
         Ok(ExpiredMembers { expired })
     }
 
-    /// Fences a producer as a second producer with its transactional id would: aborts any open transaction, and bumps the epoch.
+    /// Fences a producer, just as starting a second producer with the same transactional id would. This aborts any open transaction, and bumps the epoch.
     pub async fn fence(&self, transactional_id: &str) -> Result<FencedProducer, Problem> {
         let (coordinator, seen) = self.seen_transaction("transactionalId", transactional_id).await?;
         let request = InitProducerIdRequest::default()
@@ -298,12 +298,12 @@ impl Cluster {
             broker.seen_transaction(&id)
         });
         let missing = || unknown(id, "not a transactional id that a producer has initialized", [""; 0]);
-        // An id has no timeout until its first InitProducerId is committed. Treat it as unknown until then.
+        // A transactional id has no timeout until the coordinator has committed its first InitProducerId. Until then, treat the id as unknown.
         let begun = seen.await?.filter(|(_, seen)| seen.timeout_ms > 0);
         begun.ok_or_else(|| Problem::not_found(field, missing()))
     }
 
-    /// Runs `query` on the coordinator of `id`: the leader of the partition of `topic` that `id` maps to. Returns `None` if the topic does not exist, or the coordinator does not know the id.
+    /// Runs `query` on the coordinator of `id`, which is a group id or a transactional id. `topic` is the coordinator's internal topic, and the coordinator is the leader of the partition that `id` hashes to. Returns `None` if the topic does not exist, or the coordinator does not know the id.
     async fn query_coordinator<T, F>(
         &self,
         topic: &str,

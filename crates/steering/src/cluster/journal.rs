@@ -1,5 +1,4 @@
-//! The request log: the latest 10,000 client requests, including any inter-broker requests that matched a
-//! rule.
+//! The request log, which keeps the latest 10,000 requests. It records all client requests, but inter-broker requests only if they matched a rule.
 //!
 //! The brokers write it ([`broker::journal`]), and this module queries and formats it. An entry keeps about
 //! 250 partitions, and is marked as truncated if the request had more.
@@ -54,7 +53,7 @@ pub struct RequestFilter {
     /// Matches requests sent to this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<i32>,
-    /// Matches requests that got this error, such as `NOT_ENOUGH_REPLICAS`, for the selected topic, partition or group.
+    /// Matches requests whose response has this error, such as `NOT_ENOUGH_REPLICAS`. If the filter names a topic, partition or group, the error must apply to it.
     #[serde(default, deserialize_with = "error_name", skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// Matches requests affected by the rule with this id.
@@ -96,7 +95,7 @@ impl RequestFilter {
     }
 }
 
-/// Returns the id of a rule. The request log stores only its number.
+/// Converts a rule's number, which the request log stores, to its id in the API, such as `r1`.
 pub(super) fn rule_id(number: u64) -> String {
     format!("r{number}")
 }
@@ -125,7 +124,7 @@ struct LazyRequests {
     next: u64,
 }
 
-/// Entries that are formatted one at a time, because their views take several times as much memory.
+/// The matching log entries. They are converted to [`RequestView`]s one at a time during serialization, because a view takes several times as much memory as an entry.
 struct Found {
     journal: Arc<Journal>,
     query: Query,
@@ -165,7 +164,7 @@ pub struct RequestView {
     /// The first transactional id named in the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactional_id: Option<String>,
-    /// True if the request had more or longer names than an entry can store (about 250 partitions).
+    /// True if the entry is incomplete, because the request had too many partitions (more than about 250) or names that were too long to store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub truncated: Option<bool>,
     /// The outcome of the request so far.
@@ -241,7 +240,7 @@ impl Cluster {
         Ok(LazyRequests { requests: Found { journal: self.journal.clone(), query, entries }, next })
     }
 
-    /// Returns the last `limit` requests that match `filter`, and the `limit` other requests that meet the largest number of `conditions`.
+    /// Returns two lists of up to `limit` requests. The first has the latest requests that match `filter`. The second has the near misses: the requests that do not match `filter`, but meet the most `conditions`.
     pub(super) fn requests_near(
         &self,
         filter: &RequestFilter,
@@ -263,7 +262,7 @@ impl Cluster {
         })
     }
 
-    /// Returns the number of matching requests. Fails if the request log may have lost some, unless `is_bound_enough` says that a lower bound will do.
+    /// Returns the number of matching requests. If the request log may have lost some of them, the count is only a lower bound, and the call fails unless `is_bound_enough` is true.
     pub fn count_requests(&self, filter: &RequestFilter, is_bound_enough: bool) -> Result<u64, Problem> {
         self.check_filter(filter)?;
         let (count, gap) = self.journal.count(&filter.query()?);
@@ -281,7 +280,7 @@ impl Cluster {
         Err(Problem::conflict(format!("count is {count} or more, because {why}")))
     }
 
-    /// Rejects a filter with a name that is unknown to both the cluster and the request log.
+    /// Rejects a filter that names an unknown rule, node, topic or partition, or that can match only SASL authentication requests.
     pub fn check_filter(&self, filter: &RequestFilter) -> Result<(), Problem> {
         let Query { selector, rule, .. } = filter.query()?;
         if let Some(number) = rule.filter(|number| !self.rules.has_had(*number)) {
@@ -301,7 +300,7 @@ impl Cluster {
         }
     }
 
-    /// Rejects an unknown node, and APIs whose requests never reach the rules and the request log.
+    /// Rejects a selector that could never match: one that names an unknown node, or that selects only SASL authentication requests, which never reach the rules or the request log.
     pub(super) fn check_visible(&self, selector: &Selector) -> Result<(), Problem> {
         selector.node.map(|node| self.slot(node)).transpose()?;
         let apis = selector.apis.as_deref();
@@ -320,7 +319,7 @@ impl Cluster {
         self.changed.notify_waiters();
     }
 
-    /// Rejects a topic or partition that no running broker knows. A prefix is always accepted, because it may match future topics.
+    /// Rejects a topic or partition that no running broker knows. A pattern that ends in `*` is always accepted, because it may match future topics.
     pub(super) fn check_topic_pattern(&self, topic: &str, partition: Option<i32>) -> Result<(), Problem> {
         let images: Vec<_> = self.brokers().map(|(_, broker)| broker.image()).collect();
         let Some(first) = images.first().filter(|_| !topic.ends_with('*')) else { return Ok(()) };
@@ -385,7 +384,7 @@ impl RequestView {
                 Some(_) => RequestState::Answered,
             },
             request_bytes: entry.request_bytes,
-            // Exclude the size field, as `request_bytes` does.
+            // Exclude the frame's 4-byte length prefix, as `request_bytes` does.
             response_bytes: entry.ending.and_then(|ending| ending.response_bytes?.checked_sub(4)),
             error: query.error.or_else(|| entry.error(selector)).map(ErrorCode::name),
             took_ms: entry.ending.map(|ending| ending.took.as_micros() as f64 / 1e3),

@@ -1,9 +1,8 @@
 //! Moves leaders and coordinators, and keeps replicas out of the ISR.
 //!
-//! The active controller writes an ordinary partition change. The order of the replicas is not changed.
+//! To move a leader or shrink an ISR, the active controller writes an ordinary partition change record. The order of the replicas is not changed.
 //!
-//! Invariant: a replica is marked as kept out before it leaves the ISR, so its leader cannot add it back in
-//! between.
+//! A replica that is *kept out* may not join the ISR, even if it has caught up. Invariant: a replica is marked as kept out before the controller removes it from the ISR. Otherwise the leader could add it back before the mark is set.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
@@ -34,7 +33,7 @@ const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A topic id and a partition number.
 type Key = (Uuid, i32);
 
-/// A lock for each partition, which serializes the changes to it. Otherwise one call could keep out the replicas that another call is waiting for.
+/// A lock for each partition, which serializes the calls that change it. Without the lock, one call could keep a replica out of the ISR while another call waits for that replica to join.
 #[derive(Default)]
 pub(super) struct PartitionLocks(Mutex<HashMap<Key, Weak<tokio::sync::Mutex<()>>>>);
 
@@ -48,7 +47,7 @@ impl PartitionLocks {
     }
 }
 
-/// A lock for each topic, which keeps a rule's leader move from overlapping with the control API's reads and writes. A test cannot know when its rule fires, so the move must not make these calls fail.
+/// A lock for each topic. It prevents a rule from moving one of the topic's leaders while a control API call reads or writes the topic. A test cannot know when its rule fires, so the move must not make such a call fail.
 #[derive(Default)]
 pub(super) struct MoveLocks(Mutex<HashMap<Uuid, Weak<RwLock<()>>>>);
 
@@ -188,7 +187,7 @@ impl Cluster {
         self.change_partition(topic, partition, PartitionChange { leader, unclean: false, isr }).await
     }
 
-    /// Moves the leader to any other in-sync replica. `None` if that is impossible.
+    /// Moves the leadership to any other in-sync replica. Returns `None` if that is impossible.
     pub(super) async fn move_leader_on(&self, topic: &str, index: i32) -> Option<()> {
         let topic_id = self.image_now()?.topics.by_name(topic)?.id;
         let _moving = self.leader_moves.begin(topic_id).await;
@@ -205,7 +204,7 @@ impl Cluster {
         partition: i32,
         change: PartitionChange,
     ) -> Result<PartitionRoles, Problem> {
-        // Read the state again under the lock, because an earlier call may have changed it.
+        // The first lookup only finds the key to lock. Read the state again once the partition is locked, because the call that held the lock may have changed it.
         let (key, _) = self.find_partition(topic, partition).await?;
         let _partition_guard = self.partition_locks.take(key).await;
         let (key, state) = self.find_partition(topic, partition).await?;
@@ -222,9 +221,7 @@ impl Cluster {
             self.elect_unclean(key, &state, leader).await?;
         }
 
-        // Update the replicas that are kept out, and collect in `members` those that must be in the ISR
-        // before the controller is asked. After an unclean election, these are the former ISR members that
-        // are able to follow the new leader.
+        // Update which replicas are kept out. Also collect in `members` the replicas that must have joined the ISR before the request goes to the controller. After an unclean election without `isr`, those are the former ISR members that can follow the new leader.
         let (before, mut members) = (self.kept_out(key), request.isr.clone().unwrap_or_default());
         match &change.isr {
             None if change.unclean => {
@@ -246,7 +243,7 @@ impl Cluster {
         }
         members.extend(change.leader);
 
-        // If the controller does not shrink the ISR, do not leave the replicas kept out.
+        // If the request to shrink the ISR fails, restore the previous set of kept-out replicas.
         let shrinks = request.isr.is_some();
         let decided = self.submit_to_controller(request, &members).await;
         if decided.is_err() && shrinks {
@@ -257,8 +254,7 @@ impl Cluster {
         self.wait_until_shown(key, &state).await?;
         self.changed.notify_waiters();
 
-        // Return the latest state: before the leader could serve, it may have removed an unreachable replica
-        // from the ISR.
+        // Return the latest state, which can be newer than the controller's response. While taking over, the new leader may have had an unreachable replica removed from the ISR.
         let now = self.image_now().and_then(|image| image.topics.partition(key.0, key.1).cloned());
         if let Some(now) =
             now.filter(|now| now.leader == state.leader && now.partition_epoch > state.partition_epoch)
@@ -272,7 +268,7 @@ impl Cluster {
 
     /// Makes a replica from outside the ISR the leader, and waits until it accepts writes.
     ///
-    /// All replicas are kept out of the ISR in the meantime. This stops the new leader from rejoining before its election, and from handing the leadership back to a replica that has more records.
+    /// All replicas are kept out of the ISR until then. This prevents the chosen replica from rejoining the ISR before its election. It also prevents that replica, once elected, from handing the leadership back to one that has more records.
     async fn elect_unclean(
         &self,
         key: Key,
@@ -295,8 +291,7 @@ impl Cluster {
             is_unclean: true,
         };
 
-        // Whether or not the election succeeds, restore the replicas that were kept out before. The new
-        // leader is removed from them once it is elected.
+        // Whether or not the election succeeds, restore the previous set of kept-out replicas afterwards. If the new leader was elected, it is left out of that set.
         let serves =
             || self.brokers().any(|(slot, broker)| slot.id() == leader && broker.serves_all_it_leads());
         let election = async {
@@ -367,7 +362,7 @@ impl Cluster {
         Some(self.controller()?.running()?.controller.image())
     }
 
-    /// Like [`Cluster::image_now`], but waits for an election.
+    /// Like [`Cluster::image_now`], but waits for a controller to be elected if none is active.
     async fn controllers_image(&self) -> Result<Arc<MetadataImage>, Problem> {
         if self.zookeeper.is_down() {
             return Err(Problem::conflict(
@@ -417,8 +412,7 @@ impl Cluster {
         }
 
         let members = isr.unwrap_or_default();
-        // This quadratic loop ends early for a long list: with more ids than nodes, one of the first is
-        // unknown or repeated.
+        // This loop is quadratic, but a long list is harmless. Once it has passed as many ids as there are nodes, the next id must be unknown or repeated, which ends the loop.
         for (at, id) in members.iter().enumerate() {
             if members[..at].contains(id) {
                 return Err(Problem::invalid("isr", format!("node {id} is listed twice")));
@@ -426,8 +420,7 @@ impl Cluster {
             self.check_replica("isr", state, *id)?;
         }
 
-        // A clean election waits for the new leader to join the ISR, which never happens while it is kept
-        // out.
+        // A clean election waits for the new leader to join the ISR. Reject it if that replica is kept out, because the wait could only time out.
         let Some(leader) = change.leader else { return Ok(()) };
         self.check_replica("leader", state, leader)?;
         if !change.unclean
@@ -543,7 +536,7 @@ impl Cluster {
         tokio::time::timeout(MOVE_TIMEOUT, attempts).await.ok()?
     }
 
-    /// Waits until the brokers have applied this partition state or a later one, and the leader has finished taking over. Fenced brokers are skipped, because a disconnected broker never receives the change.
+    /// Waits until the brokers have applied this partition state or a later one, and the leader has finished taking over. Fenced brokers are skipped, because they may be disconnected and would then never receive the change.
     async fn wait_until_shown(&self, key: Key, expected: &PartitionRegistration) -> Result<(), Problem> {
         let is_old = |state: &PartitionRegistration| state.partition_epoch < expected.partition_epoch;
         let behind = || {

@@ -38,7 +38,7 @@ pub struct LinkView {
     pub clients: LinkState,
     /// Traffic to and from all other nodes and the built-in ZooKeeper server.
     pub nodes: LinkState,
-    /// One-way faults on the requests and responses that this node sends, by destination node id.
+    /// One-way faults, by destination node id. Each affects both the requests and the responses that this node sends to that node.
     #[schema(value_type = BTreeMap<String, LinkState>)]
     pub to: BTreeMap<i32, LinkState>,
 }
@@ -100,7 +100,7 @@ impl Cluster {
 
     /// Injects or clears network faults of a node. They apply to existing and new connections, and survive a restart of the node.
     ///
-    /// If a link between nodes comes back up, this waits until the brokers know that the reconnected nodes are back.
+    /// If the change restores a link between nodes, this waits until the brokers' metadata lists the reconnected nodes again.
     pub async fn set_link(&self, node: i32, change: LinkChange) -> Result<LinkView, Problem> {
         let before = self.link(node)?;
         let link = self.change_link(node, change)?;
@@ -132,7 +132,7 @@ impl Cluster {
             self.links.network.record_fault();
         }
 
-        // A link between two nodes depends on the states of both, so recompute the cuts of the whole network.
+        // A link between two nodes depends on the link states of both, so recompute the blocked directions (`cuts`) for the whole network.
         let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
         self.links.network.set(cuts(&link_states, &nodes, &self.listening_ports()));
         self.note_event(format!("The link of node {node} is {}", serde_json::json!(link)));

@@ -28,7 +28,7 @@ use crate::problem::Problem;
 
 /// How long a call waits for a node to become ready. The node continues to start after the timeout.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// The start timeout if too few controllers are up. It is not zero, because another call may be about to start them.
+/// How long a call waits for a node to become ready if too few controllers are up to elect a leader. It is not zero, because another call may be about to start the missing controllers.
 const LONE_START_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the threads of a node may take to exit.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
@@ -133,7 +133,7 @@ impl Cluster {
         self.slots.iter().flat_map(|slot| slot.life.lock().addresses.clone()).collect::<Vec<_>>().join(",")
     }
 
-    /// Returns the slot of the active controller, if it is running. If the running nodes disagree, the highest epoch wins.
+    /// Returns the slot of the active controller, if it is running. If the running nodes disagree about which node that is, the one that knows the highest controller epoch decides.
     pub(super) fn controller(&self) -> Option<&Arc<Slot>> {
         let known =
             self.slots.iter().filter_map(|slot| Some(slot.running()?.controller.leader().borrow().clone()));
@@ -157,7 +157,7 @@ impl Cluster {
         }
     }
 
-    /// Completes with the reason when a node fails although no test has injected a fault.
+    /// Waits until a node fails unexpectedly, meaning that no fault has been injected, and returns the reason.
     pub async fn failed(&self) -> String {
         let mut failure = self.failure.subscribe();
         let failed = failure.wait_for(Option::is_some).await;
@@ -166,12 +166,11 @@ impl Cluster {
 
     /// Stops or kills all nodes, depending on `state`, and closes their ports.
     ///
-    /// The first node goes down last, so it stays in all its ISRs. Its topics are then available even if the next start has fewer brokers.
+    /// The first node goes down last, so it stays in the ISR of all its partitions. They are then available even if the cluster is next started with fewer brokers.
     pub async fn end(&self, state: NodeState) {
         self.observe_test().await;
 
-        // Do not take the `lifecycle_lock` lock: the call that holds it may be waiting for a node that cannot
-        // start.
+        // Do not take `lifecycle_lock`, because the call that holds it may be waiting for a node that cannot start.
         self.is_shut_down.store(true, Ordering::SeqCst);
         for slot in &self.slots {
             match state {
@@ -191,7 +190,7 @@ impl Cluster {
         }
     }
 
-    /// Kills, freezes, stops or starts a node. If a controller is running, this also waits until the new leaders accept writes. It does not wait for the failover from a frozen node, which happens only when the node's session expires.
+    /// Kills, freezes, stops or starts a node. If a controller is running, this also waits until the new leaders accept writes. Freezing is the exception: it returns at once, because the failover begins only when the frozen node's session expires.
     pub async fn set_state(self: &Arc<Self>, node: i32, state: NodeState) -> Result<NodeView, Problem> {
         let slot = self.slot(node)?;
         let guard = self.lifecycle_lock.lock().await;
@@ -213,7 +212,7 @@ impl Cluster {
                 return Ok(view(slot));
             }
             (_, NodeState::Frozen) => return Err(Problem::conflict("only a running node can be frozen")),
-            // The node's disk fault was cleared while it was frozen, so `set_disk` could not restart it.
+            // The node has lost a log directory and needs a restart. Its disk fault was cleared while it was frozen, so `set_disk` could not restart it then.
             (NodeState::Frozen, NodeState::Running) if needs_restart_for_disk(slot) => {
                 self.end_node(slot, NodeState::Stopped).await?;
                 self.start_again(slot).await?;
@@ -227,7 +226,7 @@ impl Cluster {
                 self.links.network.record_fault();
                 self.end_node(slot, state).await?;
                 if state == NodeState::Killed {
-                    // A node that stayed `failed` would restart when its disk fault is cleared.
+                    // Set the state even if the node had already failed. If it stayed `failed`, clearing its disk fault would restart it.
                     slot.enter(state);
                 }
                 self.end_zookeeper_sessions(node).await;
@@ -236,8 +235,7 @@ impl Cluster {
         }
 
         let ended = view(slot);
-        // Release the lock before waiting. The node may depend on another call that starts another node, such
-        // as the controller.
+        // Release `lifecycle_lock` before waiting. This node may be unable to become ready until another call starts a second node, such as the controller, and that call needs the lock.
         drop(guard);
         if state != NodeState::Running {
             let other_end =
@@ -249,8 +247,7 @@ impl Cluster {
         let mut started = view(slot);
         started.warning = self.wait_for_leaders(slot).await?;
 
-        // `wait_for_leaders` skips a node with a slow disk. Such a node can still take up its leaderships, so
-        // wait briefly for that.
+        // `wait_for_leaders` does not wait for a node that has a disk fault. If the disk is merely slow, the node can still serve the partitions that it leads, so wait briefly until it does.
         let own = || self.brokers().filter(|(other, _)| other.id() == node && !has_offline_dir(other));
         self.wait_until(LONE_START_TIMEOUT, || own().all(|(_, broker)| broker.serves_all_it_leads())).await;
         self.catch_up_with_clock().await;
@@ -304,8 +301,7 @@ impl Cluster {
         slot.life.lock().failure = Some(why.clone());
         slot.enter(NodeState::Failed);
 
-        // After an injected fault, a failure is expected and only closes the node's ports. Otherwise it shuts
-        // the cluster down.
+        // If a test has injected a fault, the failure is expected, so only close the node's ports. Any other failure shuts the cluster down.
         if self.links.network.has_faults() {
             tracing::error!("Node {} has failed: {why}", slot.id());
             let (cluster, slot) = (self.clone(), slot.clone());
@@ -332,7 +328,7 @@ impl Cluster {
         if watches_stop { wait_for_threads(slot).await } else { Ok(()) }
     }
 
-    /// Opens the ports of nodes that are up, and closes the others. If all nodes are down, the client ports of `last` stay open, so that the control API remains reachable.
+    /// Opens the ports of nodes that are up, and closes the others. `last` is the node whose state has just changed. If all nodes are down, its client ports stay open, so that the control API remains reachable.
     async fn arrange_ports(&self, last: &Slot) -> Result<(), Problem> {
         let are_all_down = self.slots.iter().all(|slot| slot.state().is_down());
         let mut port_states = Vec::new();
@@ -390,7 +386,7 @@ impl Cluster {
         Err(Problem::conflict(why))
     }
 
-    /// Whether a node is running, can reach the controller and has no disk problem. If the controller has fenced such a node, it is about to be unfenced.
+    /// Whether a node is running, can reach the controller and has no disk problem. Such a node may still be fenced, but only briefly, because nothing prevents the controller from unfencing it.
     pub(super) fn is_unhindered(&self, slot: &Slot) -> bool {
         let is_linked =
             self.controller().is_none_or(|controller| self.links.are_up(controller.id(), slot.id()));
@@ -419,7 +415,7 @@ impl Cluster {
         if self.may_have_controller() {
             tokio::select! {
                 _ = tokio::time::timeout(PROPAGATION_TIMEOUT, known) => {}
-                // A later call has reversed the change of state.
+                // Stop waiting if a later call starts or stops the node again.
                 _ = state.wait_for(|state| state.is_down() == is_up) => {}
             }
         }
@@ -436,7 +432,7 @@ impl Cluster {
         self.could_elect(|slot| slot.running().is_some())
     }
 
-    /// Whether a controller can be elected: ZooKeeper is up, or in KRaft mode, `takes_part` is true for a majority of the controllers.
+    /// Whether a controller can be elected. In ZooKeeper mode, ZooKeeper must be up. In KRaft mode, `takes_part` must be true for a majority of the controllers.
     fn could_elect(&self, takes_part: impl Fn(&Slot) -> bool) -> bool {
         if self.setup.has_zookeeper {
             return !self.zookeeper.is_down();
@@ -479,7 +475,7 @@ pub(super) fn signal_kill(slot: &Slot) {
     kill_as(slot, NodeState::Killed);
 }
 
-/// Kills a node, and sets its state to `state`. That can be `stopped` for a node that is early in its startup, because it has nothing to close.
+/// Kills a node, and sets its state to `state`. The state can be `Stopped`, because a node that is early in its startup has nothing to close, so killing it is as good as a graceful stop.
 fn kill_as(slot: &Slot, state: NodeState) {
     if !slot.state().is_down() {
         process_of(slot).inspect(|process| process.kill());

@@ -1,4 +1,4 @@
-//! Compacts a topic on request, without waiting for its active segments to roll or for its dirty ratio.
+//! Compacts a topic on request, without waiting until its active segments roll or its dirty ratio is high enough.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const HIGH_WATERMARK_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Compacted {
-    /// The number of records removed. Replicas are not counted separately.
+    /// The number of records removed. A record counts once, however many replicas it had.
     pub records_removed: u64,
 }
 

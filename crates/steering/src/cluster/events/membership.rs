@@ -8,8 +8,7 @@ pub(super) fn describe(
     changes: &[GroupChange<'_>],
     cause: ChangeCause<'_>,
 ) -> Vec<(&'static str, String)> {
-    // The other changes in the same call distinguish cases with the same cause, such as a new member and a
-    // rejoin.
+    // The cause alone is ambiguous. For example, `Join` covers both a new member and a rejoin. Whether `changes` contains a join or a leave tells such cases apart.
     let has_joined = changes.iter().any(|change| matches!(change, GroupChange::Joined { .. }));
     let has_left = changes.iter().any(|change| matches!(change, GroupChange::Left { .. }));
     let reason_suffix = match cause {

@@ -1,6 +1,6 @@
 //! Remembers the subscribed topics of members that have left a group, because the coordinator forgets them.
 //!
-//! Otherwise a group whose consumer crashes before its first commit would show no lag.
+//! Without these topics, a group whose consumer crashes before its first commit would show no lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,8 +23,7 @@ struct Topics {
 }
 
 impl Subscriptions {
-    /// Records a change of a group's members. A join clears the former topics, because tests often reuse a
-    /// group id for other topics.
+    /// Records a change of a group's members. `current` lists the topics that the group subscribes to after the change. A join clears the topics remembered from departed members, because tests often reuse a group id for other topics.
     pub(super) fn record(&mut self, group: &str, changes: &[GroupChange<'_>], current: Vec<String>) {
         self.changes += 1;
         let topics = self.groups.entry(group.to_owned()).or_default();
@@ -34,8 +33,7 @@ impl Subscriptions {
         if changes.iter().any(|change| matches!(change, GroupChange::Joined { .. })) {
             topics.former.clear();
         } else if changes.iter().any(|change| matches!(change, GroupChange::Left { .. })) {
-            // Add all earlier topics, even those that are still in `current`. A static member stays
-            // subscribed after it leaves, and no change is reported when its session ends.
+            // Remember all topics from before the leave, even those that are still in `current`. A static member stays subscribed after it leaves, so its topics are still in `current`, and this method is not called again when its session ends.
             topics.former.extend(before);
         }
 

@@ -1,4 +1,4 @@
-//! One expectation: its subject, and the comparison of the expected and actual values.
+//! One expectation: its subject (the topic, group, node or other thing that it is about), and the comparison of the expected and actual values.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -53,12 +53,11 @@ impl Amount {
     }
 }
 
-/// A condition: one subject and at least one expected value.
+/// A condition. It names one subject, such as a topic or a group, and at least one value to expect of it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Expectation {
-    /// The topic whose `records`, `start`, `end`, `leader` or `isr` to check. With `group`, it restricts `lag`,
-    /// `committed` and `reading` to this topic.
+    /// The topic to check with `records`, `start`, `end`, `leader` or `isr`. If `group` is also set, the condition is about the group, and `lag`, `committed` and `reading` cover only this topic.
     pub topic: Option<String>,
     /// Restricts the condition to one partition of `topic`. If omitted, numbers are summed over all partitions, and
     /// `leader` and `isr` must match in each.
@@ -73,7 +72,7 @@ pub struct Expectation {
     pub leader: Option<i32>,
     /// The in-sync replicas, in any order.
     pub isr: Option<BTreeSet<i32>>,
-    /// The group whose `state`, `members`, `lag`, `committed` or `reading` to check.
+    /// The group to check with `state`, `members`, `lag`, `committed` or `reading`.
     pub group: Option<String>,
     /// The number of members.
     pub members: Option<Amount>,
@@ -81,19 +80,19 @@ pub struct Expectation {
     pub lag: Option<Amount>,
     /// The committed offset. A partition without one counts as 0.
     pub committed: Option<Amount>,
-    /// Whether the group is stable and has fetched each partition since its assignment. Such a group cannot miss the next record.
+    /// Whether the group is stable, and its members have fetched each partition since it was assigned to them. Such a group cannot miss the next record, even with `auto.offset.reset=latest`.
     pub reading: Option<bool>,
-    /// The node whose `state` to check.
+    /// The node to check with `state`.
     pub node: Option<i32>,
-    /// The transactional id whose `state` to check.
+    /// The transactional id to check with `state`.
     pub transaction: Option<String>,
     /// The state of the group, node or transaction, such as `Stable`, `killed` or `CompleteAbort`.
     pub state: Option<String>,
-    /// Selects the request log entries whose `count` to check.
+    /// A filter on the request log. `count` checks how many requests match it.
     pub requests: Option<RequestFilter>,
     /// The number of matching requests.
     pub count: Option<Amount>,
-    /// The id of the rule whose `hits` to check.
+    /// The id of the rule to check with `hits`.
     pub rule: Option<String>,
     /// The number of times the rule has fired.
     pub hits: Option<Amount>,
@@ -177,8 +176,7 @@ impl Expectation {
             }
         };
 
-        // Serializing lists the fields that are set, by their names in the API. At least one must be an
-        // expected value, and all must apply to this subject.
+        // Serialize the expectation to find out which fields are set, under their JSON names. Apart from the fields that name the subject, at least one must be set, and each must be valid for this kind of subject.
         let fields = json!(self);
         let set_fields = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
         let set_fields: Vec<&str> =
@@ -191,7 +189,7 @@ impl Expectation {
             return Err(Problem::new(400, format!("no expected value was given; {supported}")));
         }
 
-        // Reject ranges that every number or no number would satisfy.
+        // Reject a range without bounds, which is always satisfied, and an empty range, which never is.
         if let Some(vague) = set_fields.iter().find(|name| fields[name] == json!({})) {
             return Err(Problem::invalid(vague, "a range needs atLeast or atMost"));
         }

@@ -1,10 +1,8 @@
 //! The files through which `minikafka explore` and the clusters of one run communicate.
 //!
-//! The directory contains the [`Plan`], and a log of [`Entry`] lines for each cluster. A cluster locks its
-//! log while it runs.
+//! The files are in one directory, which contains the [`Plan`] and one log of [`Entry`] lines for each cluster. A running cluster holds a file lock on its log.
 //!
-//! Both sides are from the same release, so these types are not a stable interface. The exception is
-//! [`Event::Failed`], which a test kit writes to its own log if a test fails after its cluster has stopped.
+//! The `explore` command and the clusters are from the same release, so these types are not a stable interface. The exception is [`Event::Failed`], because test kits write it too. If a test fails after its cluster has stopped, its kit writes that event to a separate log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,8 +15,7 @@ use crate::cluster::rules::Rule;
 pub const VARIABLE: &str = "MINIKAFKA_EXPLORE";
 /// The file name of the plan.
 pub const PLAN_FILE: &str = "plan.json";
-/// If a file with this name exists, tests that share a cluster are ignored, and the whole command counts as
-/// one test.
+/// The name of a marker file. If it exists, a shared cluster ignores the beginning and end of individual tests, and treats the whole test command as one test.
 pub const WHOLE_COMMAND_FILE: &str = "whole-command";
 /// The file extension of the logs.
 pub const LOG_EXTENSION: &str = "jsonl";
@@ -27,20 +24,19 @@ pub const WHOLE_COMMAND: &str = "(whole command)";
 /// The maximum time that an application gets to recover from a fault.
 pub const LONG_RECOVERY: Duration = Duration::from_secs(15);
 
-/// The fault of each test, by name.
+/// The fault to inject into each test, by test name.
 pub type Plan = BTreeMap<String, Injection>;
 
-/// The fault of one test in one run.
+/// The fault to inject into one test in one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Injection {
     /// The rule to add when the test begins.
     pub rule: Rule,
     /// How much extra time the application gets once the rule has fired.
     pub recovery: Duration,
-    /// How far the test gets without a fault.
+    /// How much work the test does in a run without a fault.
     pub baseline: Progress,
-    /// The commits and members of the groups that are still running at the end of the test, in a run without
-    /// a fault.
+    /// What the consumers reach in a run without a fault: the commits of all groups, and the members of the groups that are still running when the test ends. `records` is 0, and so is everything else if no group is still running.
     pub running: Progress,
 }
 
@@ -51,12 +47,12 @@ pub struct Progress {
     pub records: i64,
     /// How far the committed offsets of all groups have advanced.
     pub committed: i64,
-    /// The members of all groups.
+    /// The number of members in all groups.
     pub members: i64,
 }
 
 impl Progress {
-    /// Whether any number is below that of `goal`.
+    /// Whether any of the three counts is lower than the same count in `goal`.
     pub fn is_behind(self, goal: Self) -> bool {
         self.records < goal.records || self.committed < goal.committed || self.members < goal.members
     }
@@ -68,7 +64,7 @@ pub type Entry = (String, Event);
 /// A step in the life of a test.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Event {
-    /// The test began. The value is the language of its kit.
+    /// The test began. The value is the programming language of its test kit.
     Began(String),
     /// The test's fault fired for a request with this client id.
     Fired(String),
@@ -121,7 +117,7 @@ pub struct Consumed {
     pub committed: i64,
     /// The number of its members.
     pub members: i64,
-    /// Whether the client id of any member has fetched on a connection that is still open.
+    /// Whether any member is still fetching: its client id has sent a fetch on a connection that is still open.
     pub is_running: bool,
     /// Its lag, if that is known.
     pub lag: Option<i64>,
@@ -143,7 +139,7 @@ pub struct Request {
     pub transactional_id: Option<String>,
     /// The topics, each with the known offsets by partition.
     pub topics: BTreeMap<String, BTreeMap<i32, i64>>,
-    /// The `acks` of a Produce request, unless it is `all`.
+    /// The `acks` of a Produce request. `None` for `acks=all` and for other APIs.
     pub weak_acks: Option<i16>,
     /// Whether it is a Fetch request with `isolation.level=read_uncommitted`.
     pub reads_uncommitted: bool,
@@ -170,7 +166,7 @@ pub struct Written {
     pub has_open_transaction: bool,
     /// Whether any record belongs to a transaction.
     pub has_transactions: bool,
-    /// The partition and offset of the first batches that have no producer id.
+    /// The partition and base offset of each batch that has no producer id. Only the first 1,000 are listed.
     pub without_idempotence: BTreeSet<(i32, i64)>,
     /// Whether the partitions have followers.
     pub is_replicated: bool,

@@ -87,7 +87,7 @@ impl Cluster {
                 ));
             }
             if new.remove_members {
-                // Otherwise a removed aiokafka member overwrites the new offsets with its old positions.
+                // Block commits from the members that are about to be removed. After its removal, an aiokafka member commits its old positions without a member id, which would overwrite the new offsets.
                 self.refuse_stale_commits(id);
             }
 
@@ -151,7 +151,7 @@ impl Cluster {
         Ok(offsets)
     }
 
-    /// Returns the node id of a group's coordinator, and the group's state, which is empty if the group does not exist.
+    /// Returns the node id of a group's coordinator, and the group's state. If the group does not exist, the returned state is that of an empty group.
     async fn existing_or_new_group(&self, id: &str) -> Result<(i32, SeenGroup), Problem> {
         let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {

@@ -1,12 +1,8 @@
-//! Decides whether a group is reading, so that it cannot miss the next record even with
-//! `auto.offset.reset=latest`.
+//! Decides whether a group is *reading*: its members know their positions, so the group cannot miss the next record even with `auto.offset.reset=latest`.
 //!
-//! Even in a stable group, a member must first look up its positions. A successful fetch after the assignment
-//! proves that it has done so.
+//! A stable group is not enough, because each member must still look up its positions after it gets its assignment. A successful fetch after the assignment proves that it has done so.
 //!
-//! Fetch requests do not name a group, so they are matched by client id. Unrelated consumers often share a
-//! default client id, so if N groups have assigned a partition to the same client id, N open connections must
-//! have fetched it.
+//! Fetch requests do not name a group, so they are matched to members by client id. Unrelated consumers often share a default client id. If N groups have assigned a partition to the same client id, the partition must therefore have been fetched on N open connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,10 +21,9 @@ type Readers = BTreeMap<(String, i32, String), usize>;
 /// Whether a group is reading.
 pub(in crate::cluster) enum Reading {
     Yes,
-    /// The group is not reading, for this reason.
+    /// The group is not reading. The text explains why.
     No(String),
-    /// The group is not reading yet, for this reason. The coordinator will assign partitions with the next
-    /// heartbeats.
+    /// The group is not reading yet, but its coordinator will assign the partitions during the members' next heartbeats. The text explains what is still missing.
     Assigning(String),
     /// The group is stable, but subscribes to no existing topic.
     NoTopics,
@@ -45,8 +40,7 @@ impl Cluster {
         partition: Option<i32>,
     ) -> Result<Reading, Problem> {
         let (coordinator, mut seen) = self.seen_group(id).await?;
-        // Only an assignment by the coordinator is sure to come. The assignor of a classic group may leave
-        // partitions unassigned permanently, and a streams group that is `NotReady` may lack its topics.
+        // Decide whether an incomplete assignment is only temporary. That is certain only if the coordinator computes the assignment. In a classic group, a client's assignor may leave partitions unassigned permanently, and a streams group that is `NotReady` may lack its topics.
         let will_assign = seen.kind != "classic" && seen.state != "NotReady";
         let unassigned = if will_assign { Reading::Assigning } else { Reading::No };
         if seen.state != "Stable" {
@@ -79,8 +73,7 @@ impl Cluster {
             return self.fetched_since(id, needed, seen.assigned_at).await;
         }
 
-        // The broker keeps the positions of a share group, so it is enough that each partition has a start
-        // offset.
+        // The members of a share group do not look up positions, because the broker tracks them. The group is therefore reading once each partition has a start offset.
         let described = self.share_offsets(coordinator, id, &mut seen).await;
         described.ok_or_else(|| Problem::conflict("a share coordinator is unavailable"))?;
         let unset = needed
@@ -95,8 +88,7 @@ impl Cluster {
     /// Checks that the consumers in `needed` have fetched their partitions since the request with the
     /// sequence number `since`.
     async fn fetched_since(&self, id: &str, mut needed: Readers, since: u64) -> Result<Reading, Problem> {
-        // Another group's consumer with the same client id and partition looks the same in the log, so
-        // require one more connection for each.
+        // If another group has assigned the same partition to the same client id, its fetches look the same in the request log. Require one more fetching connection for each such group.
         for other in self.group_ids().await.into_iter().filter(|other| other != id) {
             let seen = self.seen_group(&other).await.ok().filter(|(_, seen)| seen.kind != "share");
             for reader in seen.iter().flat_map(|(_, seen)| assigned(seen)) {

@@ -11,9 +11,9 @@ use utoipa::ToSchema;
 
 use crate::problem::{Problem, unknown};
 
-/// The maximum length of a name. The request log does not store longer names.
+/// The maximum length in bytes of a topic, group, client id or transactional id in a condition. The request log does not store longer names.
 const NAME_BYTES: usize = 255;
-/// The maximum length of a record key in a rule.
+/// The maximum length in bytes of a record key in a rule.
 const KEY_BYTES: usize = 4096;
 
 /// Selects requests. Every field that is set must match, and a trailing `*` matches a prefix.
@@ -49,7 +49,7 @@ pub struct When {
 }
 
 impl When {
-    /// Validates the conditions and converts them to a selector. `key` is not part of the selector, and only restricts it to Produce. An error names the bare field, without a prefix such as `when.`.
+    /// Validates the conditions and converts them to a selector. A selector cannot match record keys, so `key` only restricts it to Produce requests. An error names the field without a prefix such as `when.`.
     pub(in crate::cluster) fn selector(&self) -> Result<Selector, Problem> {
         if self.partition.is_some_and(|partition| partition < 0) {
             return Err(Problem::invalid("partition", "a partition number must not be negative"));
@@ -85,8 +85,7 @@ impl When {
             partition: self.partition,
         };
 
-        // Restrict the selector to the APIs that have each field. If none is left, no request could ever
-        // match.
+        // For each condition that is set, keep only the APIs whose requests contain that field. If no API is left, reject the condition, because no request could ever match.
         let mut require = |field, is_set: bool, has: fn(i16) -> bool| {
             if !is_set || narrow_apis(&mut selector, has) {
                 return Ok(());
@@ -105,7 +104,7 @@ impl When {
     }
 }
 
-/// Keeps only the APIs that can meet a condition. Returns `false` if none is left, so that no request could ever match.
+/// Narrows the selector to the APIs for which `can_match` is true. Returns `false` if no API is left, which means that no request could ever match.
 pub(in crate::cluster) fn narrow_apis(selector: &mut Selector, can_match: impl Fn(i16) -> bool) -> bool {
     let apis = selector.apis.get_or_insert_with(|| refusals::apis().map(|(key, _)| key).collect());
     apis.retain(|api| can_match(*api));

@@ -1,7 +1,6 @@
 //! Waits until the partitions have working leaders again after a node has gone down or come back.
 //!
-//! Being elected is not enough. After an unclean election, a leader first compares its log with those of the
-//! other replicas, and may pass the leadership on. A coordinator first loads its partition.
+//! A newly elected leader may not be working yet. After an unclean election, it first compares its log with those of the other replicas, and may pass the leadership to one of them. The leader of a coordinator's partition must first load that partition.
 
 use std::time::Duration;
 
@@ -16,12 +15,11 @@ use crate::problem::Problem;
 
 /// How long a failover may take if nothing obstructs it.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long to wait for a failover that the test's other faults may prevent.
+/// How long to wait for a failover if the test has injected other faults that may prevent it.
 const OBSTRUCTED_TIMEOUT: Duration = Duration::from_secs(7);
 
 impl Cluster {
-    /// Waits for the failover that started at `began`. If other faults prevent it, which the test may intend,
-    /// this returns a warning instead of an error.
+    /// Waits for the failover that started at `began`. If other faults prevent the failover, this returns a warning instead of an error, because the test may have intended that.
     pub(super) async fn wait_for_failover(&self, began: Instant) -> Result<Option<String>, Problem> {
         let mut changes = Changes::within(self, FAILOVER_TIMEOUT);
         while self.brokers().next().is_some() && !self.has_failed_over() {
@@ -51,7 +49,7 @@ impl Cluster {
             && brokers.iter().all(|(slot, _)| reflects(&decided, slot.id(), true))
             && all_agree()
             && brokers.iter().all(|(_, broker)| broker.serves_all_it_leads())
-            // Compare again, because a leadership may have moved to a broker that was already checked.
+            // Compare the leaders again. During the previous check, a leadership may have moved to a broker that had already passed it.
             && all_agree()
     }
 
@@ -65,8 +63,7 @@ impl Cluster {
     }
 }
 
-/// Whether the metadata shows a node as up or down, according to `is_up`, and includes the resulting leader
-/// elections. In ZooKeeper mode, the elections can come in a later change.
+/// Whether the metadata shows `node` as up (if `is_up`) or down (otherwise), and the resulting leader elections have happened. The elections need their own check, because in ZooKeeper mode they can come in a later metadata change.
 pub(super) fn reflects(image: &MetadataImage, node: i32, is_up: bool) -> bool {
     let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
     broker::is_in_metadata(image, node) == is_up
