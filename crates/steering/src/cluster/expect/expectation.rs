@@ -182,16 +182,16 @@ impl Expectation {
         let set_fields: Vec<&str> =
             set_fields.map(|(name, _)| name.as_str()).filter(|name| !naming.contains(name)).collect();
         let supported = format!("a {} condition supports {}", naming[0], checks.join(", "));
-        if let Some(stray) = set_fields.iter().find(|name| !checks.contains(name)) {
-            return Err(Problem::invalid(stray, supported));
+        if let Some(unsupported) = set_fields.iter().find(|name| !checks.contains(name)) {
+            return Err(Problem::invalid(unsupported, supported));
         }
         if set_fields.is_empty() {
             return Err(Problem::new(400, format!("no expected value was given; {supported}")));
         }
 
         // Reject a range without bounds, which is always satisfied, and an empty range, which never is.
-        if let Some(vague) = set_fields.iter().find(|name| fields[name] == json!({})) {
-            return Err(Problem::invalid(vague, "a range needs atLeast or atMost"));
+        if let Some(unbounded) = set_fields.iter().find(|name| fields[name] == json!({})) {
+            return Err(Problem::invalid(unbounded, "a range needs atLeast or atMost"));
         }
         let is_empty = |bounds: &Value| {
             bounds["atMost"].as_u64().is_some_and(|most| Some(most) < bounds["atLeast"].as_u64())
