@@ -256,9 +256,9 @@ async fn handle_dashboard_api(
 
     // A client that may not read through the control API gets the view of an anonymous Kafka client instead,
     // so that the dashboard cannot bypass the cluster's security.
-    let [injected_error, read_only] = [false, true]
+    let [read_denial, read_only] = [false, true]
         .map(|is_write| guard::check_access(&cluster.setup, *is_local, is_write).err().map(|why| why.detail));
-    let source: Arc<dyn page::source::Source> = match injected_error {
+    let source: Arc<dyn page::source::Source> = match read_denial {
         None => cluster.clone(),
         Some(_) => {
             guard::check_client_view(*is_local)?;
@@ -274,8 +274,8 @@ async fn handle_dashboard_api(
         name: cluster.bootstrap(),
         release: protocol::RELEASE,
         is_dev: true,
-        has_registry: injected_error.is_none(),
-        refusal: injected_error,
+        has_registry: read_denial.is_none(),
+        refusal: read_denial,
         read_only,
     };
     page::api::respond(source, &about, route, head, &body).await

@@ -118,9 +118,9 @@ mod tests {
             (Some(Steer::All), true, [true; 4]),
         ] {
             let setup = Setup { steer, is_protected, ..Setup::default() };
-            let request = [(true, false), (true, true), (false, false), (false, true)];
+            let cases = [(true, false), (true, true), (false, false), (false, true)];
             assert_eq!(
-                request.map(|(near, order)| check_access(&setup, near, order).is_ok()),
+                cases.map(|(is_local, is_write)| check_access(&setup, is_local, is_write).is_ok()),
                 allowed,
                 "{steer:?}"
             );

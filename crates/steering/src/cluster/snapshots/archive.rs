@@ -342,7 +342,7 @@ mod tests {
         [&bytes, &header.as_bytes()[..]].concat()
     }
 
-    fn injected_error(archive: &[u8]) -> String {
+    fn unpack_error(archive: &[u8]) -> String {
         Snapshot::unpack(archive).err().expect("it is refused").to_string()
     }
 
@@ -360,19 +360,19 @@ mod tests {
             ["../x", "/etc/x", "orders-0/../../x", "../orders-0/00000000000000000000.log", "orders-0/x"]
         {
             assert_eq!(
-                injected_error(&with_entry(path, EntryType::Regular, 0)),
+                unpack_error(&with_entry(path, EntryType::Regular, 0)),
                 format!("{path} does not belong in a snapshot")
             );
         }
         for kind in [EntryType::Symlink, EntryType::Link, EntryType::Directory, EntryType::Fifo] {
             assert!(
-                injected_error(&with_entry("orders-0/00000000000000000003.log", kind, 0))
+                unpack_error(&with_entry("orders-0/00000000000000000003.log", kind, 0))
                     .contains("not a regular file")
             );
         }
         let other = with_entry("other-0/00000000000000000000.log", EntryType::Regular, 0);
-        assert!(injected_error(&other).contains("no partition other-0"));
-        assert!(injected_error(&archive_with("../up")).contains("Topic name is invalid"));
+        assert!(unpack_error(&other).contains("no partition other-0"));
+        assert!(unpack_error(&archive_with("../up")).contains("Topic name is invalid"));
     }
 
     #[test]
@@ -388,13 +388,13 @@ mod tests {
     fn archive_that_is_truncated_or_not_a_snapshot_is_rejected() {
         let whole = archive_with("orders");
         for foreign in [&b""[..], &[7; 4096], &whole[1024..]] {
-            assert!(injected_error(foreign).contains("not a minikafka snapshot"));
+            assert!(unpack_error(foreign).contains("not a minikafka snapshot"));
         }
         for cut in (256..whole.len() - 1536).step_by(256) {
             assert!(Snapshot::unpack(&whole[..cut]).is_err(), "{cut}");
         }
         let huge = with_entry("orders-0/00000000000000000003.log", EntryType::Regular, 1 << 50);
-        assert!(injected_error(&huge).contains("larger than 512 MiB"));
+        assert!(unpack_error(&huge).contains("larger than 512 MiB"));
         assert!(check_version(br#"{"version":2}"#).unwrap_err().to_string().contains("version 2"));
     }
 }

@@ -91,10 +91,10 @@ impl SavedLog {
         self.files.iter_mut().filter(|(name, _)| name.ends_with(FileKind::Log.suffix())).map(|(_, file)| file)
     }
 
-    /// Passes the key and the value of each record that is not part of a transaction to `connection`.
+    /// Passes the key and the value of each record that is not part of a transaction to `visit`.
     pub(super) fn visit_records(
         &mut self,
-        mut connection: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Box<dyn Error>>,
+        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Box<dyn Error>>,
     ) -> Result<(), Box<dyn Error>> {
         let mut scratch = Vec::new();
         for segment in self.segments() {
@@ -107,7 +107,7 @@ impl SavedLog {
                     batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), &mut scratch)?
                 {
                     let record = record?;
-                    connection(record.key.unwrap_or_default(), record.value)?;
+                    visit(record.key.unwrap_or_default(), record.value)?;
                 }
             }
         }
