@@ -1,12 +1,13 @@
 //! The HTTP server. `/v1` is the control API, `/schema-registry` is the Schema Registry, and all other paths
 //! belong to the dashboard.
 //!
-//! It keeps up to 256 connections, and closes an idle one to make room for a new one. Each route allows 192
-//! concurrent requests and returns 429 beyond that. Unless `--steer all` is set, other machines have a
-//! separate pool of 32 connections and 24 requests per route, so they cannot crowd out local tests.
+//! The server keeps up to 256 connections, and at that limit closes an idle one to make room for a new one. Each
+//! route allows 192 concurrent requests and returns 429 beyond that. Unless `--steer all` is set, other machines
+//! have a separate pool of 32 connections and 24 requests per route, so they cannot crowd out local tests.
 //!
-//! One thread parses all requests and renders all responses, so at most one response at a time is not covered
-//! by the budgets in [`memory`]. Kafka connections are accepted on another thread.
+//! A response is counted against the budgets in [`memory`] only after it has been rendered. One thread parses
+//! all requests and renders all responses, so at most one response at a time is uncounted. Kafka connections are
+//! accepted on another thread.
 
 mod guard;
 mod memory;
@@ -49,8 +50,8 @@ const HEADER_BYTES: usize = 16 * 1024;
 const BODY_BYTES: usize = 4 * 1024 * 1024;
 /// The maximum body size for a route that ignores its body.
 const IGNORED_BODY_BYTES: usize = 1024;
-/// A parsed body can be this many times as large as its text. The limits on arrays keep large bodies below
-/// that ratio.
+/// The memory reserved for a parsed body is this many times the size of its text, up to `PARSED_BYTES_MAX`. That
+/// is enough for a large body too, because the lengths of its arrays are limited.
 const PARSED_RATIO: usize = 64;
 const PARSED_BYTES_MAX: usize = 10 * BODY_BYTES;
 /// How long the rest of a rejected body is read and discarded. Many clients read the response only after they
@@ -73,8 +74,8 @@ struct Connection {
     entry: Arc<PoolEntry>,
 }
 
-/// The memory reserved for a request's body, as received and as parsed. The leases are held until the
-/// response has its own lease.
+/// The memory reserved for a request's body: one lease for the received bytes, and one for the parsed form. Both
+/// are held until memory has been reserved for the response.
 type BodyLeases = [Lease; 2];
 
 /// Serves the HTTP connections of all ports, each in its own task.
@@ -124,8 +125,8 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
     let (mut head, mut body) = request.into_parts();
     let (budget, mut reserved) = (&connection.entry.memory().responses, Lease::default());
 
-    // If the response does not fit into the budget, wait for memory. A write must not be repeated, so it
-    // keeps its response while it waits.
+    // If the response does not fit into the budget, wait for memory. A request that modifies the cluster cannot be
+    // handled twice, so its response stays in memory during the wait.
     let (response, lease) = loop {
         let mut leases = BodyLeases::default();
         let handled = dispatch(connection, &mut head, &mut body, &mut leases).await;
@@ -134,8 +135,8 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
         match budget.try_resize(reserved, bytes) {
             Some(lease) => break (response, lease),
             None if !head.method.is_safe() => break (response, budget.take(bytes).await),
-            // A read can be repeated, so it frees its response and is handled again after the wait. The extra
-            // quarter reserved below allows the data to grow in the meantime.
+            // A read-only request can be handled again, so free its response and repeat it after the wait. Reserve
+            // 25% more than this response needed, in case the data grows in the meantime.
             None => drop((response, leases)),
         }
         reserved = budget.take(bytes + bytes / 4).await;
@@ -254,8 +255,8 @@ async fn handle_dashboard_api(
     let Connection { cluster, is_local, entry } = connection;
     guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
 
-    // A client that may not read through the control API gets the view of an anonymous Kafka client instead,
-    // so that the dashboard cannot bypass the cluster's security.
+    // If a client may not read through the control API, the dashboard shows it only what a Kafka client without
+    // credentials could see. Otherwise the dashboard would bypass the cluster's security.
     let [read_denial, read_only] = [false, true]
         .map(|is_write| guard::check_access(&cluster.setup, *is_local, is_write).err().map(|why| why.detail));
     let source: Arc<dyn page::source::Source> = match read_denial {
@@ -339,8 +340,8 @@ async fn handle_control_api(
         }));
         (result, *leases) = task.await.map_err(|error| Problem::new(500, error.to_string()))?;
     } else {
-        // A read or an `expect` may wait for minutes, so it does not hold on to the parsing budget. It has
-        // few conditions, which take little more memory than their text.
+        // A read or an `expect` may wait for minutes, so release its share of the `parsed` budget now. Such a
+        // request has only a few conditions, whose parsed form takes little more memory than their text.
         drop(parsed);
         result = tokio::select! {
             biased;
@@ -354,8 +355,8 @@ async fn handle_control_api(
     Ok((route.response.0, result?))
 }
 
-/// Returns the routes of the first path template that matches `path`, each with its path parameters encoded
-/// as a query.
+/// Finds the first path template that matches `path`, and returns its routes, one for each HTTP method. Each comes
+/// with the path parameters, encoded as a query string.
 fn routes_at(path: &str) -> impl Iterator<Item = (&'static Route, String)> {
     let template = ROUTES.iter().find(|route| route.matches(path).is_some()).map(|route| route.path);
     let routes = ROUTES.iter().filter(move |route| Some(route.path) == template);

@@ -20,7 +20,8 @@ use super::route::{NoParameters, Route, parse_query};
 use super::topics::TopicInPath;
 use crate::problem::Problem;
 
-/// The parameters of a [`RecordQuery`] and a [`StyleQuery`]. serde cannot flatten structs whose numbers arrive as text.
+/// The parameters of a [`RecordQuery`] and a [`StyleQuery`], as raw pairs. They are split by hand, because
+/// `#[serde(flatten)]` cannot parse numbers from the text of a query string.
 #[derive(Deserialize)]
 #[serde(transparent)]
 struct DecodedQuery(Vec<(String, String)>);

@@ -42,7 +42,8 @@ pub(crate) struct Route {
     pub(crate) summary: &'static str,
     pub(crate) parameters: fn() -> Vec<Parameter>,
     pub(crate) body: Option<Describe>,
-    /// For a destructive route without a body: the bodies to reject instead of ignoring them.
+    /// Set for a destructive route that takes no body. It recognizes a body that tries to limit what is deleted, which
+    /// is rejected instead of ignored.
     pub(crate) narrowing: Option<Narrowing>,
     /// The content type and the schema of the response. Only JSON has a schema.
     pub(crate) response: (&'static str, Option<Describe>),
@@ -151,7 +152,8 @@ pub(crate) fn describe<T: ToSchema>(components: &mut Components) -> RefOr<Schema
     T::schema()
 }
 
-/// Serializes a handler's result. The handler is boxed, so that this is compiled once per response type rather than once per route.
+/// Serializes a handler's result. The handler is boxed, so that this function is compiled once per response type
+/// rather than once per route.
 fn respond<A: Serialize + 'static>(handler: BoxFuture<'static, Result<A, Problem>>) -> ResponseFuture {
     Box::pin(async {
         let mut text =
@@ -170,7 +172,8 @@ pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem
         .map_err(|error| parse_problem(error.path(), &error.inner().to_string()))
 }
 
-/// Warns unless the body is empty. Some clients send an empty JSON value with every request.
+/// Logs a warning if a route that takes no body has received one. An empty JSON value such as `{}` is not
+/// reported, because some clients send one with every request.
 fn ignore_body(path: &str, body: &[u8]) {
     if !matches!(body.trim_ascii(), b"" | b"\"\"") && parse_json::<Option<NoParameters>>(body).is_err() {
         tracing::warn!("Ignoring the body of a request to {path}, which does not take one");

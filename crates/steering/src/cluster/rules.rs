@@ -41,9 +41,9 @@ const RULES_MAX: usize = 1000;
 const HURRY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an assertion waits for a rule of `minikafka explore` that is about to fire.
 const FIRING_TIMEOUT: Duration = Duration::from_secs(1);
-/// Requests of these APIs name topics that do not exist yet.
+/// Requests of these APIs may name topics that do not exist yet, so a rule for them may too.
 const CREATING: [i16; 2] = [ApiKey::CREATE_TOPICS, ApiKey::METADATA];
-/// The fields by which a body could select some rules.
+/// `DELETE /v1/rules` rejects a body with any of these fields, because its sender means to delete only some rules.
 const RULE_FIELDS: [&str; 21] = [
     "error",
     "delay",
@@ -120,6 +120,7 @@ pub(super) struct Rules {
     has_any: AtomicBool,
     list: Mutex<List>,
     /// A client's fetch holds a read lock from when it is matched against the rules until it is completed or parked.
+    /// After adding a rule, `hurry_fetches` uses the write lock to wait for the fetches that missed the rule.
     arriving_fetches: RwLock<()>,
     /// The rule that caused the latest outage of the Schema Registry, and when that outage ends.
     registry_outage: Mutex<Option<(Arc<ActiveRule>, Instant)>>,
@@ -127,7 +128,8 @@ pub(super) struct Rules {
 
 #[derive(Default)]
 struct List {
-    /// Requests are matched against a clone of this `Arc`, outside the lock, because matching may have to decode them.
+    /// A request clones this `Arc` and releases the list's mutex before it is matched, because matching may have to
+    /// decode the request.
     rules: Arc<Vec<Arc<ActiveRule>>>,
     /// The number of the newest rule. A reset does not clear it, so an old id never refers to a new rule.
     last_number: u64,
@@ -178,7 +180,8 @@ impl Cluster {
         self.insert_rule(rule, None).await
     }
 
-    /// Adds a rule of `minikafka explore`. Its topic need not exist yet, and assertions wait longer once it has fired.
+    /// Adds a rule for `minikafka explore`. The rule's topic need not exist yet. Once the rule has fired, assertions
+    /// wait longer by `recovery`.
     pub(super) async fn add_explored_rule(
         &self,
         rule: Rule,
@@ -187,14 +190,15 @@ impl Cluster {
         self.insert_rule(rule, Some(recovery)).await
     }
 
-    /// How much longer an assertion waits, because a rule of `minikafka explore` has fired.
+    /// Returns the extra time that an assertion waits if a rule of `minikafka explore` has fired, or else `None`.
     pub(super) fn recovery_time(&self) -> Option<Duration> {
         self.rules.all().iter().filter(|rule| rule.view().hits > 0).filter_map(|rule| rule.recovery).max()
     }
 
     /// Waits for the rules of `minikafka explore` that are about to fire.
     ///
-    /// A rule at `answer` fires just after its request has taken effect. A test that has waited for that effect could otherwise end before the rule fires.
+    /// A rule with `"at":"answer"` fires just after its request has taken effect. Without this wait, a test that
+    /// has seen that effect could end before the rule fires.
     pub(super) async fn let_explored_rules_fire(&self) {
         let is_firing = |rule: &Arc<ActiveRule>| rule.recovery.is_some() && rule.is_about_to_fire();
         self.wait_until(FIRING_TIMEOUT, || !self.rules.all().iter().any(is_firing)).await;
@@ -245,8 +249,8 @@ impl Cluster {
             Ok(added)
         })?;
 
-        // A rule between brokers counts as a fault that can lead to a failover. A rule for clients must not
-        // be bypassed by fetches that are already parked.
+        // A rule for inter-broker requests is a fault that may be meant to cause a failover, so the cluster stops
+        // waiting for slow nodes. For a rule on client requests, complete the parked fetches, which would bypass it.
         let view = added.view();
         if added.rule.between {
             self.links.network.record_fault();
@@ -291,8 +295,8 @@ impl Cluster {
     async fn hurry_fetches(&self, selector: &Selector) {
         let running: Vec<i32> = self.brokers().map(|(slot, _)| slot.id()).collect();
 
-        // Leave a fetch parked if an earlier rule at `answer` has reserved it, because that rule takes
-        // precedence.
+        // Leave a fetch parked if an earlier rule has reserved it in order to act on its response. The earlier rule
+        // takes precedence over the new one.
         let rules = self.rules.all();
         let spared: Vec<u64> =
             rules.iter().filter(|rule| rule.is_at_response()).map(|rule| rule.number).collect();

@@ -6,8 +6,8 @@
 //!           ─▶ start the nodes and attach the connections ─▶ resume clients ─▶ members get an error, rejoin and fetch
 //! ```
 //!
-//! Invariants: a snapshot's name is never used as a file path. A reset deletes only directories that `dev`
-//! would delete at exit.
+//! Invariants: a snapshot's name is never used as a file path. A reset deletes only temporary directories,
+//! which `dev` would delete at exit anyway.
 
 mod archive;
 mod fetches;
@@ -109,8 +109,8 @@ pub(super) struct Snapshots {
 }
 
 pub(super) fn routes() -> Vec<Route> {
-    // The archive is not JSON, so replace the content type and the handler that `Route::new` generates. The
-    // route must come before `/v1/snapshots/{name}`, which matches the same paths.
+    // `Route::new` generates a JSON route, so replace its content type and its handler to return the archive.
+    // This route must come before `/v1/snapshots/{name}`, which also matches a path that ends in `.tar`.
     let mut tar = Route::new(
         (Method::GET, "/v1/snapshots/{name}.tar"),
         "Download a snapshot as a tar file for `dev --from`",
@@ -162,7 +162,8 @@ impl Snapshots {
         self.pause.hold(frame)
     }
 
-    /// Records a client's request. Returns whether it comes from a group member that a reset has removed.
+    /// Tracks the group member that has sent a request, if any. Returns whether the request must be rejected
+    /// because the member has been removed from its group, usually by a reset.
     pub(super) fn is_from_former_member(&self, peer: SocketAddr, frame: &[u8]) -> bool {
         self.members.hear(peer, frame)
     }
@@ -177,7 +178,8 @@ impl Snapshots {
 }
 
 impl Cluster {
-    /// Keeps the members of a group from committing their old positions without a member id. Call it before removing them.
+    /// Call this before removing the members of a group. Some consumers react to their removal by committing their
+    /// old positions without a member id, and such commits are then rejected.
     pub fn refuse_stale_commits(&self, group: &str) {
         self.snapshots.members.mark_stale(group);
     }
@@ -266,8 +268,8 @@ impl Cluster {
         let znodes = self.znodes().await.map_err(|problem| CaptureError::Fatal(problem.detail))?;
         let is_empty = brokers.values().all(|broker| broker.image().topics.is_empty());
 
-        // In ZooKeeper mode, metadata offsets cannot be compared, so only the broker on the controller's node
-        // is known to be up to date.
+        // The snapshot needs the newest metadata. In ZooKeeper mode, the metadata offsets of different brokers cannot
+        // be compared, so only the broker on the active controller's node is known to be up to date.
         if self.setup.has_zookeeper && !is_empty && self.controller().is_none() {
             return Err(CaptureError::Retriable(
                 "there is no active controller. Start its node, or wait for an election".to_owned(),

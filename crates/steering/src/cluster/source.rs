@@ -1,4 +1,5 @@
-//! The cluster as a source for the views that it shares with the dashboard.
+//! Implements [`Source`] for the cluster. The views that the control API shares with the dashboard get their data
+//! through that trait.
 
 mod changes;
 mod survey;
@@ -21,7 +22,7 @@ use super::topics::asking::topic_in;
 use super::topics::check_code;
 use crate::problem::Problem;
 
-/// The code with which each field of an ACL filter matches everything.
+/// The wildcard value for the resource type, pattern type, operation and permission type of an ACL filter.
 const ANY: i8 = 1;
 
 impl Transport for Cluster {

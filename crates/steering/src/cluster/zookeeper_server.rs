@@ -139,7 +139,7 @@ impl Cluster {
         self.links.network.record_fault();
         self.end_zookeeper_sessions(node).await;
         if let Some((controller, before)) = before.filter(|_| !self.zookeeper.is_down()) {
-            // A disconnected controller never notices, so a timeout is not an error.
+            // Ignore a timeout, because a controller that is disconnected never notices the expiry.
             let _ =
                 tokio::time::timeout(PROPAGATION_TIMEOUT, self.wait_until_noticed(node, controller, &before))
                     .await;
@@ -147,15 +147,16 @@ impl Cluster {
         self.zookeeper()
     }
 
-    /// Waits until the controller and the brokers know that the registration of `node` in the image `before` has ended.
+    /// Waits until the controller and the brokers have noticed that `node` has lost its registration. `before` is the
+    /// controller's metadata from before the expiry.
     async fn wait_until_noticed(&self, node: i32, controller: i32, before: &MetadataImage) {
         let has_ended = |now: &MetadataImage| epoch_of(now, node) != epoch_of(before, node);
         self.wait_until(PROPAGATION_TIMEOUT, || {
             self.known_to_controller().is_some_and(|(_, now)| has_ended(&now))
         })
         .await;
-        // If the node was the controller, do not wait for partition changes. Its successor may find the node
-        // registered again, and then changes nothing.
+        // If the node was the controller, do not wait for partition changes. The node may register again before the
+        // next controller takes over, and then no partition changes.
         if node != controller {
             let reachable = self.brokers().filter(|(slot, _)| self.links.are_up(controller, slot.id()));
             join_all(reachable.map(|(_, broker)| broker.wait_for_image(|now| has_left(node, before, now))))
@@ -195,7 +196,8 @@ fn epoch_of(image: &MetadataImage, node: i32) -> Option<i64> {
     image.cluster.broker(node).filter(|broker| !broker.fenced).map(|broker| broker.epoch)
 }
 
-/// Whether every partition that had a leader and had `node` in its ISR has changed since `before`. This compares epochs, because the node may already have rejoined.
+/// Whether the loss of `node` has been applied to every partition that, in `before`, had a leader and had `node` in
+/// its ISR. This looks for a higher epoch rather than a smaller ISR, because the node may already have rejoined.
 fn has_left(node: i32, before: &MetadataImage, now: &MetadataImage) -> bool {
     before.topics.iter().all(|topic| {
         let mut own = topic.partitions.iter().filter(|(_, old)| old.leader >= 0 && old.isr.contains(&node));

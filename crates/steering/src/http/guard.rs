@@ -20,9 +20,10 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name).map(|value| value.to_str().unwrap_or_default())
 }
 
-/// Validates the Host header, and replaces it if the request target has its own host (RFC 9112, section 3.2).
+/// Validates the Host header. If the request target is an absolute URL, its host replaces the header (RFC 9112,
+/// section 3.2).
 pub(super) fn normalize_host(head: &mut Parts) -> Result<(), Problem> {
-    // Some clients omit the brackets of an IPv6 address.
+    // The check is lenient, because some clients omit the brackets of an IPv6 address.
     let is_host = |host: &[u8]| host.iter().all(|byte| byte.is_ascii_graphic() && !b"@/".contains(byte));
     let target = head.uri.authority().map(Authority::as_str);
     let mut hosts = head.headers.get_all(HOST).iter();
@@ -80,11 +81,11 @@ pub(super) fn check_registry_access(setup: &Setup, is_local: bool) -> Result<(),
     })
 }
 
-/// Checks whether a client without read permission may get the dashboard's fallback: the view of a Kafka
-/// client without credentials.
+/// Checks whether a client without read permission may use the dashboard anyway. The dashboard then reads the
+/// cluster through a Kafka client without credentials.
 ///
-/// Only local clients may. That Kafka client runs on this machine, so ACLs may allow it more than a remote
-/// client, and it can reach listeners that other machines cannot.
+/// This is allowed only for local clients. The dashboard's Kafka client connects from this machine, so ACLs may
+/// allow it more than a remote client, and it can reach listeners that other machines cannot.
 pub(super) fn check_client_view(is_local: bool) -> Result<(), Problem> {
     let why =
         "the cluster uses TLS, SASL or an authorizer, so access from another machine requires --steer all";
@@ -107,7 +108,7 @@ mod tests {
     /// The settings that matter are the `--steer` option and whether the cluster is secured.
     #[test]
     fn control_api_access_depends_on_the_settings_and_the_client_address() {
-        // For this machine: look, steer. Then the same for another machine.
+        // The expected results are for: local read, local write, remote read, remote write.
         for (steer, is_protected, allowed) in [
             (None, false, [true, true, true, false]),
             (Some(Steer::Off), false, [true, false, true, false]),

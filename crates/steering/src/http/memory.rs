@@ -15,11 +15,11 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Sleep, sleep};
 
-/// Up to this size, memory is bounded by the number of connections instead of a budget.
+/// A body of up to this size is not counted against a budget. The connection limit bounds the total of such bodies.
 const UNCOUNTED_BYTES: usize = 64 * 1024;
 /// How often the progress of a transfer is checked.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
-/// The progress required in each period while other requests wait for memory.
+/// The bytes that a client must transfer in each `PROGRESS_INTERVAL` while other requests wait for memory.
 const MIN_PROGRESS_BYTES: usize = 512 * 1024;
 /// How long a transfer may make no progress at all.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -78,7 +78,7 @@ impl Budget {
         Lease(self.free.clone().acquire_many_owned(cost).await.ok())
     }
 
-    /// Exchanges a lease for one of `bytes`, if that is possible without waiting.
+    /// Exchanges `lease` for a lease of `bytes` bytes. Returns `None`, and releases `lease`, if that would have to wait.
     pub(super) fn try_resize(&self, lease: Lease, bytes: usize) -> Option<Lease> {
         let Some(cost) = self.cost(bytes) else { return Some(Lease(None)) };
         let part = lease.0.and_then(|mut permit| permit.split(cost as usize));
@@ -90,8 +90,8 @@ impl Budget {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Completes when `lease` has been held for a while and another request is waiting for this budget. Never
-    /// completes for an empty lease.
+    /// Completes when the holder should give up `lease`, because another request is waiting for this budget. This is
+    /// checked after each `PROGRESS_INTERVAL`. Never completes for an empty lease.
     pub(super) async fn reclaim(&self, lease: &Lease) {
         while lease.0.is_some() {
             sleep(PROGRESS_INTERVAL).await;
@@ -124,7 +124,7 @@ impl AsRef<[u8]> for Leased {
 /// The progress of one request body or response.
 #[derive(Default)]
 pub(super) struct Pace {
-    /// The bytes transferred in this period.
+    /// The bytes transferred in the current `PROGRESS_INTERVAL`.
     pub(super) bytes: usize,
     stalled: Duration,
     period: Option<Pin<Box<Sleep>>>,

@@ -56,7 +56,7 @@ fn operation(route: &Route, components: &mut Components) -> Operation {
 
     let body = route.body.map(|describe| {
         let schema = describe(components);
-        // A missing body is read as `{}`.
+        // A missing body is read as `{}`, so the body is optional if all its fields are.
         let required = match &schema {
             RefOr::T(Schema::Object(object)) if object.required.is_empty() => Required::False,
             _ => Required::True,

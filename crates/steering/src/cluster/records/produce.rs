@@ -25,7 +25,8 @@ use crate::problem::Problem;
 const RECORDS_MAX: usize = 100_000;
 /// How long a batch waits for the in-sync replicas.
 const TIMEOUT_MS: i32 = 5_000;
-/// The errors that prove that the leader has not appended the batch. Others, even NOT_LEADER_OR_FOLLOWER, can also occur after the append.
+/// The errors that prove that the leader has not appended the batch. Any other error, even NOT_LEADER_OR_FOLLOWER,
+/// can also be returned after the append.
 const REJECTIONS: [ErrorCode; 6] = [
     ErrorCode::CORRUPT_MESSAGE,
     ErrorCode::INVALID_RECORD,
@@ -196,10 +197,11 @@ impl Batching<'_> {
 }
 
 impl Cluster {
-    /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the `context` of the problem has the outcome of each record. A problem without a `context` means that nothing was written.
+    /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the error's `context`
+    /// has the outcome of each record. An error without a `context` means that nothing was written.
     pub async fn produce(&self, topic: &str, records: &[NewRecord]) -> Result<Produced, Problem> {
-        // Keep rules from moving the topic's leaders during the write. Read the metadata again afterwards,
-        // because a move may have been in progress.
+        // Keep rules from moving the topic's leaders during the write. `prevent` may have to wait for a move in
+        // progress, so read the metadata again after it returns.
         let topic_id = topic_in(&*self.newest_metadata()?, topic)?.id;
         let _no_moves = self.leader_moves.prevent([topic_id].into()).await;
         let configs = self.newest_broker()?.topic_configs(topic);

@@ -1,7 +1,7 @@
 //! Recognizes a request body that tries to restrict a destructive route to a part of its target.
 //!
-//! Routes without a body ignore one, and released clients rely on that. But ignoring `{"id":"r1"}` would
-//! delete every rule.
+//! A route that takes no body ignores any body that it gets, and released clients rely on that. But a caller who
+//! sends `{"id":"r1"}` to `DELETE /v1/rules` means to delete one rule, and ignoring the body would delete them all.
 
 use serde_json::Value;
 
@@ -10,16 +10,16 @@ use crate::problem::Problem;
 
 /// The ways in which a body could select only a part of what a route deletes.
 pub(crate) struct Narrowing {
-    /// Field names, in lower case and singular.
+    /// The names of the fields that select a part, in lower case and in the singular.
     pub(crate) fields: &'static [&'static str],
-    /// Returns the names of the parts, such as rule ids. Such a name counts as a selection anywhere in a
-    /// body.
+    /// Returns the names of the existing parts, such as rule ids. A body selects a part if any key or string in it
+    /// equals one of these names.
     pub(crate) names: fn(&Cluster) -> Vec<String>,
-    /// What the route destroys, and what to call instead.
+    /// The end of the error message, which says what the route deletes and what to call instead.
     pub(crate) remedy: &'static str,
 }
 
-/// Fields that select something on any route.
+/// Field names that count as selecting a part on every route, in addition to [`Narrowing::fields`].
 const SELECTORS: [&str; 11] = [
     "only",
     "except",

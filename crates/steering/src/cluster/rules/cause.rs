@@ -30,7 +30,7 @@ pub enum Cause {
     CoordinatorMove,
     /// The leader is lost before it has replicated the records of a Produce request.
     LeaderLoss,
-    /// The node resets the connections of clients, unless they have already requested metadata from another node.
+    /// The node resets a client's connections, unless that client has already requested metadata from another node.
     BootstrapOutage,
     /// Another producer takes over the request's transactional id.
     ProducerFencing,
@@ -123,7 +123,7 @@ impl Cluster {
                 self.runtime.spawn(self.clone().thaw_later(node, rule_deleted.clone()));
                 Some(())
             }
-            // These affect only the request or its connection, which the caller handles.
+            // These causes do not change the cluster. The caller applies them to the request or its connection.
             Cause::BootstrapOutage | Cause::FirstContactOutage | Cause::ShortFetch => Some(()),
             Cause::RegistryOutage => None,
         }

@@ -14,7 +14,8 @@ use crate::cluster::journal::{When, rule_id};
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// The pause after a shortened fetch. It exceeds the usual poll timeouts, so that the consumer sees an empty poll.
+/// How long the connection is muted after a shortened fetch. This exceeds the usual poll timeouts, so that the
+/// consumer sees an empty poll.
 const SHORT_FETCH_PAUSE: Duration = Duration::from_secs(2);
 
 /// A rule that injects a fault into matching requests.
@@ -176,9 +177,9 @@ impl Rule {
 struct Counts {
     /// The matching requests that were let through because of `after`.
     passed: u64,
-    /// The hits, and the requests that are about to be hit. `times` limits this number.
+    /// The number of requests for which the rule has fired or is about to fire. `times` limits this number.
     taken: u64,
-    /// Requests in progress that the rule expects to take if they succeed.
+    /// The number of requests in progress for which the rule expects to fire once their response is ready.
     reserved: u64,
     hits: u64,
 }
@@ -228,7 +229,7 @@ impl ActiveRule {
         Some(self.counts.lock().hits) == self.rule.times
     }
 
-    /// Counts a request toward `after`. Returns `false` if enough requests have passed already.
+    /// Returns whether a request is let through because of `after`, and counts it if so.
     pub(super) fn lets_pass(&self) -> bool {
         let mut counts = self.counts.lock();
         let passes = counts.passed < self.rule.after;
@@ -236,7 +237,8 @@ impl ActiveRule {
         passes
     }
 
-    /// Counts a request toward `times`. After `true`, the caller must call [`Self::hit`] or [`Self::give_back`].
+    /// Claims one of the hits that `times` allows, and returns `false` if none is left. After `true`, the caller must
+    /// call [`Self::hit`] or [`Self::give_back`].
     pub(super) fn take(&self) -> bool {
         let mut counts = self.counts.lock();
         let is_taken = Some(counts.taken) != self.rule.times;

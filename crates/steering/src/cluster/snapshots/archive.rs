@@ -1,5 +1,5 @@
-//! A snapshot as a tar file. Apart from the first two entries, it is a Kafka log directory with one replica
-//! of each partition.
+//! A snapshot as a tar file. It contains the manifest and the state of the cluster's clock, followed by a Kafka
+//! log directory with one replica of each partition.
 //!
 //! ```text
 //!   minikafka-snapshot.json, clock
@@ -8,8 +8,8 @@
 //!   replication-offset-checkpoint …
 //! ```
 //!
-//! An archive is read into memory, and never extracted to disk. Each entry must be a regular file with one of
-//! these names.
+//! An archive is read into memory, and never extracted to disk. Each entry must be a regular file whose path
+//! follows this layout.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -40,10 +40,11 @@ use crate::cluster::events::Subscriptions;
 const MANIFEST: &str = "minikafka-snapshot.json";
 const CLOCK: &str = "clock";
 const ZNODES: &str = "zookeeper/version-2/snapshot.0";
-/// The maximum size of an archive: the limit for the logs, plus the same amount for the metadata and the tar
-/// headers.
+/// The maximum size of an archive in bytes: the limit for the logs, plus the same amount for the metadata and
+/// the tar headers.
 const ARCHIVE_MAX: u64 = 2 * BYTES_MAX;
-/// The size limit of the manifest, and of the headers of one entry, which the `tar` crate reads into memory.
+/// The maximum size in bytes of the manifest, and of the tar headers of one entry. Headers need a limit because
+/// the `tar` crate reads them into memory.
 const HEADER_MAX: u64 = 1024 * 1024;
 
 type ArchiveError = Box<dyn Error>;
@@ -141,7 +142,7 @@ impl Snapshot {
             }
         }
 
-        // The checkpoints refer to the logs, so they can only be applied now.
+        // The checkpoint files have an offset for each log, so apply them after all logs have been collected.
         for checkpoint in checkpoints {
             let (kind, text) = checkpoint?;
             set_offsets(&mut logs, kind, &text).ok_or_else(|| format!("{} is damaged", kind.file_name()))?;
@@ -197,7 +198,8 @@ fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, ArchiveEr
             return Err(format!("the archive is truncated at {path}").into());
         }
 
-        // Check the version first, so that a newer archive is not reported as damaged.
+        // The first file is the manifest. Check its version before reading further, so that an archive in a newer
+        // format is not reported as damaged.
         if files.is_empty() {
             check_version(&bytes)?;
         }
@@ -241,8 +243,8 @@ fn check(
     }
 }
 
-/// Rejects a log whose records are corrupt or missing. A node would not check them, because it finds a clean
-/// shutdown marker.
+/// Rejects a log whose records are corrupt or missing. A node would not detect that, because a restored
+/// directory has a clean shutdown marker, so the node skips log recovery.
 fn check_records(log: &SavedLog) -> Result<(), ArchiveError> {
     let mut end = 0;
     for (name, file) in &log.files {

@@ -1,6 +1,7 @@
 //! The highest epochs and the topic ids that clients may have seen, across all resets.
 //!
-//! Invariant: a node records each change here before clients can see it, so no client knows a higher epoch.
+//! Invariant: a node records each metadata change here before clients can see it, so no client knows a higher
+//! epoch than the one recorded here.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,8 @@ const NAMES_MAX: usize = 100_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Highest {
     pub(super) leader_epoch: i32,
-    /// This and the next two fields are used only in KRaft mode, where a broker's epoch is a metadata offset.
+    /// This and the next two fields are used only in KRaft mode. The metadata offset matters because broker epochs
+    /// are metadata offsets in that mode.
     pub(super) metadata_offset: i64,
     pub(super) controller_epoch: i32,
     pub(super) next_producer_id: i64,
@@ -55,8 +57,8 @@ impl SeenEpochs {
             }
         }
 
-        // Remember the ids of new topics. An id from before the last reset may be reused only once, so remove
-        // it from `reset_epochs`.
+        // Remember the ids of new topics. When a topic that a reset has removed is created again, it gets its old id
+        // from `reset_epochs`. That may happen only once, so remove the entry there.
         for topic in delta.changes.topics_created.iter().filter_map(|id| image.topics.by_id(*id)) {
             if state.topic_ids.len() >= NAMES_MAX {
                 state.topic_ids.clear();
@@ -66,8 +68,8 @@ impl SeenEpochs {
         }
     }
 
-    /// Bumps the leader epoch, and returns the values with which the cluster restarts from `image`. All nodes
-    /// must be down, and must then start together.
+    /// Bumps the leader epoch, and returns the epochs, metadata offset and producer id with which the cluster
+    /// restarts from `image`. All nodes must be down, and must then start together.
     pub(super) fn bump_epochs(&self, image: &MetadataImage, nodes: usize) -> Highest {
         self.record(&MetadataDelta::between(MetadataImage::empty(), image.clone()));
         let mut state = self.0.lock();
@@ -79,7 +81,7 @@ impl SeenEpochs {
         state.highest
     }
 
-    /// Records that the joint start is over, so that a node that restarts later does not wait for the others.
+    /// Records that all nodes have started, so that a node that restarts alone later does not wait for the others.
     pub(super) fn all_started(&self) {
         self.0.lock().reset_epochs.together = None;
     }

@@ -4,13 +4,13 @@
 //! old position, and would get the first records of the next test twice. A reset therefore waits until the
 //! connected members have rejoined.
 //!
-//! The heartbeats and commits of a removed member get UNKNOWN_MEMBER_ID before they reach the broker, on any
-//! node. The broker itself might have stopped being the coordinator, or might return GROUP_ID_NOT_FOUND,
-//! which is fatal for a consumer.
+//! The heartbeats and commits of a removed member are rejected with UNKNOWN_MEMBER_ID before they reach the
+//! broker, on any node. The broker cannot be relied on to return that error: it might not be the coordinator any
+//! more, or it might return GROUP_ID_NOT_FOUND, which is fatal for a consumer.
 //!
-//! After that error, aiokafka forgets its member id and commits its old positions without one, which an empty
-//! group would accept. Such a commit is recognized by its connection, or by its client id if the consumer has
-//! reconnected.
+//! After UNKNOWN_MEMBER_ID, aiokafka forgets its member id and commits its old positions without one, which an
+//! empty group would accept. Such a commit is rejected too. It is recognized by its connection, or by its client
+//! id if the consumer has reconnected.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::SocketAddr;
@@ -30,8 +30,8 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a member may take to rejoin after it got UNKNOWN_MEMBER_ID. franz-go backs off longer each time,
 /// up to 5 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(6);
-/// The maximum number of tracked members, and the maximum length of their ids. Other members learn of a reset
-/// from the broker.
+/// The maximum number of tracked members, and the maximum length of their ids in bytes. Members beyond these
+/// limits are not tracked, and learn of a reset from the broker's own response.
 const MEMBERS_MAX: usize = 10_000;
 const ID_BYTES: usize = 1024;
 
@@ -48,8 +48,8 @@ struct Seen {
 /// A consumer that was removed from its group, and still has its old positions.
 struct Stale {
     client: String,
-    /// Until this time, the consumer is also recognized by its client id. The time is limited because other
-    /// clients may have the same id.
+    /// Until this time, the consumer is recognized by its client id as well as by its connection. The time is
+    /// limited because other clients may have the same client id.
     until: Instant,
 }
 
@@ -61,7 +61,7 @@ struct State {
     /// The members that have got UNKNOWN_MEMBER_ID since the last reset. They are remembered because the Java
     /// client sends further heartbeats before it reads the first response.
     rejected: HashSet<Ids>,
-    /// For each group, the members for which the last reset waits, and until when.
+    /// The members that the last reset waits for, by group id and member id, each with its deadline to rejoin.
     awaited: HashMap<String, HashMap<String, Instant>>,
     /// The stale consumers by group and connection. An entry is removed when its consumer rejoins or leaves.
     stale: HashMap<(String, SocketAddr), Stale>,
@@ -94,8 +94,8 @@ impl Members {
         is_former
     }
 
-    /// Marks the members of a group as stale before they are removed without a reset, so that they cannot
-    /// commit their old positions.
+    /// Marks the members of a group as [`Stale`], so that they cannot commit their old positions. This is for
+    /// members that are about to be removed by something other than a reset.
     pub(super) fn mark_stale(&self, group: &str) {
         let (mut state, until) = (self.state.lock(), Instant::now() + HEARTBEAT_TIMEOUT);
         let members = state.current.iter().filter(|(ids, _)| ids.0 == group);
@@ -104,8 +104,9 @@ impl Members {
         }
     }
 
-    /// Marks all members as removed by a reset. The reset will wait for those whose connection passes
-    /// `is_open`. `paused` extends their deadlines, because no heartbeats were handled for that long.
+    /// Marks all members as removed by a reset. The reset will wait for those whose connection passes `is_open`.
+    /// `paused` is how long client requests were paused. It extends the members' deadlines, because no heartbeats
+    /// were handled in that time.
     pub(super) fn remove_all(&self, is_open: impl Fn(SocketAddr) -> bool, paused: Duration) {
         let state = &mut *self.state.lock();
         if state.former.len() >= MEMBERS_MAX {
@@ -142,8 +143,8 @@ impl Members {
 }
 
 impl State {
-    /// Updates the state for a request. Returns whether its sender acts as a member although a reset has
-    /// removed it.
+    /// Updates the state for a request. Returns whether the request must be rejected, because it is a heartbeat,
+    /// SyncGroup or commit from a member that has been removed.
     fn record(&mut self, ids: Ids, activity: Activity, seen: Seen) -> bool {
         if let Some(known) = self.current.get_mut(&ids).filter(|_| activity != Activity::Leaves) {
             // Some clients send commits and heartbeats on different connections. Track the connection of the
@@ -174,13 +175,14 @@ impl State {
             return ids.1.is_empty() && self.is_stale(&ids.0, &seen);
         }
 
-        // A consumer that has forgotten its id may send one more heartbeat. It has not joined.
+        // A consumer that has forgotten its member id may send one more heartbeat without it. Do not count that as
+        // rejoining.
         if activity == Activity::Stays && ids.1.is_empty() {
             return false;
         }
 
-        // The consumer has joined or left, so it is not stale any more. Also stop recognizing stale consumers
-        // by its client id.
+        // The consumer has joined or left, so it is not stale any more. Other stale entries of the group with the same
+        // client id now match only by connection, so that they do not match this consumer.
         self.stale.remove(&(ids.0.clone(), seen.peer));
         let same_client = self
             .stale

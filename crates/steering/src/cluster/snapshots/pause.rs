@@ -17,8 +17,7 @@ pub(super) struct Pause {
 pub(super) struct Paused<'a>(&'a Pause);
 
 impl Pause {
-    /// Starts a pause. The caller must hold the cluster's `lifecycle_lock` lock, so that pauses do not
-    /// overlap.
+    /// Starts a pause. The caller must hold the cluster's `lifecycle_lock`, so that pauses do not overlap.
     pub(super) fn begin(&self) -> Paused<'_> {
         self.set(true);
         Paused(self)

@@ -1,12 +1,12 @@
 //! Keeps a consumer that uses `assign()` from committing its old position after a reset.
 //!
-//! Such a consumer has no member id to reject, but its commit carries the leader epoch of the last record
-//! that it read. If the reset has removed that record, the committed offset is lowered to the end of the
-//! snapshot's log, where the consumer resumes (KIP-320). Returning an error instead would also fail the
-//! commit's other partitions, on every retry.
+//! Such a consumer has no member id to reject, but its commit carries the leader epoch of the last record that
+//! it read. That epoch shows whether the record was written before the reset. If the reset has removed the
+//! record, the committed offset is lowered to the end of the snapshot's log, where the consumer resumes
+//! (KIP-320). Returning an error instead would also fail the commit's other partitions, on every retry.
 //!
-//! A commit without a leader epoch is recognized by its client id. It is lowered if that client was reading
-//! beyond the end of the snapshot's log at the reset, and has not fetched the partition successfully since.
+//! If a commit has no leader epoch, its client id is used instead. The offset is lowered if that client was
+//! reading beyond the end of the snapshot's log at the reset, and has not fetched the partition successfully since.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ use storage::TopicPartition;
 
 use super::snapshot::Snapshot;
 
-/// Older clients may send 0 for an unknown leader epoch.
+/// In earlier versions of OffsetCommit, clients may send 0 for an unknown leader epoch.
 const FIRST_VERSION_WITH_RELIABLE_EPOCH: i16 = 8;
 const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
 
@@ -57,7 +57,8 @@ pub(super) struct Restored {
     pub(super) peers: HashSet<SocketAddr>,
     /// Whether clients use TLS or SASL, and so had to reconnect.
     pub(super) has_closed_connections: bool,
-    /// The positions before the reset. An entry is removed once its client is seen to have fetched again.
+    /// The clients' fetch offsets before the reset. An entry is removed once the request log shows that its client
+    /// has fetched the partition again.
     pub(super) fetched: Fetched,
 }
 
@@ -85,8 +86,8 @@ impl Positions {
 }
 
 impl Restored {
-    /// Returns the byte position in the frame of each offset to lower, and its new value. The request is
-    /// parsed by hand, because decoding it would lose the positions.
+    /// Returns the byte position in the frame of each offset to lower, and its new value. The request is parsed by
+    /// hand, because the decoder does not report byte positions.
     fn removed_offsets(
         &mut self,
         header: &HeaderView,
@@ -123,8 +124,9 @@ impl Restored {
                 let (epoch, _metadata) =
                     (if version >= 6 { body.i32()? } else { -1 }, body.nullable_string(form)?);
 
-                // A lower leader epoch shows that the offset is from before the reset. Without a reliable
-                // epoch, compare the offset with the position that the client had at the reset.
+                // An epoch below `self.leader_epoch` shows that the offset is from before the reset. Without a
+                // reliable epoch, the offset counts as old unless it is beyond the client's last fetch offset before
+                // the reset.
                 let end = self.snapshot.logs.get(&TopicPartition::new(topic, index)).map_or(0, |log| log.end);
                 let is_old = if version >= FIRST_VERSION_WITH_RELIABLE_EPOCH && epoch >= 0 {
                     epoch < self.leader_epoch

@@ -1,6 +1,6 @@
 //! Replaces the nodes behind the listeners with new nodes that have the data of a snapshot.
 //!
-//! Invariants: no client is served from the first step until every node is ready again. A directory is
+//! Invariants: no client is served from the start of the pause until every node is ready again. A directory is
 //! written only after all threads of its node have ended.
 
 use std::collections::HashSet;
@@ -32,14 +32,14 @@ const RECALL_TIMEOUT: Duration = Duration::from_millis(500);
 const RESIGN_AFTER: Duration = Duration::from_millis(200);
 /// How long the requests in flight may take to finish. A fault can keep them from ever finishing.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a thawed node runs before clients are paused.
+/// How long a node that was frozen gets to catch up on its requests before clients are paused.
 const CATCH_UP_TIME: Duration = Duration::from_millis(20);
 /// The APIs whose requests wait for other clients, so they may not finish on their own.
 const WAITING_APIS: [i16; 4] = [ApiKey::FETCH, ApiKey::SHARE_FETCH, ApiKey::JOIN_GROUP, ApiKey::SYNC_GROUP];
 /// How long the brokers may take to learn of each other and to take up their leaderships.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The connections of clients, with the backlog of their listener.
+/// The detached client connections, grouped by listener. Each listener's backlog hands them to the new node.
 type Connections = Vec<(Arc<Backlog>, Vec<Recalled>)>;
 
 impl Cluster {
@@ -61,7 +61,7 @@ impl Cluster {
         launcher: Arc<Launcher>,
     ) -> Result<(), String> {
         if let Some(snapshot) = &mut from {
-            // The options of `dev` take precedence.
+            // Settings from the command line of `dev` override those in the snapshot.
             snapshot.manifest.settings = snapshot.manifest.settings.with(self.setup.settings);
             let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
             let restored = match &snapshot.manifest.nodes {
@@ -115,8 +115,8 @@ impl Cluster {
 
         self.observe_test().await;
 
-        // Mute the events, so that the next test sees neither those of this test nor the restart of the
-        // nodes.
+        // Mute the events during the reset, so that the next test sees neither the events of the previous test nor
+        // the restart of the nodes.
         self.mute_events(true);
         self.events.subscriptions.lock().clone_from(&snapshot.subscriptions);
 
@@ -126,7 +126,7 @@ impl Cluster {
         let was_frozen = self.thaw_nodes().await;
         let is_stuck = (had_rules || was_frozen) && !self.drain_requests().await;
 
-        // Pause the clients, and let their requests in flight finish, unless that has just timed out.
+        // Pause the clients, and wait for their requests in flight. Skip that wait if the one above has timed out.
         let registry = self.schemas.registry.suspend().await;
         let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
         if !is_stuck {
@@ -140,8 +140,9 @@ impl Cluster {
         let replaced = self.replace_nodes(&snapshot, connections).await;
         self.snapshots.heard.all_started();
 
-        // Remember the old members and positions, so that their requests can be recognized. Connections with
-        // TLS or SASL are not carried over, so all their clients are assumed to be alive.
+        // Remember the members and the fetch positions from before the reset, so that outdated heartbeats and commits
+        // can be recognized. Connections with TLS or SASL are closed by a reset, so there is no telling which of
+        // their clients are alive, and all are assumed to be.
         self.snapshots
             .members
             .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
@@ -175,13 +176,14 @@ impl Cluster {
         Ok(self.view())
     }
 
-    /// Lets the frozen nodes read the requests that have arrived meanwhile, and notice the connections that
-    /// clients have closed. Returns whether any was frozen.
+    /// Thaws the frozen nodes, and gives them time to read the requests that have arrived and to notice closed
+    /// connections. Returns whether any node was frozen.
     async fn thaw_nodes(&self) -> bool {
         let frozen = self.slots.iter().filter(|slot| slot.state() == NodeState::Frozen);
         let caught_up = frozen.map(|slot| {
             thaw(slot);
-            // This is a timer of the node's own runtime, which polls its sockets before it fires a timer.
+            // Sleep on the node's own runtime. It polls its sockets before it fires a timer, so the node has seen
+            // its pending input by the time the sleep ends.
             self.run_on_node(slot.id(), READY_TIMEOUT, |_| async { sleep(CATCH_UP_TIME).await })
         });
         !join_all(caught_up).await.is_empty()
@@ -211,9 +213,9 @@ impl Cluster {
             ports.filter(|port| port.http().is_some()).filter_map(|port| port.listener().backlog()).collect();
         let mut recall = pin!(join_all(backlogs.iter().map(|backlog| backlog.recall(RECALL_TIMEOUT))));
 
-        // The recall completes parked fetches without an error, so leaders resign only if it takes too long.
-        // After NOT_LEADER_OR_FOLLOWER, kafkajs would join its group once for each broker, and the surplus
-        // members would block the group until their sessions expire.
+        // `recall` completes parked fetches without an error. Making the leaders resign also completes them, but with
+        // NOT_LEADER_OR_FOLLOWER, so do that only if `recall` takes too long. After that error, kafkajs would join its
+        // group once for each broker, and the surplus members would block the group until their sessions expire.
         let recalled = match timeout(RESIGN_AFTER, &mut recall).await {
             Ok(recalled) => recalled,
             Err(_) => tokio::join!(recall, self.resign(BrokerService::resign_as_leader)).0,
@@ -233,16 +235,16 @@ impl Cluster {
                 .map_err(|problem| Problem::conflict(format!("{problem}. Reset again")))?;
         }
 
-        // Drop the pending connections, which the old nodes may have opened. Later connections wait for the
-        // new nodes.
+        // Drop the connections that are waiting in the backlogs, because the old nodes may have opened them.
+        // Connections that arrive from now on wait for the new nodes.
         for slot in &self.slots {
             let ports = slot.ports.lock().clone();
             ports.iter().filter_map(|port| port.listener().backlog()).for_each(|backlog| backlog.clear());
             slot.enter(NodeState::Starting);
         }
 
-        // After a failure, mark the remaining nodes as killed, so that they do not stay in the `starting`
-        // state.
+        // Restore the data, and start the nodes. If a step fails, mark the remaining nodes as killed, so that they do
+        // not stay in the `starting` state.
         let mut started = self.restore(snapshot).await;
         if started.is_ok() {
             connections.into_iter().for_each(|(backlog, recalled)| backlog.resume(recalled));

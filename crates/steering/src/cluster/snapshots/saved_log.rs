@@ -1,7 +1,8 @@
 //! The files of one log, in memory.
 //!
-//! A saved log has no producer state. Running producers have advanced their sequence numbers since the
-//! snapshot, and only an unknown producer may start at any sequence number.
+//! Producer state is not saved. After a restore, it would make the broker reject running producers, whose
+//! sequence numbers have advanced since the snapshot. Without it, the broker treats them as unknown producers,
+//! and accepts whatever sequence number comes first.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -91,7 +92,7 @@ impl SavedLog {
         self.files.iter_mut().filter(|(name, _)| name.ends_with(FileKind::Log.suffix())).map(|(_, file)| file)
     }
 
-    /// Passes the key and the value of each record that is not part of a transaction to `visit`.
+    /// Calls `visit` with the key and the value of each record that is not part of a transaction.
     pub(super) fn visit_records(
         &mut self,
         mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Box<dyn Error>>,
@@ -114,7 +115,7 @@ impl SavedLog {
         Ok(())
     }
 
-    /// Appends keys with their values to the last segment.
+    /// Appends records, given as key-value pairs, to the last segment.
     pub(super) fn append(&mut self, records: Vec<(Vec<u8>, Option<Bytes>)>, leader_epoch: i32, now_ms: i64) {
         let mut end = self.end;
         if let Some(last) = self.segments().next_back().filter(|_| !records.is_empty()) {

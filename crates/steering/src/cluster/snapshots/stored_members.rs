@@ -9,8 +9,8 @@ use protocol::internal_topics::offsets::{GroupMetadataValue, OffsetsRecord};
 
 use super::saved_log::SavedLog;
 
-/// The records to append, sorted by step and then by key. The steps ensure that a member's assignments are
-/// deleted before the member.
+/// The records to append. Each entry maps a step number and a record key to a value, or to `None` for a
+/// tombstone. Sorting by step deletes the current assignments (0) and target assignments (1) before the members (2).
 type Leaves = BTreeMap<(u8, Vec<u8>), Option<Bytes>>;
 
 /// Appends the records that remove all members, with this leader epoch. Groups and their offsets are kept.
@@ -41,8 +41,8 @@ fn track_record(
         _ => return Ok(()),
     };
 
-    // The latest record of a key decides. A classic group with members is rewritten as empty, and any other
-    // live record gets a tombstone.
+    // A later record replaces the entry for an earlier one with the same key. A classic group with members is
+    // rewritten as empty. A member or an assignment gets a tombstone, unless it is already deleted.
     let entry_key = (step, key.to_vec());
     match record {
         R::Group(key, Some(group)) if !group.members.is_empty() => {

@@ -1,4 +1,5 @@
-//! Builds the snapshot that `cluster health` works on, from the metadata and the states of the nodes.
+//! Builds the input of the `cluster health` check from the metadata and the states of the nodes. That input is an
+//! `operations` snapshot, which is unrelated to the snapshots that a reset restores.
 
 use client::{Reassignment, TopicPartition};
 use metadata::image::TopicImage;

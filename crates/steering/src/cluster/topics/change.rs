@@ -24,7 +24,7 @@ use crate::problem::{Problem, unknown};
 
 /// The maximum number of partitions for a topic that is created or grown through the control API.
 const PARTITIONS_MAX: i32 = 1_000;
-/// The maximum length of a property's value. A longer one does not fit into its metadata record.
+/// The maximum length of a topic property's value, in bytes. A longer value does not fit into its metadata record.
 const VALUE_BYTES: usize = i16::MAX as usize;
 /// How long a change waits for a controller election, and then for the brokers to apply the change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -157,7 +157,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Like [`Cluster::create_topic`], but waits for a deletion in progress. In ZooKeeper mode, the name of a deleted topic stays in use until each of its brokers has responded.
+    /// Like [`Cluster::create_topic`], but first waits if a topic with this name is still being deleted. In ZooKeeper
+    /// mode, the name stays in use until every broker that hosted the topic has confirmed the deletion.
     async fn create_after_deletion(&self, name: &str, spec: &TopicWish) -> Result<bool, Problem> {
         let deadline = tokio::time::Instant::now() + CHANGE_TIMEOUT;
         while !self.create_topic(name, spec).await? {
@@ -242,7 +243,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sends a request to the node of the active controller. The request does not cross any link between nodes, so authentication and ACLs do not apply.
+    /// Sends a request to the node of the active controller. The request is handled in-process and is not forwarded
+    /// between nodes, so authentication and ACLs do not apply.
     async fn change_metadata<Q>(&self, version: i16, request: Q) -> Result<Q::Response, Problem>
     where
         Q: Request + Encodable + Send + 'static,
