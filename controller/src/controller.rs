@@ -348,7 +348,7 @@ impl<S: MetadataStore> Controller<S> {
                 extended_ms,
                 "The process was paused: extending all broker sessions by the length of the pause"
             );
-            active.liveness.excuse(extended_ms);
+            active.liveness.extend_sessions(extended_ms);
         }
     }
 

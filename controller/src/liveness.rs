@@ -120,7 +120,7 @@ impl Liveness {
     }
 
     /// Extends every session by `ms`, after a period in which the controller could not receive heartbeats.
-    pub fn excuse(&mut self, ms: i64) {
+    pub fn extend_sessions(&mut self, ms: i64) {
         self.contacts.values_mut().for_each(|contact| contact.last_contact_ms += ms);
     }
 

@@ -50,7 +50,7 @@ impl ShareCoordinator {
             return ResponseFuture::ready(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
         let parked =
-            self.parked(&key.coordinator_key(), |shard, token, cx| shard.response(key, request, token, cx));
+            self.parked(&key.coordinator_key(), |shard, token, cx| shard.handle(key, request, token, cx));
         parked.map(|StateResponse(response)| response)
     }
 }

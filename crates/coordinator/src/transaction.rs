@@ -108,10 +108,10 @@ impl Transactions {
         self.markers_counter.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn queue_markers(&self, order: PendingMarkers) {
+    fn queue_markers(&self, markers: PendingMarkers) {
         // Sending fails only while the broker is shutting down. The order is not lost, because the next
         // coordinator issues it again.
-        let _ = self.pending_markers.send(order);
+        let _ = self.pending_markers.send(markers);
     }
 }
 
@@ -193,9 +193,9 @@ impl TransactionCoordinator {
         (Self::start(Arc::new(common), log, partitions, Codec::None), receiver)
     }
 
-    /// Passes the producer id of each record that is loaded to `record`.
-    pub fn on_loaded_id(&self, record: impl Fn(i64) + Send + Sync + 'static) {
-        self.shared.on_loaded_id.get_or_init(|| Box::new(record));
+    /// Passes the producer id of each record that is loaded to `callback`.
+    pub fn on_loaded_id(&self, callback: impl Fn(i64) + Send + Sync + 'static) {
+        self.shared.on_loaded_id.get_or_init(|| Box::new(callback));
     }
 
     /// Sets the finalized level of `transaction.version`.
@@ -260,10 +260,10 @@ impl TransactionCoordinator {
     /// This sets the order's coordinator epoch to the current one. The epoch can rise while the shard stays
     /// loaded, and another broker may have been the coordinator in between. Partitions that got a marker from
     /// that broker would reject the old epoch forever.
-    pub fn renew(&self, order: &mut PendingMarkers) -> bool {
-        match self.with_id(&order.id, |shard, cx| (shard.is_current(order), cx.leader_epoch)) {
+    pub fn renew(&self, markers: &mut PendingMarkers) -> bool {
+        match self.with_id(&markers.id, |shard, cx| (shard.is_current(markers), cx.leader_epoch)) {
             Ok((is_current, leader_epoch)) => {
-                order.coordinator_epoch = leader_epoch;
+                markers.coordinator_epoch = leader_epoch;
                 is_current
             }
             // If the shard is only temporarily unavailable, keep the order. It would be issued again only
@@ -274,8 +274,8 @@ impl TransactionCoordinator {
 
     /// Completes a transaction once all markers of its order are written. The caller must retry after an
     /// error.
-    pub fn finish(&self, order: &PendingMarkers) -> Result<(), ErrorCode> {
-        match self.with_id(&order.id, |shard, cx| shard.finish(order, cx)) {
+    pub fn finish(&self, markers: &PendingMarkers) -> Result<(), ErrorCode> {
+        match self.with_id(&markers.id, |shard, cx| shard.finish(markers, cx)) {
             Ok(finished) => finished,
             Err(error) if has_moved(error) => Ok(()),
             Err(error) => Err(error),

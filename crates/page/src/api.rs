@@ -62,7 +62,7 @@ pub async fn respond(
     if head
         .headers
         .get("sec-fetch-site")
-        .is_some_and(|http_handler| http_handler != "same-origin" && http_handler != "none")
+        .is_some_and(|site| site != "same-origin" && site != "none")
     {
         return Err(Problem::new(403, "the dashboard does not accept requests from other sites"));
     }

@@ -82,17 +82,17 @@ pub struct Batch<'a> {
 
 impl Batch<'_> {
     /// Visits the records that are not deleted, with their offsets. Returns the decompressed size of the batch.
-    pub fn each_record(&self, mut connection: impl FnMut(i64, &RecordRef<'_>)) -> Option<usize> {
+    pub fn each_record(&self, mut visit: impl FnMut(i64, &RecordRef<'_>)) -> Option<usize> {
         self.records_while(|offset, record| {
-            connection(offset, record);
+            visit(offset, record);
             true
         })
     }
 
-    /// Like [`Self::each_record`], but stops when `connection` returns false.
+    /// Like [`Self::each_record`], but stops when `visit` returns false.
     pub(crate) fn records_while(
         &self,
-        mut connection: impl FnMut(i64, &RecordRef<'_>) -> bool,
+        mut visit: impl FnMut(i64, &RecordRef<'_>) -> bool,
     ) -> Option<usize> {
         if self.header.is_control() {
             return Some(self.raw.bytes.len());
@@ -102,7 +102,7 @@ impl Batch<'_> {
         for record in self.raw.open_records(limit, &mut unpacked).ok()? {
             let record = record.ok()?;
             let offset = self.header.base_offset.saturating_add(record.offset_delta.into());
-            if offset >= self.log_start && !connection(offset, &record) {
+            if offset >= self.log_start && !visit(offset, &record) {
                 break;
             }
         }
@@ -125,11 +125,11 @@ impl Batch<'_> {
     }
 }
 
-/// Visits the batches that have some of these offsets. `None` if the log cannot be read, or `connection` says that a batch cannot.
+/// Visits the batches that have some of these offsets. `None` if the log cannot be read, or `visit` says that a batch cannot.
 pub fn walk(
     log: &Log,
     offsets: Range<i64>,
-    mut connection: impl FnMut(&Batch<'_>) -> Option<ControlFlow<()>>,
+    mut visit: impl FnMut(&Batch<'_>) -> Option<ControlFlow<()>>,
 ) -> Option<()> {
     let (mut next, mut piece_bytes) = (offsets.start, PIECE_BYTES.start);
     while next < offsets.end {
@@ -145,7 +145,7 @@ pub fn walk(
             let is_behind = header.base_offset >= offsets.end && !header.is_wrapper();
             let fate = header.is_transactional().then(|| (piece.fate)(&header));
             let batch = Batch { header, fate, raw, log_start: piece.log_start };
-            if is_behind || connection(&batch)?.is_break() || header.next_offset() >= offsets.end {
+            if is_behind || visit(&batch)?.is_break() || header.next_offset() >= offsets.end {
                 return Some(());
             }
             next = header.next_offset();

@@ -225,7 +225,7 @@ impl Server {
 
     /// Ends expired sessions, connections without a session, and nodes that the server must delete.
     pub(crate) fn tick(&mut self, now: Now, out: &mut Output) {
-        self.excuse_slow_nodes(now);
+        self.renew_sessions_of_slow_nodes(now);
         for session in self.deadlines.expired(now.monotonic) {
             tracing::info!("Expiring session 0x{session:x}, timeout exceeded");
             self.end_session(session, 0, now, out);

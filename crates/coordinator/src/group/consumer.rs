@@ -132,9 +132,9 @@ pub(crate) struct Change<T> {
 
 impl<T> Change<T> {
     /// Replaces the response.
-    pub(crate) fn map<U>(self, response: impl FnOnce(T) -> U) -> Change<U> {
+    pub(crate) fn map<U>(self, convert: impl FnOnce(T) -> U) -> Change<U> {
         let Self { records, timer_updates, soft, look_up, classic, response: before } = self;
-        Change { records, timer_updates, soft, look_up, classic, response: response(before) }
+        Change { records, timer_updates, soft, look_up, classic, response: convert(before) }
     }
 }
 

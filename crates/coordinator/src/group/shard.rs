@@ -108,7 +108,7 @@ enum Deferred {
     /// Report the outcome of a write to a classic group.
     Group(Arc<str>, AfterWrite),
     /// Send [`ShardResponse::Done`].
-    Respond(Token),
+    Done(Token),
     /// Send this response, or an error if the write times out.
     Response(Token, Box<ShardResponse>),
 }
@@ -238,7 +238,7 @@ impl runtime::Shard for Shard {
         }
 
         for deferred in self.deferred.into_values() {
-            if let Deferred::Respond(token) | Deferred::Response(token, _) = deferred {
+            if let Deferred::Done(token) | Deferred::Response(token, _) = deferred {
                 responses.push((token, ShardResponse::Done(Err(error))));
             }
         }
@@ -373,7 +373,7 @@ impl Shard {
     /// Finishes deferred work once its write has committed or timed out.
     fn complete(&mut self, deferred: Deferred, outcome: Result<(), ErrorCode>, cx: &mut Cx<'_>) {
         match deferred {
-            Deferred::Respond(token) => cx.responses.push((token, ShardResponse::Done(outcome))),
+            Deferred::Done(token) => cx.responses.push((token, ShardResponse::Done(outcome))),
             Deferred::Response(token, response) => {
                 let response = outcome.map_or_else(ShardResponse::from, |()| *response);
                 cx.responses.push((token, response));

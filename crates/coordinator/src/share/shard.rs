@@ -206,7 +206,7 @@ impl Shard for StateShard {
 
 impl StateShard {
     /// Handles a request. The response to `token` comes through `cx`, now or later.
-    pub(super) fn response(&mut self, key: &ShareKey, request: &StateRequest, token: Token, cx: &mut Cx<'_>) {
+    pub(super) fn handle(&mut self, key: &ShareKey, request: &StateRequest, token: Token, cx: &mut Cx<'_>) {
         let result = self.execute(key, request, cx);
 
         // Hold back a successful response until the whole log is committed. This includes reads, whose result

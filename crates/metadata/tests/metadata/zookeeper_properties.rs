@@ -72,8 +72,8 @@ fn multis(tree: &Tree, before: &MetadataImage, after: &MetadataImage) -> Vec<Vec
 /// Does what the controller's store does: it corrects a multi until ZooKeeper takes it.
 fn send(tree: &mut Tree, mut multi: Vec<Op>) {
     while let Err((at, error)) = tree.apply(&multi) {
-        let rejection = multi[at].clone();
-        assert!(op::correct(&mut multi, at, error), "{error}: {rejection:?}");
+        let rejected_op = multi[at].clone();
+        assert!(op::correct(&mut multi, at, error), "{error}: {rejected_op:?}");
     }
 }
 

@@ -34,10 +34,10 @@ impl LogAges {
     /// How much the record at `offset` has aged through clock advances. `end_of` returns the end offset of a
     /// leader epoch.
     fn older_by(&self, offset: i64, end_of: impl Fn(i32) -> Option<i64>) -> i64 {
-        let is_before = |record: &AgeMark| {
-            record.end_offset <= offset || end_of(record.epoch).is_some_and(|end_offset| end_offset <= offset)
+        let is_before = |mark: &AgeMark| {
+            mark.end_offset <= offset || end_of(mark.epoch).is_some_and(|end_offset| end_offset <= offset)
         };
-        self.marks.get(self.marks.partition_point(is_before)).map_or(0, |record| record.older_by_ms)
+        self.marks.get(self.marks.partition_point(is_before)).map_or(0, |mark| mark.older_by_ms)
     }
 }
 

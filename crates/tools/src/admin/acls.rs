@@ -383,7 +383,7 @@ mod tests {
 
     #[test]
     fn confirmation_prompt_fails_at_end_of_input() {
-        let response = |text: &str| is_yes(text.as_bytes()).ok();
-        assert_eq!([response("Y\n"), response("n\n"), response("")], [Some(true), Some(false), None]);
+        let confirms = |text: &str| is_yes(text.as_bytes()).ok();
+        assert_eq!([confirms("Y\n"), confirms("n\n"), confirms("")], [Some(true), Some(false), None]);
     }
 }

@@ -254,7 +254,7 @@ impl Options {
     /// Every value of an option that can be repeated.
     pub(crate) fn values(&self, name: &str) -> Vec<&str> {
         let Some((at, known)) = self.known(name) else { return Vec::new() };
-        let values = self.values.iter().filter(|(values, _)| *values == at);
+        let values = self.values.iter().filter(|(index, _)| *index == at);
         let values: Vec<&str> = values.filter_map(|(_, value)| value.as_deref()).collect();
         if values.is_empty() { known.default.into_iter().collect() } else { values }
     }

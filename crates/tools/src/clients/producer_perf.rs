@@ -131,10 +131,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if transactions.is_some() {
         producer.commit().await?;
     }
-    let (all, monotonic) = counting.await.map_err(|error| Exception::runtime(error.to_string()))?;
+    let (all, steady_state) = counting.await.map_err(|error| Exception::runtime(error.to_string()))?;
     screen::out(all.total(start.elapsed()));
-    if let Some((monotonic, since)) = monotonic {
-        screen::out(monotonic.total(since.elapsed()).replacen(" records", " steady state records", 1));
+    if let Some((steady_state, since)) = steady_state {
+        screen::out(steady_state.total(since.elapsed()).replacen(" records", " steady state records", 1));
     }
     if parsed.has("--print-metrics") {
         let message = "minikafka's kafka-producer-perf-test does not support --print-metrics, because its client \
@@ -348,14 +348,14 @@ async fn count_results(
     interval: Duration,
 ) -> (Latencies, Option<(Latencies, Instant)>) {
     let (mut all, mut window, mut since) = (Latencies::default(), Latencies::default(), Instant::now());
-    let (mut count, mut monotonic) = (0, None);
+    let (mut count, mut steady_state) = (0, None);
     while let Some(Sent { delivery, at, bytes }) = results.recv().await {
         let result = match delivery {
             Ok(delivery) => delivery.await,
             Err(error) => Err(error),
         };
         if warmup > 0 && count == warmup {
-            monotonic = Some((Latencies::default(), at));
+            steady_state = Some((Latencies::default(), at));
             (window, since) = (Latencies::default(), at);
         }
         count += 1;
@@ -368,19 +368,19 @@ async fn count_results(
         let latency = u32::try_from(at.elapsed().as_millis()).unwrap_or(u32::MAX);
         all.add(latency, bytes);
         window.add(latency, bytes);
-        if let Some((monotonic, _)) = &mut monotonic {
-            monotonic.add(latency, bytes);
+        if let Some((steady_state, _)) = &mut steady_state {
+            steady_state.add(latency, bytes);
         }
         if since.elapsed() >= interval {
             progress.clear();
-            if monotonic.as_ref().is_some_and(|(_, began)| *began == since) {
+            if steady_state.as_ref().is_some_and(|(_, began)| *began == since) {
                 screen::out("In steady state.");
             }
             screen::out(window.window(since.elapsed()));
             (window, since) = (Latencies::default(), Instant::now());
         }
     }
-    (all, monotonic)
+    (all, steady_state)
 }
 
 /// How long records took, in milliseconds.

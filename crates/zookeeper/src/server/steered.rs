@@ -31,7 +31,7 @@ impl Server {
     }
 
     /// Keeps the sessions of nodes whose cluster waits for slow nodes.
-    pub(super) fn excuse_slow_nodes(&mut self, now: Now) {
+    pub(super) fn renew_sessions_of_slow_nodes(&mut self, now: Now) {
         for (session, _) in self.owners.iter().filter(|(_, owner)| owner.network.waits().for_slow_nodes) {
             self.deadlines.heard_of(*session, now.monotonic);
         }

@@ -319,12 +319,12 @@ impl Shard {
         if self.loaded_end > self.high_watermark {
             let end_offset = awaited.map_or(self.loaded_end, |written| written.end_offset);
             let deadline_ms = now.monotonic_ms + self.config.commit_timeout_ms;
-            self.defer(Deferred::Respond(token), Written { end_offset, deadline_ms });
+            self.defer(Deferred::Done(token), Written { end_offset, deadline_ms });
             return (Fetched { late: None, ..fetched }, Wait::Yes);
         }
 
         let Some(written) = awaited else { return (fetched, Wait::No) };
-        self.defer(Deferred::Respond(token), written);
+        self.defer(Deferred::Done(token), written);
         (fetched, Wait::Yes)
     }
 
@@ -415,7 +415,7 @@ impl Shard {
         // may have deleted the same offsets, and its tombstones can still be lost.
         let Some(last) = self.uncommitted.last_of(group_id) else { return Ok((codes, Wait::No)) };
         let deadline_ms = cx.now.monotonic_ms + self.config.commit_timeout_ms;
-        self.defer(Deferred::Respond(token), Written { deadline_ms, ..last });
+        self.defer(Deferred::Done(token), Written { deadline_ms, ..last });
         Ok((codes, Wait::Yes))
     }
 

@@ -228,7 +228,7 @@ impl Shard {
         }
 
         let written = Written { end_offset, ..self.written(now) };
-        self.defer(Deferred::Respond(token), written);
+        self.defer(Deferred::Done(token), written);
         Wait::Yes
     }
 

@@ -102,7 +102,7 @@ impl World {
     fn send(&mut self, key: &ShareKey, request: &StateRequest) -> Option<Result<PartitionState, ErrorCode>> {
         self.tokens += 1;
         let token = Token(self.tokens);
-        self.call(|shard, cx| shard.response(key, request, token, cx))
+        self.call(|shard, cx| shard.handle(key, request, token, cx))
             .pop()
             .map(|(_, StateResponse(response))| response)
     }

@@ -198,9 +198,9 @@ async fn all(znodes: &Znodes, entities: &Entities) -> Thrown<Vec<ConfigEntity>> 
     let mut paths = vec![String::new()];
     for (kind, ..) in KINDS.iter().filter(|(kind, ..)| entities.kinds.contains(kind)) {
         for parent in std::mem::take(&mut paths) {
-            let dir = format!("{parent}/{}", kind.plural());
+            let kind_path = format!("{parent}/{}", kind.plural());
             paths.extend(
-                znodes.children(&format!("/config{dir}")).await?.iter().map(|name| format!("{dir}/{name}")),
+                znodes.children(&format!("/config{kind_path}")).await?.iter().map(|name| format!("{kind_path}/{name}")),
             );
         }
     }
