@@ -693,8 +693,9 @@ impl<S: MetadataStore> Controller<S> {
         all.flatten().min()
     }
 
-    /// A pause of this process shows only in a late timer, so one must be due well before any session
-    /// expires.
+    /// When the loop must wake up to check whether this process was paused. `detect_process_pause` notices a
+    /// pause only because a timer fires late, so a timer must be due well before any broker session expires.
+    /// `None` while the cluster waits for slow nodes instead of fencing them.
     fn pause_check_at(&self) -> Option<i64> {
         let can_expire = !self.setup.leniency.waits_for_slow_nodes();
         can_expire.then(|| monotonic_ms() + (self.setup.rules.session_timeout_ms / 4).max(PAUSE_CHECK_MIN_MS))

@@ -1,14 +1,32 @@
 //! Broker sessions, which the active controller keeps in memory next to the image.
 //!
-//! A new active controller gives every registered broker a fresh session. The sessions never read the clock:
+//! A new active controller gives every registered broker a fresh session. [`Liveness`] never reads the clock:
 //! the caller passes the time.
 //!
-//! As in Apache Kafka, a silent broker is fenced when its session expires. Only evidence that its process has
-//! ended ([`probe`]) shortens the session, to 0.2 s. If the evidence misleads, the next accepted heartbeat
-//! restores the full timeout. A live broker sends one as soon as it loses its connection or learns of a new
-//! controller (see `connection_lost`).
+//! As in Apache Kafka, a broker that stops sending heartbeats is fenced when its session expires. If there is
+//! evidence that its process has ended ([`probe`]), the broker is *suspected*, and its session is shortened
+//! to 0.2 s. If the broker is alive after all, its next accepted heartbeat restores the full timeout. It
+//! sends that heartbeat as soon as it loses its connection or learns of a new controller (see
+//! `connection_lost` in `channel.rs`).
 //!
 //! If the controller's own process was paused, it extends every session by the length of the pause.
+//!
+//! # The path of one failover
+//!
+//! 1. **The heartbeats stop.** Each heartbeat renews the broker's session ([`LivenessUpdate::Touch`]). The
+//!    controller's loop sets its timer for the earliest session end (`Controller::next_deadline`, which calls
+//!    [`Liveness::next_expiry`]).
+//! 2. **The session expires.** `Controller::on_timer` passes `Event::SessionsDue` to `Controller::decide`. In
+//!    `decide/heartbeat.rs`, `fence_one_silent_broker` finds the broker, and `expire` calls `fence`.
+//! 3. **New leaders are elected.** `fence` calls `leader_and_isr_updates`, which builds the records that remove
+//!    the broker from the ISRs and move its leaderships. The record that fences the broker comes last.
+//! 4. **The records are committed.** `Controller::decide` appends them to the metadata store. Once they are
+//!    committed, `Controller::on_committed` publishes them as a delta. Brokers on other nodes get the same
+//!    records by fetching the metadata log.
+//! 5. **The replicas change roles.** On each broker, `applier::apply` passes the delta to
+//!    `ReplicaManager::apply`, which calls `Partition::apply` for each changed local replica. That calls `lead`
+//!    on the new leader, and `follow` on the others. The applier then publishes the new image, so that clients
+//!    can find the new leader.
 
 pub(crate) mod addresses;
 pub(crate) mod connections;
@@ -21,8 +39,8 @@ use metadata::MetadataImage;
 
 /// How long a broker that looks dead has to send a heartbeat, in milliseconds.
 pub const SUSPECT_TIMEOUT_MS: i64 = 200;
-/// How long a connection to a broker's listener may take. Its expiry only ends the attempt, and fences
-/// nobody.
+/// The timeout for connecting to a broker's listener, to learn its address or to probe it. A timeout does not
+/// count as evidence that the broker is dead.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the controller remembers about one broker between two heartbeats.
@@ -31,8 +49,8 @@ struct Contact {
     last_contact_ms: i64,
     /// The last metadata offset that the broker has applied; -1 if it has not reported one.
     metadata_offset: i64,
-    /// Set during a controlled shutdown, to the offset of the records that moved this broker's leaderships.
-    /// The broker may stop when all other active brokers have applied this offset.
+    /// Set during a controlled shutdown, to the offset of the last record that moved this broker's leaderships
+    /// away. The broker may stop when all other active brokers have applied this offset.
     shutdown_offset: Option<i64>,
     /// When the broker was first suspected dead. A heartbeat clears this.
     suspected_at: Option<i64>,
@@ -50,7 +68,7 @@ impl Contact {
     }
 }
 
-/// A change to [`Liveness`] that is part of a decision.
+/// A change to [`Liveness`]. A `Decision` carries these changes next to its metadata records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LivenessUpdate {
     /// The broker sent a heartbeat.
@@ -135,7 +153,7 @@ impl Liveness {
         }
     }
 
-    /// Forgets the brokers that are no longer registered.
+    /// Drops the sessions of the brokers that are not registered in `image`.
     pub fn retain(&mut self, image: &MetadataImage) {
         self.contacts.retain(|id, _| image.cluster.brokers.contains_key(id));
     }
@@ -145,7 +163,8 @@ impl Liveness {
         self.contacts.get(&broker).is_some_and(|contact| contact.session_end(session_timeout_ms) >= now_ms)
     }
 
-    /// True if the broker is in controlled shutdown under this controller.
+    /// Whether the broker is in controlled shutdown. This is not persisted, so it is false after a controller
+    /// failover until the broker repeats its request to shut down.
     pub fn is_shutting_down(&self, broker: i32) -> bool {
         self.shutdown_offset(broker).is_some()
     }

@@ -7,9 +7,10 @@
 //!     └──────────────────── leads nothing, others caught up: shut down now ─────────────┘
 //! ```
 //!
-//! Fencing a broker with many partitions takes several decisions, called steps. Once fencing has begun, it is
-//! completed even if the broker sends a heartbeat in between. If that leaves partitions without a leader,
-//! they elect the broker again when it is unfenced.
+//! Fencing a broker with many partitions takes several decisions, called steps. Once the first step is
+//! written, the fencing is completed even if the broker sends a heartbeat between two steps. A partition for
+//! which no other leader can be elected is then left without one, until the broker is unfenced and is elected
+//! again.
 
 use metadata::image::BrokerRegistration;
 use metadata::partition::{NO_LEADER, PartitionRegistration};
@@ -60,8 +61,8 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
         };
     }
 
-    // Handle failed and cordoned log directories. If fencing or shutting down the broker still has partitions
-    // left to change, this is postponed until those are done.
+    // Handle failed and cordoned log directories, but only once the fencing or shutdown above has no
+    // partitions left to change.
     let has_directories = view.image.features.metadata_version().is_directory_assignment_supported();
     if has_directories && changes.is_last && !request.offline_log_dirs.is_empty() {
         let offline = take_directories_offline(view, broker, &request.offline_log_dirs);
@@ -116,7 +117,8 @@ fn next_state(
         State::Fenced => State::Fenced,
         State::Unfenced if request.want_fence && request.want_shut_down => State::ShutdownNow,
         State::Unfenced if request.want_fence => State::Fenced,
-        // A controlled shutdown that has begun continues even after the broker has lost its last leadership.
+        // A broker that leads nothing could stop at once. But if its controlled shutdown has already begun, it
+        // must still wait for the other brokers to learn the new leaders.
         State::Unfenced
             if request.want_shut_down
                 && (broker.in_controlled_shutdown || leads_anything(view, broker.id)) =>
@@ -141,7 +143,8 @@ fn next_state(
     }
 }
 
-/// Whether the broker has applied its own registration.
+/// Whether the broker has applied the metadata log up to its own registration record, whose offset is the
+/// broker epoch. Always true if broker epochs are not offsets, as in ZooKeeper mode.
 fn is_caught_up(view: View<'_>, broker: &BrokerRegistration, request: &BrokerHeartbeatRequest) -> bool {
     !view.rules.broker_epochs_are_offsets || request.current_metadata_offset >= broker.epoch
 }
@@ -274,8 +277,8 @@ pub(super) fn suspect(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     }
 }
 
-/// Fences the broker whose session expired first, if there is one. Brokers are fenced one at a time, so that
-/// each decision sees the result of the previous one.
+/// If any sessions have expired, fences the broker whose session expired first. Brokers are fenced one at a
+/// time, so that each decision sees the result of the previous one.
 pub(super) fn fence_one_silent_broker(view: View<'_>) -> Decision {
     let due = view.liveness.next_expiry(view.image, view.rules.session_timeout_ms);
     let broker =

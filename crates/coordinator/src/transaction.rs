@@ -10,7 +10,7 @@
 //!                   ├── state (the rules for one id)                         │
 //!                   └── records (written, and replayed at start)             ┘
 //!                    │
-//!                  Order ──► markers (one batch for each broker) ──► WriteTxnMarkers
+//!             PendingMarkers ──► markers (one batch for each broker) ──► WriteTxnMarkers
 //! ```
 //!
 //! Every change to a transactional id takes the same path. A method of [`Transaction`] computes the next
@@ -27,7 +27,7 @@
 //!    If the transaction times out first, `abort_timed_out` writes PrepareAbort.
 //! 4. Once the decision is committed, `request_markers` sends [`PendingMarkers`] to the broker's marker
 //!    sender task. The client gets its response now, without waiting for the markers.
-//! 5. The task passes the order to [`markers::Markers::add`], which groups the partitions by leader. It sends
+//! 5. The task passes them to [`markers::Markers::add`], which groups the partitions by leader. It sends
 //!    WriteTxnMarkers to each leader, and retries until every partition has its marker.
 //! 6. The task calls `TransactionCoordinator::finish`, which writes CompleteCommit or CompleteAbort. The
 //!    producer's next transaction can begin once that record is committed.
@@ -77,7 +77,7 @@ pub struct TransactionConfig {
     pub expiry_interval_ms: i64,
     /// `transactional.id.expiration.ms`: an id that nobody uses for this time is deleted.
     pub id_expiration_ms: i64,
-    /// `request.timeout.ms`: how long a response waits for the high watermark.
+    /// `request.timeout.ms`: how long a request waits for its record to be committed before it fails.
     pub write_timeout_ms: i64,
     /// `transaction.state.log.num.partitions`. Used only until the topic exists.
     pub partitions: i32,
@@ -109,8 +109,8 @@ impl Transactions {
     }
 
     fn queue_markers(&self, markers: PendingMarkers) {
-        // Sending fails only while the broker is shutting down. The order is not lost, because the next
-        // coordinator issues it again.
+        // Sending fails only while the broker is shutting down. The markers are not lost, because the next
+        // coordinator finds the decision in the log and issues them again.
         let _ = self.pending_markers.send(markers);
     }
 }
@@ -126,10 +126,10 @@ pub struct PendingMarkers {
     pub outcome: Outcome,
     /// The transaction version that the transaction was ended with.
     pub version: TransactionVersion,
-    /// The leader epoch of the coordinator. Partitions refuse the markers of an old coordinator.
+    /// The leader epoch of the coordinator. A partition that has seen a higher one rejects the marker.
     pub coordinator_epoch: i32,
-    /// The unique number of this order. If a coordinator loses the partition and later regains it, it issues
-    /// new orders, and recognizes the old ones by their numbers.
+    /// A number that is unique to this instruction. If a coordinator loses the partition and later regains
+    /// it, it issues the markers again with a new number, which distinguishes them from the outdated ones.
     pub number: u64,
     /// The partitions that need a marker.
     pub partitions: Partitions,
@@ -148,7 +148,7 @@ pub struct Filter {
 
 impl Filter {
     fn matches(&self, transaction: &Transaction, advances: &storage::Advances) -> bool {
-        // A clock advance under `dev` makes the transaction older.
+        // When `minikafka dev` advances its clock, the transaction counts as having started that much earlier.
         let started_ms = transaction.started_ms.saturating_sub(advances.older_by(transaction.started_ms));
         self.states.as_ref().is_none_or(|states| states.contains(&transaction.state))
             && self.producer_ids.as_ref().is_none_or(|ids| ids.contains(&transaction.producer.id))
@@ -166,15 +166,15 @@ pub struct Adding {
     /// Whether the request may wait for the producer's previous transaction to complete, instead of failing
     /// with CONCURRENT_TRANSACTIONS.
     ///
-    /// Waiting is unsafe if the partition leader is an Apache Kafka broker. There, the marker of the previous
-    /// transaction invalidates the verification in progress, so the leader would reject the records after the
-    /// wait.
+    /// Waiting is unsafe if the request comes from a partition leader that is an Apache Kafka broker. On such
+    /// a broker, the marker of the previous transaction invalidates the verification in progress, so the
+    /// leader would reject the producer's records after the wait.
     pub may_wait: bool,
 }
 
 impl TransactionCoordinator {
-    /// Creates a coordinator that leads no partition yet. Also returns the channel on which it asks for
-    /// transaction markers to be written. Its timers need the task [`Coordinator::run`].
+    /// Creates a coordinator that leads no partition yet. Also returns the channel that delivers the markers
+    /// to be written. The caller must run [`Coordinator::run`], which drives the timers.
     pub fn new(
         config: TransactionConfig,
         log: Arc<dyn TopicLog>,
@@ -254,26 +254,25 @@ impl TransactionCoordinator {
         Ok(found)
     }
 
-    /// Prepares an order for sending its markers again. Returns false if the order can be dropped, because
-    /// its markers are not needed any more or the shard has moved.
+    /// Prepares `markers` to be sent again. Returns false if they can be dropped, because they are outdated
+    /// or the shard has moved.
     ///
-    /// This sets the order's coordinator epoch to the current one. The epoch can rise while the shard stays
-    /// loaded, and another broker may have been the coordinator in between. Partitions that got a marker from
-    /// that broker would reject the old epoch forever.
+    /// This sets their coordinator epoch to the current one. The epoch can rise while the shard stays loaded,
+    /// and another broker may have been the coordinator in between. Partitions that got a marker from that
+    /// broker would reject the old epoch forever.
     pub fn renew(&self, markers: &mut PendingMarkers) -> bool {
         match self.with_id(&markers.id, |shard, cx| (shard.is_current(markers), cx.leader_epoch)) {
             Ok((is_current, leader_epoch)) => {
                 markers.coordinator_epoch = leader_epoch;
                 is_current
             }
-            // If the shard is only temporarily unavailable, keep the order. It would be issued again only
-            // when the shard is next loaded.
+            // If the shard is only temporarily unavailable, keep the markers. If they were dropped, nothing
+            // would issue them again until the shard is next loaded.
             Err(error) => !has_moved(error),
         }
     }
 
-    /// Completes a transaction once all markers of its order are written. The caller must retry after an
-    /// error.
+    /// Completes a transaction once all its markers are written. The caller must retry after an error.
     pub fn finish(&self, markers: &PendingMarkers) -> Result<(), ErrorCode> {
         match self.with_id(&markers.id, |shard, cx| shard.finish(markers, cx)) {
             Ok(finished) => finished,
@@ -284,8 +283,7 @@ impl TransactionCoordinator {
 }
 
 /// Whether this error means that the shard is being loaded again, on this broker or another one. That load
-/// issues new orders for all missing markers. Any other error means that the shard is only temporarily
-/// unavailable.
+/// issues all missing markers again. Any other error means that the shard is only temporarily unavailable.
 fn has_moved(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
 }

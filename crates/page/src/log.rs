@@ -125,7 +125,8 @@ impl Batch<'_> {
     }
 }
 
-/// Visits the batches that have some of these offsets. `None` if the log cannot be read, or `visit` says that a batch cannot.
+/// Visits the batches that contain any of these offsets. Returns `None` if the log cannot be read, or if
+/// `visit` returns `None` because a batch cannot be read.
 pub fn walk(
     log: &Log,
     offsets: Range<i64>,

@@ -1,5 +1,5 @@
-//! Extracts the names from a certificate. A client's principal is derived from its subject, which is
-//! formatted as in Java.
+//! Extracts the subject and the alternative names from a certificate. The subject is formatted as in Java,
+//! because a client's principal is derived from it.
 //!
 //! The format is that of RFC 2253, with the most specific attribute first. Only nine attribute types have a
 //! keyword. All others, including the email address, are written as an object id with the value in

@@ -1,7 +1,7 @@
 //! A minimal reader and writer for the DER elements (tag, length, value) of certificates and keystores.
 //!
-//! It checks only the lengths. The input must be a file of the operator, or a certificate that the TLS
-//! library or the X.509 parser has already parsed.
+//! It validates only the lengths, so it is not suitable for arbitrary input. The input must be one of the
+//! operator's own files, or a certificate that the TLS library or the X.509 parser has already parsed.
 
 /// A DER element.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +49,7 @@ impl<'a> DerReader<'a> {
     }
 }
 
-/// The elements inside the first element of these bytes.
+/// Parses the first element of `bytes`, and returns the elements that are nested directly inside it.
 pub(crate) fn inside(bytes: &[u8]) -> Vec<Element<'_>> {
     let mut reader = DerReader(DerReader(bytes).next().map_or(&[], |outer| outer.content));
     std::iter::from_fn(|| reader.next()).collect()

@@ -56,7 +56,7 @@ impl JaasEntry {
 }
 
 /// Why a JAAS configuration is invalid. Unlike Kafka's messages, this one does not include the offending
-/// token. If a quote is missing, that token may be part of a password.
+/// token, because after a missing quote that token may be part of a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct JaasError(pub String);
@@ -211,8 +211,8 @@ pub fn named_file(options: &str, read: impl Fn(&str) -> io::Result<String>) -> R
     let named = java_options::split(options).into_iter().rev().find_map(java_options::jaas_paths);
     let Some([whole, first]) = named else { return Ok(JaasFile::new()) };
 
-    // The path may contain spaces, so try all of it first, and then only its first word. If both fail, report
-    // the whole path.
+    // The path may contain spaces, so first try the option's whole value as the path, and then only its first
+    // word. If neither can be read, report the error for the whole value.
     let (path, text) = match read(whole) {
         Err(error) if first != whole => read(first).map_or((whole, Err(error)), |text| (first, Ok(text))),
         text => (whole, text),

@@ -1,7 +1,8 @@
 //! Parses JVM options, such as those in `KAFKA_OPTS`.
 //!
-//! No shell has processed the text, so quotes may surround a value, an option or the whole text. Quotes
-//! therefore do not show where a path with spaces ends. Such a path is taken to extend to the next option.
+//! No shell has processed the text, so quotes may surround a value, an option or the whole text. Quotes are
+//! therefore no reliable sign of where a path with spaces ends. Such a path is assumed to extend to the next
+//! option.
 
 use std::collections::BTreeMap;
 
@@ -37,8 +38,8 @@ pub fn system_properties(text: &str) -> BTreeMap<&str, &str> {
 }
 
 /// If the option specifies a JAAS file, returns two candidates for its path: the whole value, and only its
-/// first word. The second is the fallback, because the other words may not belong to the path, like a
-/// backslash at the end of a line.
+/// first word. The second is a fallback for a path that is followed by unrelated text, such as a backslash
+/// that continues the line.
 pub fn jaas_paths(option: &str) -> Option<[&str; 2]> {
     let whole = option.trim_matches(QUOTES).strip_prefix(JAAS_OPTION)?.trim_matches(QUOTES);
     Some([whole, whole.split_whitespace().next().unwrap_or_default().trim_matches(QUOTES)])

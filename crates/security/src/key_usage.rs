@@ -28,8 +28,8 @@ pub enum Purpose {
 pub fn check_purpose(certificate: &[u8], purpose: Purpose) -> Result<(), &'static str> {
     let parsed = parse(certificate).ok_or("the certificate cannot be read")?;
 
-    // Every supported cipher suite signs the handshake with this key. A certificate without keyUsage is
-    // unrestricted.
+    // Every supported cipher suite signs the handshake with the certificate's key, so `keyUsage` must allow
+    // signatures. A certificate without `keyUsage` is unrestricted.
     if !parsed.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.digital_signature())) {
         return Err("the keyUsage of the certificate lacks digitalSignature");
     }
@@ -61,9 +61,9 @@ pub fn may_sign_certificates(certificate: &[u8]) -> bool {
     })
 }
 
-/// A fallback for validating a chain that rustls rejects for its extended key usage, as it does with
-/// `anyExtendedKeyUsage`. CAs with name constraints are rejected, because this code does not evaluate the
-/// constraints.
+/// A fallback validator for certificate chains that rustls rejects because of their extended key usage, such
+/// as those with `anyExtendedKeyUsage`. CAs with name constraints are rejected, because this code does not
+/// evaluate the constraints.
 pub struct Chain<'a> {
     /// The intermediate CAs that the peer presented, each followed by its issuer.
     pub intermediates: &'a [CertificateDer<'a>],
@@ -103,7 +103,8 @@ impl Chain<'_> {
         self.roots.iter().any(|root| is_issued_by(certificate, root, self.algorithms))
     }
 
-    /// Whether `authority` is a valid CA for a chain that has this many other intermediates below it.
+    /// Whether `authority` is a valid intermediate CA. `intermediates_below` is the number of other
+    /// intermediates between it and the peer's own certificate.
     fn may_issue(&self, authority: &[u8], intermediates_below: usize, purpose: Purpose) -> bool {
         let Some(parsed) = parse(authority) else { return false };
 

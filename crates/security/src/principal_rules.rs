@@ -32,8 +32,8 @@ const CLASSES: [(&str, &str); 13] = [
     ("p{XDigit}", "[[:xdigit:]]"),
 ];
 
-/// The Kelvin sign and the long s. In a case-insensitive pattern, the regex library matches them with `k` and
-/// `s`, but Java does not.
+/// The Kelvin sign and the long s. In a case-insensitive pattern, the regex library treats them as equal to
+/// `k` and `s`, but Java does not. A subject that contains one is therefore rejected at such a pattern.
 const LIKE_ASCII: [char; 2] = ['\u{212a}', '\u{17f}'];
 
 /// The rules of a listener.

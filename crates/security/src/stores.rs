@@ -3,8 +3,8 @@
 //! The binary format is detected from the first bytes, and not taken from the configured type. Java reads JKS
 //! and PKCS12 under either type, and existing deployments rely on that.
 //!
-//! As in Java, all certificates of a truststore are trusted. From the chain of a key entry, only the key's
-//! own certificate is.
+//! As in Java, a truststore's certificate entries are all trusted. If it also has a private key with a
+//! certificate chain, the key's own certificate is trusted, but the rest of that chain is not.
 
 mod des_keys;
 mod jks;
@@ -52,7 +52,8 @@ pub enum StoreError {
     /// The store has no certificate.
     #[error("it contains no certificate")]
     NoCertificate,
-    /// A binary keystore was expected, but the file is PEM. The caller knows which property sets the type.
+    /// A binary keystore was expected, but the file is PEM. The message suggests no fix, because only the
+    /// caller knows which property sets the store's type.
     #[error("it is in PEM format")]
     IsPem,
     /// PEM was expected, but the file is a binary keystore.

@@ -64,7 +64,7 @@ pub struct Markers {
 }
 
 impl Markers {
-    /// Queues the markers of a new order.
+    /// Queues a transaction's markers for the leaders of its partitions.
     pub fn add(&mut self, markers: PendingMarkers, route: Router<'_>) {
         let transaction = self.next;
         let partitions = markers.partitions.clone();
@@ -77,8 +77,8 @@ impl Markers {
         self.maybe_complete(transaction);
     }
 
-    /// Looks up the leaders again for the markers that could not be written, and queues those markers. An
-    /// order is dropped instead if `renew` returns false for it.
+    /// Looks up the leaders again for the markers that could not be written, and queues those markers. If
+    /// `renew` returns false for a transaction, all its remaining markers are dropped instead.
     pub fn try_again(&mut self, route: Router<'_>, renew: impl Fn(&mut PendingMarkers) -> bool) {
         for piece in std::mem::take(&mut self.retries) {
             let transaction = piece.transaction;
@@ -115,8 +115,8 @@ impl Markers {
             let Some(pending) = self.transactions.get(&piece.transaction) else { continue };
 
             // Take at most one marker per producer, because the response identifies markers only by producer
-            // id. A producer can have two orders: a stale one from before a coordinator change, and one for
-            // its next transaction.
+            // id. Two entries can have the same producer: a stale one from before a coordinator change, and
+            // one for the producer's next transaction.
             if taken.len() < MAX_TRANSACTIONS_PER_REQUEST && producers.insert(pending.markers.producer.id) {
                 taken.push(piece);
             } else {
@@ -168,7 +168,7 @@ impl Markers {
         }
     }
 
-    /// Removes and returns the orders whose markers are all written.
+    /// Removes and returns the transactions whose markers are all written.
     pub fn complete(&mut self) -> Vec<PendingMarkers> {
         std::mem::take(&mut self.complete)
     }

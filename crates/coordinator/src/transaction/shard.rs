@@ -1,17 +1,21 @@
 //! The transactional ids of one partition of `__transaction_state`.
 //!
-//! A state change is written first, and takes effect only once the log has committed it. Until then, other
-//! requests for that id get CONCURRENT_TRANSACTIONS. Nothing therefore acts on a state that could still be
-//! lost, and a transaction's markers never contradict its record.
+//! A state change is written first, and takes effect only once the log has committed it. Nothing therefore
+//! acts on a state that could still be lost, and a transaction's markers never contradict its record. While
+//! the write is uncommitted, other requests to change that id get CONCURRENT_TRANSACTIONS, although `add` may
+//! first hold its request back briefly. Requests that only read, such as `verify`, see the previous state.
 //!
-//! Once a commit or abort is decided, the shard issues [`PendingMarkers`]. After a load,
-//! it reissues the orders of all such transactions. [`TransactionShard::finish`] completes a transaction when
-//! its markers are written.
+//! Once a commit or abort is decided, the shard issues [`PendingMarkers`] to the broker's marker sender.
+//! After a load, it issues them again for every transaction that is decided but not complete.
+//! [`TransactionShard::finish`] completes a transaction when its markers are written.
+//!
+//! The calls of `revive` and `restore_expired_id` matter only under `minikafka dev`. They bring back an id
+//! after a cluster reset and after a clock advance, respectively, and do nothing in any other cluster.
 //!
 //! Invariants:
 //! - Each id has at most one uncommitted write.
-//! - Every transaction in PrepareCommit or PrepareAbort has an order. After a load, the orders are issued as
-//!   soon as the whole loaded log is below the high watermark.
+//! - Markers have been issued for every transaction in PrepareCommit or PrepareAbort. After a load, they are
+//!   issued as soon as the whole loaded log is below the high watermark.
 
 mod clock_advances;
 
@@ -28,7 +32,7 @@ use crate::runtime::{self, Shard, StoredRecord, Token, shrink, write_error};
 use super::state::{End, Init, Next, Outcome, Partitions, Producer, State, Transaction, TransactionVersion};
 use super::{Adding, PendingMarkers, Transactions, records};
 
-/// The response to a parked request.
+/// The response to a request that may have to wait for a write to be committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionResponse {
     /// The request succeeded. The client must use this producer id and epoch from now on.
@@ -82,20 +86,21 @@ const TOMBSTONES_PER_BATCH: usize = 1_000;
 pub struct TransactionShard {
     common: Arc<Transactions>,
     transactions: HashMap<Arc<str>, Transaction>,
-    /// The ids with an ongoing transaction. Only these can time out.
+    /// The ids with an ongoing transaction. Only these can exceed their transaction timeout.
     open: BTreeSet<Arc<str>>,
-    /// The current order number of each transaction in PrepareCommit or PrepareAbort.
+    /// For each transaction in PrepareCommit or PrepareAbort, the [`PendingMarkers::number`] of the markers
+    /// that were issued last.
     pending_markers: HashMap<Arc<str>, u64>,
     held: HashMap<Arc<str>, Vec<Held>>,
     /// The deadlines of the held requests, earliest first.
     hold_deadlines: VecDeque<(i64, Arc<str>)>,
-    /// The uncommitted writes, by the high watermark that commits them.
+    /// The uncommitted writes, by end offset. A write is committed once the high watermark reaches its key.
     writes: BTreeMap<i64, Write>,
     /// The end offset of the last write whose request has timed out. Writes up to this offset need no timer.
     timed_out_up_to: i64,
     high_watermark: i64,
-    /// The log end offset at the time of the load, until the high watermark reaches it. While this is set,
-    /// requests fail with COORDINATOR_LOAD_IN_PROGRESS.
+    /// The log end offset at the time of the load. Requests fail with COORDINATOR_LOAD_IN_PROGRESS until the
+    /// high watermark reaches this offset, which resets the field to `None`.
     loaded_end: Option<i64>,
     /// When to look for timed-out transactions next. `None` if no transaction is open.
     next_abort_ms: Option<i64>,
@@ -172,8 +177,8 @@ impl Shard for TransactionShard {
             self.loaded_end = None;
             self.resume(cx);
 
-            // Apply any earlier clock advance of `minikafka dev`, which the previous coordinator may have
-            // missed.
+            // If `minikafka dev` has advanced its clock, expire the transactions and ids that became too old.
+            // The previous coordinator may have missed the advance.
             if self.advances().older_by(i64::MIN) > 0 {
                 self.end_aged(cx);
             }
@@ -203,7 +208,8 @@ impl Shard for TransactionShard {
     }
 }
 
-/// Request handling. The response to a token is delivered through the context, now or later.
+/// Request handling. A [`Token`] identifies a request, and its response is added to `cx.responses`, now or
+/// later.
 impl TransactionShard {
     /// InitProducerId.
     pub(super) fn init(&mut self, id: &str, request: Init, token: Token, cx: &mut Cx<'_>) {
@@ -211,6 +217,7 @@ impl TransactionShard {
             return cx.responses.push((token, error.into()));
         }
 
+        // Only after a reset of a `dev` cluster: restore the state that the id had before the reset.
         self.revive(id, cx.now.wall_ms);
 
         // A new transactional id needs a producer id, which the caller allocates.
@@ -298,7 +305,8 @@ impl TransactionShard {
 
     /// Completes a transaction whose markers have all been written.
     ///
-    /// An error means that the record cannot be written now. If the order is outdated, nothing happens.
+    /// An error means that the completion record cannot be written now. Nothing happens unless `is_current`
+    /// accepts the markers.
     pub(super) fn finish(&mut self, markers: &PendingMarkers, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         let Some(current) = self.transactions.get(&markers.id).filter(|_| self.is_current(markers)) else {
             return Ok(());
@@ -307,7 +315,8 @@ impl TransactionShard {
         self.append(&markers.id.clone(), Box::new(next), None, cx)
     }
 
-    /// Whether the markers of an order are still missing.
+    /// Whether these are the latest markers issued for their transactional id, and the transaction's
+    /// completion record has not been appended yet.
     pub(super) fn is_current(&self, markers: &PendingMarkers) -> bool {
         let is_newest = self.pending_markers.get(&markers.id) == Some(&markers.number);
         is_newest && self.transactions.get(&markers.id).is_some_and(|current| !current.is_changing)
@@ -367,7 +376,7 @@ impl TransactionShard {
         };
 
         if let Err(error) = self.append(&id, next, response, cx) {
-            // Forget a new id whose first write has failed.
+            // Forget a new id whose first write has failed. Only such an id still has the epoch -1.
             if self.transactions.get(&id).is_some_and(|current| current.producer.epoch < 0) {
                 self.transactions.remove(&id);
             }
@@ -460,7 +469,8 @@ impl TransactionShard {
         }
     }
 
-    /// Takes over from the previous coordinator: starts the timers, and reissues the marker orders.
+    /// Takes over from the previous coordinator: starts the timers, and issues the markers of all decided
+    /// transactions again.
     fn resume(&mut self, cx: &Cx<'_>) {
         let ids: Vec<_> = self.transactions.iter().map(|(id, current)| (id.clone(), current.state)).collect();
         for (id, state) in ids {
@@ -469,7 +479,7 @@ impl TransactionShard {
         }
     }
 
-    /// Issues the order to write a transaction's markers, if it is in PrepareCommit or PrepareAbort.
+    /// Issues a transaction's markers to the marker sender, if it is in PrepareCommit or PrepareAbort.
     fn request_markers(&mut self, id: &Arc<str>, cx: &Cx<'_>) {
         self.pending_markers.remove(id);
         let Some(current) = self.transactions.get(id).filter(|current| current.state.is_ending()) else {

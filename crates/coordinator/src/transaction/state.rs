@@ -3,10 +3,12 @@
 //! ```text
 //!            add partitions             end                    markers written
 //!   Empty ──────────────────► Ongoing ──────► PrepareCommit ─────────────────► CompleteCommit
-//!     ▲                         │  ▲    or    PrepareAbort                     CompleteAbort
-//!     └── init ── Complete*     │  └────────────── add partitions ──────────────────┘
-//!                               └── init, or the timeout: PrepareAbort, with a higher epoch
+//!     ▲                          ▲       or   PrepareAbort                     CompleteAbort
+//!     │                          └──────────────── add partitions ─────────────────┤
+//!     └─────────────────────────────────────────── init ───────────────────────────┘
 //! ```
+//!
+//! In the state Ongoing, an init or the transaction timeout also leads to PrepareAbort, with a higher epoch.
 //!
 //! The methods do not modify the state. They return the next one, which takes effect once the log has
 //! committed it.
@@ -166,8 +168,8 @@ pub struct Transaction {
     pub(crate) last_epoch: i16,
     /// The previous producer id, if it was replaced because its epochs were exhausted. Otherwise -1.
     pub(crate) previous_id: i64,
-    /// The producer id to switch to when this transaction completes, if it has used up the last epoch.
-    /// Otherwise -1.
+    /// If this transaction has used up the producer's last epoch, the producer id to switch to when it
+    /// completes. Otherwise -1.
     pub(crate) next_id: i64,
     /// The timeout of a transaction.
     pub timeout_ms: i32,
@@ -177,7 +179,7 @@ pub struct Transaction {
     pub partitions: Partitions,
     /// When the transaction began, by the wall clock, or -1.
     pub started_ms: i64,
-    /// The last change, by the wall clock.
+    /// When the state last changed, by the wall clock.
     pub(crate) updated_ms: i64,
     /// The transaction version that the client used last.
     pub version: TransactionVersion,
@@ -217,7 +219,8 @@ impl Transaction {
         }
 
         // A client that is recovering from an error must send the current producer id. The previous producer
-        // id is accepted too if the client had reached its last epoch, because it may have missed the switch.
+        // id is accepted too if the client had reached its last epoch, because it may have missed the
+        // response that gave it the new id.
         let is_new = self.producer.epoch == i16::from(NONE);
         let is_known = |expected: Producer| {
             is_new
@@ -379,9 +382,9 @@ impl Transaction {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         }
 
-        // While the previous transaction is still ending, tell the client to retry. This must come before the
-        // epoch check, so that the client is not fenced. It may already be aborting its next transaction,
-        // which the coordinator has not seen yet.
+        // While the previous transaction is still ending, tell the client to retry. The client may already be
+        // aborting its next transaction, which the coordinator has not seen yet. This check therefore comes
+        // before the epoch check, which could wrongly fence such a client.
         if self.is_changing || self.state.is_ending() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }

@@ -1,9 +1,9 @@
 //! Lets transactional producers outlive a reset of a `dev` cluster.
 //!
-//! A reset restores an earlier copy of `__transaction_state`, like that of any other topic. A running
+//! A reset restores an earlier copy of `__transaction_state`, as it does for every other topic. A running
 //! producer has a later epoch than the restored one, and would be fenced. The latest state of each
-//! transactional id is therefore also kept here, outside the log. Clients do not see that state until a
-//! producer uses the id again.
+//! transactional id is therefore also kept here, outside the log. When a producer uses the id again, the
+//! coordinator restores that state (`revive`). Until then, clients see only the state from the restored log.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -24,7 +24,7 @@ pub struct BearerRules {
     pub user_claim: String,
     /// The name of the claim that contains the scope.
     pub scope_claim: String,
-    /// The scope values that a token must all have.
+    /// The required scope values. A token must have all of them.
     pub required_scope: Vec<String>,
     /// The allowed clock skew between the issuer and this node.
     pub clock_skew_ms: i64,
@@ -67,8 +67,8 @@ pub(super) struct BadToken {
     pub(super) reason: String,
 }
 
-/// Validates the client's message. The outer error fails the exchange at once. A [`BadToken`] takes one more
-/// round trip.
+/// Validates the client's message. An [`AuthFailure`] ends the exchange at once. A [`BadToken`] ends it only
+/// after one more round trip, in which the client receives the error status.
 pub(super) fn check(
     rules: &BearerRules,
     message: &[u8],
@@ -155,8 +155,8 @@ fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64,
         return Err(format!("it expired {} s ago", now_ms.saturating_sub(expires_ms) / 1000));
     }
 
-    // A signed token must have `iat`, but that time may be in the future: only `nbf` delays its validity. An
-    // unsecured token is valid from `iat`.
+    // Choose the claim that says when the token becomes valid. For an unsecured token, that is `iat` (issued
+    // at). For a signed token, it is `nbf` (not before): `iat` must be present, but may be in the future.
     let begin = if rules.signed.is_some() { time("iat").map(|_| "nbf")? } else { "iat" };
     if !claims[begin].is_null() && time(begin)? > now_ms.saturating_add(rules.clock_skew_ms) {
         return Err(format!("it is not valid yet: its claim {begin} is in the future"));

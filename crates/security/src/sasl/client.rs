@@ -85,16 +85,17 @@ impl ClientLogin {
             } else if name == "unsecuredLoginLifetimeSeconds" {
                 seconds = value.parse().map_err(|_| format!("{name} must be a number"))?;
             } else if name.starts_with("unsecuredLogin") {
-                // Reject only unknown `unsecuredLogin` options. Other options are legitimate, because a node
-                // uses one login module as both client and server, and Java also accepts `debug`.
+                // Reject unknown options only if they start with `unsecuredLogin`. Others may be valid: a node
+                // uses one login module as both client and server, so it may have the server's options too,
+                // and Java also accepts `debug`.
                 return Err(format!(
                     "the option {name} of the OAUTHBEARER login module is not supported yet"
                 ));
             }
         }
 
-        // The `sub` claim names the user. Without it, the user has probably meant to configure a token
-        // endpoint.
+        // An unsecured token needs the `sub` claim, which names the user. If it is missing, the operator
+        // probably meant to configure a token endpoint instead, so the error mentions both.
         if !claims.contains_key("sub") {
             return Err("OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url, or for tests the option \
                         unsecuredLoginStringClaim_sub"
@@ -109,8 +110,8 @@ impl ClientLogin {
         Self { mechanism: Mechanism::OauthBearer, secret: Secret::Token { token, extensions } }
     }
 
-    /// The user name. `None` for a delegation token or an issued token, because the server determines its
-    /// owner.
+    /// The user name. `None` for a delegation token or a token from an identity provider, because the server
+    /// determines the user from the token.
     pub fn user(&self) -> Option<&str> {
         match &self.secret {
             Secret::Password { user, is_token: false, .. } => Some(user),
@@ -119,8 +120,9 @@ impl ClientLogin {
         }
     }
 
-    /// Returns this login with the password as Java reads it from a UTF-8 properties file, which it decodes
-    /// as ISO 8859-1. `None` if there is no password or it is ASCII.
+    /// Returns a copy of this login whose password is misdecoded as in Java, which reads the bytes of a UTF-8
+    /// properties file as ISO 8859-1. `None` if there is no password, or if it is ASCII and so would not
+    /// change.
     pub fn with_java_password(&self) -> Option<Self> {
         let mut login = self.clone();
         match &mut login.secret {

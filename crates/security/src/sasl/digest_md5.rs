@@ -86,7 +86,7 @@ fn directives(mut text: &str) -> Option<BTreeMap<String, String>> {
     Some(directives)
 }
 
-/// Splits at the closing quote, and removes the escapes before it.
+/// Splits at the closing quote. Returns the unescaped text before the quote, and the rest after it.
 fn until_quote(text: &str) -> Option<(String, &str)> {
     let (mut value, mut characters) = (String::new(), text.chars());
     loop {

@@ -46,9 +46,9 @@ pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, AuthFai
         return reject("Authentication failed: password not specified");
     }
 
-    // Accept the password in a second encoding too. Java and earlier minikafka releases decode a UTF-8
-    // properties file as ISO 8859-1, so such a client sends that form even if its file has the same password.
-    // The user name must match exactly, because ACLs refer to it.
+    // Also accept the password with its UTF-8 bytes misread as ISO 8859-1. Java and earlier minikafka
+    // releases read properties files that way, so such a client sends this form although its file has the
+    // right password. The user name must match exactly, because ACLs refer to it.
     let is_sent = |form: &str| form.as_bytes().ct_eq(password.as_bytes());
     let expected = users.0.get(user);
     let is_right =

@@ -2,7 +2,8 @@
 //! these ways:
 //!
 //! - A client that supports channel binding (flag `y`) is rejected.
-//! - The server does not compare `c=` with the header of the first message, although the signature covers it.
+//! - The server does not check that the `c=` attribute of the client's final message repeats the header of its
+//!   first message. The attribute is still covered by the signature.
 //! - librdkafka before 2.6.1 prefixes the combined nonce with a second copy of its own nonce. Kafka 3.9
 //!   accepts that, and so does this server.
 //! - An unknown user is rejected right after the first message.
@@ -21,8 +22,8 @@ use super::{AuthFailure, Proof, Reply, other_authorization_id};
 /// would occupy this process for seconds.
 const MAX_ITERATIONS: i32 = 1_000_000;
 
-/// The maximum size of a client's first message. The server stores several copies of its parts before the
-/// client has authenticated.
+/// The maximum size of a client's first message. It limits the memory that an unauthenticated client can
+/// occupy, because the server keeps several copies of the message's parts.
 const MAX_CLIENT_FIRST_BYTES: usize = 1024;
 
 /// The extension that marks a login with a delegation token.
@@ -106,7 +107,7 @@ pub(super) struct ServerExchange {
     signed: String,
 }
 
-/// Leaves out the keys.
+/// Omits the keys, so that they cannot appear in a log.
 impl std::fmt::Debug for ServerExchange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ServerExchange").field("mechanism", &self.mechanism).finish_non_exhaustive()
@@ -163,7 +164,8 @@ impl ServerExchange {
         };
         let (unsigned, nonce, proof) = parsed().ok_or(AuthFailure::LogOnly("invalid final message"))?;
 
-        // The nonce ties this message to this exchange. The second form is that of old librdkafka versions.
+        // The nonce ties this message to this exchange. Old librdkafka versions send the client's nonce once
+        // more in front of the combined nonce, so accept that too.
         if nonce != self.nonce && nonce.strip_prefix(&self.client_nonce) != Some(&self.nonce) {
             return Err(AuthFailure::LogOnly("wrong nonce"));
         }

@@ -10,10 +10,10 @@
 //! Re-authentication on an open connection uses the same states ([`Login::again`], KIP-368).
 //!
 //! Invariants:
-//! - Only these three requests are served before the exchange is complete.
+//! - Only ApiVersions, SaslHandshake and SaslAuthenticate are served before the exchange is complete.
 //! - An unknown user gets the same error message as a wrong password. With SCRAM, however, the error comes
 //!   one round trip earlier.
-//! - No step follows one that has rejected the client.
+//! - After a step has rejected the client, the caller closes the connection and runs no further step.
 
 use std::sync::Arc;
 
@@ -85,7 +85,7 @@ pub trait Credentials: Send + Sync {
     }
 }
 
-/// The inputs of a step, apart from the client's frame.
+/// The inputs of [`Login::step`], apart from the client's frame.
 pub struct LoginContext<'a> {
     /// Milliseconds since 1970.
     pub now_ms: i64,
@@ -95,7 +95,8 @@ pub struct LoginContext<'a> {
     pub credentials: &'a dyn Credentials,
 }
 
-/// The action that the caller must take after a frame from the client. The responses have no size field.
+/// The action that the caller must take after a frame from the client. The responses do not include the
+/// frame's size prefix.
 #[derive(Debug)]
 pub enum Step {
     /// Let the service respond to this ApiVersions request, and then call [`Login::api_versions_served`].
@@ -175,8 +176,8 @@ impl Login {
     }
 
     /// Begins a re-authentication, after a SaslHandshake on an authenticated connection. Returns `None` if
-    /// the session never expires, or if the previous re-authentication was too recent. The request is then
-    /// invalid in this state.
+    /// the session never expires, or if the previous re-authentication was too recent. In that case, the
+    /// caller must treat the SaslHandshake as illegal.
     pub fn again(rules: &Arc<SaslRules>, session: &mut Session, now_ms: i64) -> Option<Self> {
         let is_too_early =
             session.again_ms.is_some_and(|before| now_ms - before < MIN_REAUTHENTICATION_INTERVAL_MS);
@@ -199,7 +200,8 @@ impl Login {
         !matches!(self.state, State::First | State::Versions)
     }
 
-    /// The reason for the log, if the client's token has been rejected but the exchange has not failed yet.
+    /// Why the client's OAUTHBEARER token was rejected, for the log. Available from the moment of the
+    /// rejection, which is one round trip before the exchange fails.
     pub fn rejection_reason(&self) -> Option<String> {
         match &self.state {
             State::Exchange(Exchange { progress: Progress::BadToken(token), .. }) => {
@@ -220,8 +222,8 @@ impl Login {
         };
         let body = &frame[header.body_start..];
 
-        // Before the handshake, any other request suggests a client that is not configured for SASL, so the
-        // connection is closed. After the handshake, it counts as a failed authentication.
+        // Before the handshake, an unexpected request suggests a client that is not configured for SASL, so
+        // the connection is closed. After the handshake, such a request counts as a failed authentication.
         match (&self.state, header.api_key) {
             (State::First, ApiKey::API_VERSIONS) if self.before.is_none() => Step::ServeApiVersions,
             (State::First | State::Versions, ApiKey::SASL_HANDSHAKE) => self.handshake(&header, body),
@@ -371,7 +373,7 @@ impl Login {
             )));
         }
 
-        // A re-authentication keeps the name, but the latest login decides whether the client counts as
+        // A re-authentication cannot change the user name, but it can change whether the client counts as
         // authenticated by a delegation token.
         let principal =
             Arc::new(Principal { token_authenticated: proof.is_token, ..Principal::user(proof.user) });

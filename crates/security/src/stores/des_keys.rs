@@ -25,7 +25,8 @@ const PBKDF2: &str = "1.2.840.113549.1.5.12";
 const TRIPLE_DES: &str = "1.2.840.113549.3.7";
 const MD5_DES: &str = "1.2.840.113549.1.5.3";
 const MD5_TRIPLE_DES: &str = "1.3.6.1.4.1.42.2.19.1";
-/// The same limit as in the PKCS12 library. Without it, a corrupt iteration count could take hours.
+/// The maximum iteration count of the key derivation, as in the PKCS12 library. Without a limit, a corrupt
+/// count could make the derivation take hours.
 const MAX_ITERATIONS: u32 = 1_000_000;
 
 /// A triple DES key and the initialization vector. Triple DES with three equal keys is the same as single
@@ -56,8 +57,8 @@ pub(super) fn decrypted(key: &[u8], password: &str) -> Option<Result<Vec<u8>, St
         _ => return None,
     };
 
-    // The ciphertext has no integrity check, so a wrong password shows only in a result that is not a valid
-    // key.
+    // The ciphertext has no integrity check, so the only sign of a wrong password is that the decrypted bytes
+    // are not a valid key.
     let key = decrypt_cbc(&key, &iv, bytes.content).filter(|key| PrivateKey::from_der(key).is_ok());
     Some(key.ok_or(StoreError::Password))
 }

@@ -2,8 +2,10 @@
 //! with a different cipher.
 //!
 //! ```text
-//!   magic, version 2, count, entries, SHA-1 over the password, a fixed text and everything before
-//!   entry: 1, alias, date, encrypted key, chain        or: 2, alias, date, certificate
+//!   file:               magic, version 2, count, entries, digest
+//!   key entry:          1, alias, date, encrypted key, chain
+//!   certificate entry:  2, alias, date, certificate
+//!   digest:             SHA-1 of the password, a fixed text, and all preceding bytes of the file
 //! ```
 //!
 //! JKS encrypts a key by XORing it with a stream of SHA-1 hashes. Each hash covers the password and the

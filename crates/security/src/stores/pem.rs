@@ -43,8 +43,9 @@ pub(crate) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'
 
 /// Puts each BEGIN and END marker on a line of its own, as the PEM library requires.
 ///
-/// Kafka accepts any whitespace there. A value that is continued with backslashes in a properties file
-/// arrives as a single line, and an environment variable may contain a literal `\n` for each line break.
+/// Kafka accepts any whitespace around the markers, so the line breaks may be missing. A value that is
+/// continued with backslashes in a properties file arrives as a single line, and an environment variable may
+/// contain a literal `\n` for each line break.
 fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
     const DASHES: &str = "-----";
     let text = match kind_of(bytes) {

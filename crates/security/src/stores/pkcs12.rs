@@ -1,7 +1,9 @@
 //! PKCS12 stores, the format of keytool and OpenSSL.
 //!
 //! ```text
-//!   store: version, safes, MAC     safe: bags, plain or encrypted     bag: type, key or certificate, attributes
+//!   store:  version, safes, MAC
+//!   safe:   a list of bags, either plain or encrypted as a whole
+//!   bag:    type, one key or certificate, attributes
 //! ```
 //!
 //! The PKCS12 library reads only DER files with a single password. Java also accepts a key with its own
@@ -62,8 +64,8 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
     }
 
     let chains: Vec<_> = bags.keys.iter().map(|key| chain(&bags, key)).collect();
-    // A key's issuers are stored so that they can be presented to peers. They are trusted only if they are
-    // marked as such.
+    // The issuers in a key's chain are stored only so that they can be presented to peers. They are trusted
+    // only if the store explicitly marks them as trusted.
     let is_issuer = |der: &[u8]| chains.iter().any(|chain| chain.iter().skip(1).any(|one| **one == *der));
     let trusted = bags.certificates.iter().filter(|bag| bag.trusted || !is_issuer(bag.cert.as_der()));
     let certificates = trusted.map(|bag| owned(bag.cert.as_der())).collect();
@@ -119,7 +121,8 @@ fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreE
         }
     }
 
-    // If no certificate was found without a password, they are presumably in the encrypted safes.
+    // If no password was given and no certificate was found, the certificates are presumably in the encrypted
+    // safes that were skipped.
     if bags.certificates.is_empty() && passwords.store.is_none() {
         Err(StoreError::NoPassword)
     } else {
@@ -127,8 +130,9 @@ fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreE
     }
 }
 
-/// Verifies the MAC without decrypting anything. The library checks the MAC before the content type, so this
-/// passes it an unsupported content type. An error about that type means that the MAC is valid.
+/// Verifies the MAC without decrypting anything. The library has no function for this, but it checks the MAC
+/// before the content type. So this wraps the safes in an unsupported content type: if the library reports
+/// that type as the error, the MAC is valid.
 fn verify(safes: &[u8], check: &[u8], password: &str) -> Result<(), StoreError> {
     let store = put(SEQUENCE, &[VERSION_3, &content_of(SIGNED_DATA, safes), check].concat());
     match Pkcs12Archive::from_pkcs12(&store, password) {
@@ -204,8 +208,9 @@ fn store_of_bag(bag: &[u8]) -> Vec<u8> {
     store_of(&content_of(DATA, &put(SEQUENCE, bag)))
 }
 
-/// Builds a key's certificate chain: its own certificate, then that certificate's issuer, and so on. As in
-/// Java, a key needs no id if it is the only key.
+/// Builds a key's certificate chain: its own certificate, then that certificate's issuer, and so on. The key's
+/// own certificate is the one with the same `localKeyId`. As in Java, that id may be missing if the store has
+/// only one key.
 fn chain(bags: &Bags, key: &KeyBag) -> Vec<CertificateDer<'static>> {
     let all = &bags.certificates;
     let named = all.iter().find(|bag| key.id.is_some() && bag.local_key_id == key.id);

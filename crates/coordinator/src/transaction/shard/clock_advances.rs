@@ -1,4 +1,4 @@
-//! How clock advances and resets of `dev` affect transactions and transactional ids.
+//! How clock advances and cluster resets under `minikafka dev` affect transactions and transactional ids.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use crate::dev::{DevClock, ExpiredId};
 use crate::runtime::Coordinator;
 
 impl Coordinator<TransactionShard> {
-    /// Makes the transactions follow the clock and the resets of `dev`. Call it before the first load.
+    /// Makes the coordinator observe the clock advances and cluster resets of `minikafka dev`. Call this
+    /// before the first shard is loaded.
     pub fn set_dev_clock(&self, clock: Arc<dyn DevClock>, survivors: Arc<Survivors>) {
         self.shared.dev_clock.get_or_init(|| clock);
         self.shared.survivors.get_or_init(|| survivors);
@@ -107,8 +108,9 @@ impl TransactionShard {
         dev_clock.id_expired(id, is_early.then_some(ExpiredId { producer_id, epoch, timeout_ms }));
     }
 
-    /// Restores the state that a transactional id had before the last cluster reset, because a producer is
-    /// using the id again. Nothing happens if the shard has a newer state, or if the saved state has expired.
+    /// Restores the state that a transactional id had before the last reset of a `dev` cluster, because a
+    /// producer is using the id again. Nothing happens outside `minikafka dev`, if the shard has a newer
+    /// state, or if the saved state has expired.
     pub(super) fn revive(&mut self, id: &str, now_ms: i64) {
         let Some(survivors) = self.common.survivors.get() else { return };
         let last = survivors.newer_than(id, self.transactions.get(id));
