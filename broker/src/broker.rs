@@ -268,7 +268,8 @@ impl Broker {
     ) -> Result<Self, StartError> {
         node.probe.enter(Stage::LoadingLogs);
 
-        // Under `dev`, an injected disk failure stays in effect across a restart, so it must fail the startup too.
+        // Under `dev`, an injected disk failure stays in effect across a restart, so it must fail the startup
+        // too.
         let faults = bound.front.as_ref().map(|front| front.faults());
         if faults.as_ref().is_some_and(|faults| faults.before_read().is_err()) {
             return Err(StartError::NoLogDir);
@@ -390,7 +391,8 @@ impl Broker {
             net::tasks::run_blocking(|| ctx.replicas.end_restore());
         }
 
-        // In the background, skip the producer ids that the logs already use, so that they are not allocated again.
+        // In the background, skip the producer ids that the logs already use, so that they are not allocated
+        // again.
         let skip = ctx.producer_ids.clone().skip_used(ctx.metadata.image().next_producer_id);
         let cancelled = background.cancelled();
         background.spawn(async move { cancelled.run_until_cancelled(skip).await.unwrap_or(()) });
@@ -468,8 +470,8 @@ impl Broker {
             tracing::warn!("{running} connections did not close in time");
         }
 
-        // If there was no controlled shutdown above, the controller does not know yet that this broker is leaving.
-        // Notify it now that the connections are closed.
+        // If there was no controlled shutdown above, the controller does not know yet that this broker is
+        // leaving. Notify it now that the connections are closed.
         if !has_left {
             self.lifecycle.shut_down().await;
         }
@@ -521,9 +523,9 @@ async fn open(
     let log_config = settings_source.default_topic().log;
     let mut loaded = net::tasks::run_blocking(|| load_logs(&dirs, &log_config, zk_metadata.is_none()));
 
-    // If there are very many logs, `load_logs` leaves some unopened. Some of those must still be opened before
-    // the broker registers, such as the logs of replicated partitions. Read the metadata to find them, and open
-    // them.
+    // If there are very many logs, `load_logs` leaves some unopened. Some of those must still be opened
+    // before the broker registers, such as the logs of replicated partitions. Read the metadata to find them,
+    // and open them.
     let mut backlog = Backlog::default();
     if !loaded.unopened.is_empty() && loaded.unknown_format.is_none() {
         let reading = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
@@ -574,9 +576,9 @@ fn transaction_coordinator(
     let log = Arc::new(InternalTopic::new(TRANSACTION_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let (transactions, pending_markers) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
-        // The metadata comes from a backup, so the controller may allocate producer ids that are already in use.
-        // Record the producer id of each loaded transactional id as used, because the partitions' logs may not
-        // contain it.
+        // The metadata comes from a backup, so the controller may allocate producer ids that are already in
+        // use. Record the producer id of each loaded transactional id as used, because the partitions' logs
+        // may not contain it.
         let replicas = replicas.clone();
         transactions.on_loaded_id(move |id| replicas.record_producer_id(id));
     }
@@ -835,8 +837,9 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
     let partitions = replicas.all();
     partitions.iter().for_each(|partition| partition.resign());
 
-    // Sync and close the logs. Then do the same for the future logs, which are the partial copies of replicas that
-    // are moving to another directory. If that fails, the directory goes offline and gets no clean shutdown marker.
+    // Sync and close the logs. Then do the same for the future logs, which are the partial copies of replicas
+    // that are moving to another directory. If that fails, the directory goes offline and gets no clean
+    // shutdown marker.
     for (dir_index, dir) in replicas.dirs().iter().enumerate() {
         let dir_partitions: Vec<_> =
             partitions.iter().filter(|p| p.log_dir() == dir_index && !p.is_offline()).collect();
@@ -863,12 +866,14 @@ fn remove_shutdown_markers(replicas: &ReplicaManager) {
     in_each_dir(replicas, LogDir::remove_clean_shutdown);
     if replicas.has_lost_records {
         // Some logs have lost records, and now end below their checkpointed recovery points. Write the lower
-        // recovery points now. Otherwise, after a crash, new records at those offsets would be assumed to be synced.
+        // recovery points now. Otherwise, after a crash, new records at those offsets would be assumed to be
+        // synced.
         replicas.write_checkpoints();
     }
 }
 
-/// Writes `broker_epoch` to each existing clean shutdown marker. A directory without a marker does not get one.
+/// Writes `broker_epoch` to each existing clean shutdown marker. A directory without a marker does not get
+/// one.
 fn update_shutdown_markers(replicas: &ReplicaManager, broker_epoch: i64) {
     in_each_dir(replicas, |dir| match dir.clean_shutdown()? {
         Some(_) => dir.write_clean_shutdown(broker_epoch),

@@ -83,8 +83,8 @@ pub struct BrokerConfig {
     pub waits_for_auto_created_topics: bool,
 }
 
-/// Details of the log directories that a broker needs at startup. The opened directories themselves are passed
-/// to the broker separately.
+/// Details of the log directories that a broker needs at startup. The opened directories themselves are
+/// passed to the broker separately.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct LogDirOptions {
@@ -198,8 +198,9 @@ impl SettingsSource {
             TopicSettings::new(TopicConfig::of(&overrides, layers), &BrokerSettings::of(layers))
         });
 
-        // Suspend retention and compaction if the topic, broker or cluster-wide configuration is missing from the
-        // metadata or has an invalid cleanup value. Falling back to defaults could delete records that should be kept.
+        // Suspend retention and compaction if the topic, broker or cluster-wide configuration is missing from
+        // the metadata or has an invalid cleanup value. Falling back to defaults could delete records that
+        // should be kept.
         let is_unknown =
             |layer| image.gaps.configs.contains(layer) || self.validate_cleanup(image, layer).is_err();
         let layers = [own, ConfigResource::broker(self.node_id), ConfigResource::cluster_default()];
@@ -344,7 +345,8 @@ pub(crate) fn group_config(broker: &BrokerSettings, member_bytes: usize) -> Grou
     let assignors: Vec<Assignor> = named.collect();
     let policy = broker.group_consumer_migration_policy.to_ascii_lowercase();
 
-    // The assignment intervals are left at 0 here. They can change at run time, so the metadata applier sets them.
+    // The assignment intervals are left at 0 here. They can change at run time, so the metadata applier sets
+    // them.
     let consumer = ConsumerSettings {
         assignment_interval_ms: 0,
         max_size: count(broker.group_consumer_max_size),

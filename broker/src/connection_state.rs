@@ -35,8 +35,8 @@ pub struct ConnectionState {
     /// The address to report to this client for this broker, if it replaces the advertised address.
     pub(crate) reached: Option<Arc<Reached>>,
     pub(crate) produced: Produced,
-    /// The request memory that the latest request keeps reserved while it is parked. Most Produce requests keep
-    /// none, because their records are already in the log.
+    /// The request memory that the latest request keeps reserved while it is parked. Most Produce requests
+    /// keep none, because their records are already in the log.
     pub(crate) retained: RetainedMemory,
     /// Whether the connection is muted because the client has exceeded a quota.
     pub(crate) muting: Arc<Muting>,
@@ -106,8 +106,8 @@ impl ConnectionState {
         self.release = release;
     }
 
-    /// Copies the client's identity, for use after the request's handler has returned, as in the request log. The
-    /// copy does not count as an open connection.
+    /// Copies the client's identity, for use after the request's handler has returned, as in the request log.
+    /// The copy does not count as an open connection.
     pub(crate) fn without_connection(&self) -> Self {
         Self {
             number: self.number,

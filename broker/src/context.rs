@@ -59,8 +59,8 @@ pub(crate) struct Context {
     pub(crate) metadata: Arc<MetadataCache>,
     /// The state from LeaderAndIsr, UpdateMetadata and ZooKeeper. `None` in KRaft mode.
     pub(crate) zk_metadata: Option<ZkMetadata>,
-    /// Whether the listeners are those of a KRaft broker or of a ZooKeeper broker. This determines the APIs and
-    /// versions that they serve.
+    /// Whether the listeners are those of a KRaft broker or of a ZooKeeper broker. This determines the APIs
+    /// and versions that they serve.
     pub(crate) listeners: Listener,
     /// Delays client requests until the broker is ready.
     pub(crate) gate: Gate,

@@ -8,8 +8,8 @@
 //! - A partition that has returned records moves to the end of the read order, so that no partition is
 //!   starved when responses reach their size limit.
 //! - A partition is either *due*, which means that the next request must read it, or *idle*, which means that
-//!   requests skip it at no cost. An idle partition becomes due again when a request lists it, when it changes,
-//!   or when the session's [`SessionReader`] changes.
+//!   requests skip it at no cost. An idle partition becomes due again when a request lists it, when it
+//!   changes, or when the session's [`SessionReader`] changes.
 
 mod eviction;
 
@@ -109,8 +109,8 @@ pub(crate) struct SessionReader {
 pub(crate) struct FetchSession {
     state: Mutex<SessionState>,
     pub(crate) idle: Arc<IdlePartitions>,
-    /// The time of the session's last fetch. Fetches skip idle partitions, so the leader of such a partition uses
-    /// this time to check that the follower is still fetching.
+    /// The time of the session's last fetch. Fetches skip idle partitions, so the leader of such a partition
+    /// uses this time to check that the follower is still fetching.
     pub(crate) last_fetch_ms: Arc<AtomicI64>,
 }
 
@@ -131,8 +131,9 @@ pub(crate) struct SessionState {
     /// The partitions that are not idle, keyed by their position in the read order.
     due: BTreeMap<u64, PartitionKey>,
     next_order: u64,
-    /// The handle for waking the session's parked request. The next request in the session uses it to complete the
-    /// parked one. A follower sends its next request early if it has a partition that must be fetched without delay.
+    /// The handle for waking the session's parked request. The next request in the session uses it to
+    /// complete the parked one. A follower sends its next request early if it has a partition that must be
+    /// fetched without delay.
     parked: Option<Arc<Wait>>,
     /// The timer of the previous wait, kept for reuse. Resetting a timer to a later time is cheap, whereas
     /// creating one wakes the runtime's timer thread.
@@ -151,7 +152,8 @@ impl SessionState {
     fn upsert(&mut self, request: PartitionRequest) {
         match self.partitions.get_mut(&request.key) {
             Some(cached) => {
-                // When its epochs change, a follower discards the offsets from earlier responses, so they must be sent again.
+                // When its epochs change, a follower discards the offsets from earlier responses, so they
+                // must be sent again.
                 let epochs = |of: &PartitionRequest| (of.current_leader_epoch, of.last_fetched_epoch);
                 if epochs(&cached.request) != epochs(&request) {
                     cached.sent_offsets = None;
@@ -214,8 +216,8 @@ impl SessionState {
         cached.make_due(&mut self.due).then_some(&cached.request)
     }
 
-    /// The client's latest request for an unchanged partition, and the offsets that were last sent for it. `None` if
-    /// the client does not know the partition's current offsets.
+    /// The client's latest request for an unchanged partition, and the offsets that were last sent for it.
+    /// `None` if the client does not know the partition's current offsets.
     pub(crate) fn quiet(&self, key: &PartitionKey) -> Option<UnchangedPartition> {
         let cached = self.partitions.get(key)?;
         Some(UnchangedPartition { request: cached.request.clone(), sent_offsets: cached.sent_offsets? })
@@ -250,8 +252,8 @@ impl SessionState {
         // After an error, the next successful response must include the partition.
         cached.sent_offsets = if found.invalidates_offsets { None } else { Some(offsets) };
         if is_included {
-            // A partition with changes must not be idle. A later request in the session may have completed before this
-            // one, and marked it as idle.
+            // A partition with changes must not be idle. A later request in the session may have completed
+            // before this one, and marked it as idle.
             cached.make_due(&mut self.due);
         }
 
@@ -278,7 +280,8 @@ pub(crate) struct FetchContext {
     pub(crate) incremental: bool,
     /// Whether the session has idle partitions.
     pub(crate) has_idle: bool,
-    /// The session's epoch after this request. If the session's current epoch differs, a later request has arrived.
+    /// The session's epoch after this request. If the session's current epoch differs, a later request has
+    /// arrived.
     epoch: i32,
 }
 
@@ -379,8 +382,8 @@ impl FetchSessions {
 
     /// The number of sessions, and the number of partitions in all of them.
     pub(crate) fn size(&self) -> (usize, usize) {
-        // Copy the list of sessions first. Every fetch needs the cache's lock, so it must not be held while waiting
-        // for the lock of a session.
+        // Copy the list of sessions first. Every fetch needs the cache's lock, so it must not be held while
+        // waiting for the lock of a session.
         let sessions: Vec<_> = self.cache.lock().values().cloned().collect();
         (sessions.len(), sessions.iter().map(|session| session.lock().partitions.len()).sum())
     }
@@ -434,8 +437,8 @@ impl FetchSessions {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
 
-        // Close the session if its new partitions would exceed the limit for all sessions together. If there is room
-        // for every partition of the request, the new ones do not have to be counted.
+        // Close the session if its new partitions would exceed the limit for all sessions together. If there
+        // is room for every partition of the request, the new ones do not have to be counted.
         let is_new = |partition: &&PartitionRequest| !locked.partitions.contains_key(&partition.key);
         if !self.has_room(request.partitions.len())
             && !self.has_room(request.partitions.iter().filter(is_new).count())

@@ -1,5 +1,5 @@
-//! Hooks for fault injection and the request log. Under `minikafka start` they are inactive, and each costs only
-//! one read from memory.
+//! Hooks for fault injection and the request log. Under `minikafka start` they are inactive, and each costs
+//! only one read from memory.
 
 pub(crate) mod faults;
 pub(crate) mod results;

@@ -62,7 +62,8 @@ impl TopicLog for InternalTopic {
         let appended = partition.append_as_leader(&mut state, &mut batch, by, clock::now_ms());
         drop(state);
 
-        // Wake the waiting fetches. If the append rolled a new segment, sync the previous segment in the background.
+        // Wake the waiting fetches. If the append rolled a new segment, sync the previous segment in the
+        // background.
         match appended {
             Ok(info) => {
                 partition.waiters.appended();

@@ -88,8 +88,9 @@ impl MetadataCache {
         self.next_image.store(image);
     }
 
-    /// Whether a partition that is known to have existed has been deleted. This also checks the image that is being
-    /// applied. Otherwise a partition that is just being created, and is not published yet, would look deleted.
+    /// Whether a partition that is known to have existed has been deleted. This also checks the image that is
+    /// being applied. Otherwise a partition that is just being created, and is not published yet, would look
+    /// deleted.
     pub(crate) fn is_deleted(&self, topic: &str, partition: i32) -> bool {
         let lacks = |image: &MetadataImage| {
             image.topics.by_name(topic).is_none_or(|topic| topic.partition(partition).is_none())
@@ -136,9 +137,9 @@ impl MetadataCache {
 
     /// Waits until the controller has fenced or unregistered a broker.
     ///
-    /// A dead broker may keep its connections open, for example if its process is frozen, so a request to it may
-    /// never complete. A caller should therefore stop waiting for the response when this returns, and retry with the
-    /// broker that has taken over.
+    /// A dead broker may keep its connections open, for example if its process is frozen, so a request to it
+    /// may never complete. A caller should therefore stop waiting for the response when this returns, and
+    /// retry with the broker that has taken over.
     pub(crate) async fn wait_until_fenced(&self, id: i32) {
         self.wait_until(|image| image.cluster.broker(id).is_none_or(|broker| broker.fenced)).await;
     }
@@ -172,8 +173,9 @@ impl MetadataCache {
 
     /// Whether a leader that has lost records can hand its leadership to another replica.
     ///
-    /// In KRaft mode, the leader gives up its leadership by reporting its log directory as lost, which requires a
-    /// metadata version that supports directory assignment. In ZooKeeper mode, its broker registers again instead.
+    /// In KRaft mode, the leader gives up its leadership by reporting its log directory as lost, which
+    /// requires a metadata version that supports directory assignment. In ZooKeeper mode, its broker
+    /// registers again instead.
     pub(crate) fn can_hand_over(&self) -> bool {
         let version = self.image.load().features.metadata_version();
         self.is_zookeeper_mode() || version.is_directory_assignment_supported()
@@ -255,8 +257,8 @@ impl ShareTopics for MetadataCache {
         self.image().topics.by_id(topic).is_some_and(|topic| topic.partition(partition).is_some())
     }
 
-    /// Returns false until the first metadata has arrived, because the empty image would make every topic look
-    /// deleted.
+    /// Returns false until the first metadata has arrived, because the empty image would make every topic
+    /// look deleted.
     fn is_topic_deleted(&self, id: Uuid) -> bool {
         let image = self.next_image.load();
         image.provenance.last_offset >= 0 && image.topics.by_id(id).is_none()

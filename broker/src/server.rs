@@ -84,8 +84,9 @@ impl Service for BrokerService {
     }
 
     // Only Produce and Fetch may be handled while an earlier request of the connection is parked. All other
-    // requests wait, as in Apache Kafka. Otherwise a ListOffsets sent after a parked Fetch could report an older log
-    // end than that Fetch. The Java consumer would then compute a negative lag, which stops Kafka Streams.
+    // requests wait, as in Apache Kafka. Otherwise a ListOffsets sent after a parked Fetch could report an
+    // older log end than that Fetch. The Java consumer would then compute a negative lag, which stops Kafka
+    // Streams.
     fn may_overtake(&self, frame: &[u8]) -> bool {
         let api_key = frame.first_chunk().copied().map(i16::from_be_bytes);
         matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
@@ -104,9 +105,9 @@ impl Service for BrokerService {
         if quotas.is_on() { quotas.muted_until(&connection.muting) } else { None }
     }
 
-    /// Called after a turn, which is a run of buffered requests that the connection handles without yielding. Wakes
-    /// the fetches that are waiting for the records that those requests appended. Waking them only now lets a fetch
-    /// wake once and read all new batches.
+    /// Called after a turn, which is a run of buffered requests that the connection handles without yielding.
+    /// Wakes the fetches that are waiting for the records that those requests appended. Waking them only now
+    /// lets a fetch wake once and read all new batches.
     fn turn_ended(&self, connection: &mut ConnectionState) {
         let Produced { appended_partitions, decompression, .. } = &mut connection.produced;
         decompression.turn_ended();

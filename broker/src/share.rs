@@ -16,16 +16,16 @@
 //!
 //! Invariants:
 //! - A record is acquired by one member at a time, until it is acknowledged or its lock expires.
-//! - When a member accepts a record, the new state is in the share coordinator's log before the member gets its
-//!   response. So the next leader of the partition does not deliver the record again.
+//! - When a member accepts a record, the new state is in the share coordinator's log before the member gets
+//!   its response. So the next leader of the partition does not deliver the record again.
 //!
 //! A record becomes available again when its member releases it, when the member's session or connection
 //! ends, or when its acquisition lock expires. Each of these counts as a delivery attempt, as in Apache Kafka
 //! 4.2 and later. After `group.share.delivery.count.limit` attempts, the group skips the record.
 //!
 //! If the group has a dead-letter queue, a record that is rejected or reaches the delivery limit is first
-//! persisted as *archiving*, then produced to the queue, and only then archived. If the leader fails in between,
-//! the next leader writes the dead-letter record.
+//! persisted as *archiving*, then produced to the queue, and only then archived. If the leader fails in
+//! between, the next leader writes the dead-letter record.
 
 mod dead_letters;
 mod in_flight;

@@ -37,7 +37,8 @@ pub trait Front: Send + Sync {
         tasks: &Tasks,
     );
 
-    /// Whether the nodes wait for slow nodes and for auto-created topics. All brokers of the cluster share this.
+    /// Whether the nodes wait for slow nodes and for auto-created topics. All brokers of the cluster share
+    /// this.
     fn leniency(&self) -> net::Leniency;
 
     /// The clock that all brokers of the cluster share.

@@ -85,9 +85,10 @@ impl Protocol {
 
     /// The guard that the append must present after the coordinator has accepted a partition.
     ///
-    /// Returns `None` for transactions v2. There, the marker that ends a transaction has a higher producer epoch, so
-    /// the log rejects a delayed batch without a guard. A guard could even reject a valid batch, because the previous
-    /// transaction's marker invalidates it if that marker arrives during the verification.
+    /// Returns `None` for transactions v2. There, the marker that ends a transaction has a higher producer
+    /// epoch, so the log rejects a delayed batch without a guard. A guard could even reject a valid batch,
+    /// because the previous transaction's marker invalidates it if that marker arrives during the
+    /// verification.
     pub(crate) fn guard_after_verification(
         self,
         guard: Option<VerificationGuard>,
@@ -330,8 +331,8 @@ impl Peer {
                     waiting.push(more);
                 }
 
-                // A request may contain each transactional id only once, so further verifications for the same id
-                // wait for the next request.
+                // A request may contain each transactional id only once, so further verifications for the
+                // same id wait for the next request.
                 let mut ids = HashSet::new();
                 let is_first =
                     |sent: &Pending| ids.insert(sent.verification.transaction.transactional_id.clone());
@@ -364,8 +365,8 @@ impl Peer {
         let results = match outcome {
             Ok(response) if response.error_code == 0 => Ok(response.results_by_transaction),
             Ok(response) => Err(match ErrorCode(response.error_code) {
-                // This broker is not authorized to send the request. Do not pass that error on, because the client
-                // would take it for an authorization failure of its own.
+                // This broker is not authorized to send the request. Do not pass that error on, because the
+                // client would take it for an authorization failure of its own.
                 ErrorCode::CLUSTER_AUTHORIZATION_FAILED => ErrorCode::INVALID_TXN_STATE,
                 error => error,
             }),

@@ -7,7 +7,8 @@ use net::{FrameMark, Outbox};
 use protocol::wire::FieldWriter;
 use uuid::Uuid;
 
-/// How a request identifies a topic. Produce and Fetch use the name up to version 12, and the id in later versions.
+/// How a request identifies a topic. Produce and Fetch use the name up to version 12, and the id in later
+/// versions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum TopicKey {
     Name(Arc<str>),

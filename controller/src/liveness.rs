@@ -18,15 +18,15 @@
 //!    [`Liveness::next_expiry`]).
 //! 2. **The session expires.** `Controller::on_timer` passes `Event::SessionsDue` to `Controller::decide`. In
 //!    `decide/heartbeat.rs`, `fence_one_silent_broker` finds the broker, and `expire` calls `fence`.
-//! 3. **New leaders are elected.** `fence` calls `leader_and_isr_updates`, which builds the records that remove
-//!    the broker from the ISRs and move its leaderships. The record that fences the broker comes last.
+//! 3. **New leaders are elected.** `fence` calls `leader_and_isr_updates`, which builds the records that
+//!    remove the broker from the ISRs and move its leaderships. The record that fences the broker comes last.
 //! 4. **The records are committed.** `Controller::decide` appends them to the metadata store. Once they are
 //!    committed, `Controller::on_committed` publishes them as a delta. Brokers on other nodes get the same
 //!    records by fetching the metadata log.
 //! 5. **The replicas change roles.** On each broker, `applier::apply` passes the delta to
-//!    `ReplicaManager::apply`, which calls `Partition::apply` for each changed local replica. That calls `lead`
-//!    on the new leader, and `follow` on the others. The applier then publishes the new image, so that clients
-//!    can find the new leader.
+//!    `ReplicaManager::apply`, which calls `Partition::apply` for each changed local replica. That calls
+//!    `lead` on the new leader, and `follow` on the others. The applier then publishes the new image, so that
+//!    clients can find the new leader.
 
 pub(crate) mod addresses;
 pub(crate) mod connections;
@@ -49,8 +49,8 @@ struct Contact {
     last_contact_ms: i64,
     /// The last metadata offset that the broker has applied; -1 if it has not reported one.
     metadata_offset: i64,
-    /// Set during a controlled shutdown, to the offset of the last record that moved this broker's leaderships
-    /// away. The broker may stop when all other active brokers have applied this offset.
+    /// Set during a controlled shutdown, to the offset of the last record that moved this broker's
+    /// leaderships away. The broker may stop when all other active brokers have applied this offset.
     shutdown_offset: Option<i64>,
     /// When the broker was first suspected dead. A heartbeat clears this.
     suspected_at: Option<i64>,

@@ -8,8 +8,8 @@
 //!   sasl.jaas.config:  listener.name.L.M.KEY  ─▶  `L.KafkaServer` in the JAAS file  ─▶  `KafkaServer` there
 //! ```
 //!
-//! As in Kafka, an unprefixed `ssl.client.auth` does not apply to SASL_SSL. The default SASL mechanism is also
-//! Kafka's, Kerberos, although minikafka does not support it.
+//! As in Kafka, an unprefixed `ssl.client.auth` does not apply to SASL_SSL. The default SASL mechanism is
+//! also Kafka's, Kerberos, although minikafka does not support it.
 //!
 //! Outgoing connections all use the same `ClientSecurity` type: replica fetchers, the controller channel, the
 //! Raft quorum, the client library and the tools.
@@ -210,8 +210,8 @@ impl Listener<'_> {
         text.split(',').map(str::trim).filter(|name| !name.is_empty())
     }
 
-    /// Returns the enabled mechanisms. Kerberos is unsupported, so it is skipped, or is an error if it is the only
-    /// one.
+    /// Returns the enabled mechanisms. Kerberos is unsupported, so it is skipped, or is an error if it is the
+    /// only one.
     fn mechanisms(&self) -> Result<Vec<Mechanism>, String> {
         let has_others = self.mechanism_names().any(|name| name != KERBEROS);
         let names = self.mechanism_names().filter(|name| *name != KERBEROS || !has_others);
@@ -267,10 +267,10 @@ impl Listener<'_> {
 
     /// Whether the listener is configured with Kafka's callback handler for signed tokens.
     ///
-    /// Without that handler, anyone can authenticate under any name. It is therefore an error to set a different
-    /// handler (except Kafka's default for unsecured tokens), or to set the handler without its listener and
-    /// mechanism prefix. If no handler is set, the other properties for signed tokens only cause a warning, because
-    /// Kafka ignores them too.
+    /// Without that handler, anyone can authenticate under any name. It is therefore an error to set a
+    /// different handler (except Kafka's default for unsecured tokens), or to set the handler without its
+    /// listener and mechanism prefix. If no handler is set, the other properties for signed tokens only cause
+    /// a warning, because Kafka ignores them too.
     fn has_signed_tokens(&self, mechanism: Mechanism) -> Result<bool, String> {
         let is_set = |class: &&str| !class.trim().is_empty();
         let own = self.own(mechanism, HANDLER_KEY).filter(is_set);
@@ -403,8 +403,8 @@ impl Listener<'_> {
         let login =
             Login::read(mechanism, &self.entries(mechanism)?[0], &|key| self.of_mechanism(mechanism, key));
         if let Err(reason) = &login {
-            // Only warn. A single-node cluster never connects to itself, so its configuration often has no inter-broker
-            // user.
+            // Only warn. A single-node cluster never connects to itself, so its configuration often has no
+            // inter-broker user.
             tracing::warn!(
                 "This node cannot authenticate to other nodes on listener {}: {reason}",
                 self.name

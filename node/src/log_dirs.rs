@@ -134,8 +134,8 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
 }
 
 /// Rejects a controller that is configured for a live migration from ZooKeeper and has no metadata yet. Only
-/// Apache Kafka's controller can copy the metadata during a live migration. A minikafka controller would start
-/// an empty cluster with the same cluster id.
+/// Apache Kafka's controller can copy the metadata during a live migration. A minikafka controller would
+/// start an empty cluster with the same cluster id.
 fn check_migration(config: &NodeConfig) -> Result<(), OpenError> {
     const KEY: &str = "zookeeper.metadata.migration.enable";
     let is_enabled =

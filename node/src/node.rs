@@ -5,9 +5,9 @@
 //!   signal ─▶ broker shuts down, flushes, marks its directories clean ─▶ controller ─▶ locks released
 //! ```
 //!
-//! The data runtime, a large tokio runtime, serves the connections and their file IO. Heartbeats, Raft and the
-//! controller's event loop have small runtimes of their own. A slow data disk therefore cannot make the broker's
-//! session expire, or make the node lose the leadership of the quorum.
+//! The data runtime, a large tokio runtime, serves the connections and their file IO. Heartbeats, Raft and
+//! the controller's event loop have small runtimes of their own. A slow data disk therefore cannot make the
+//! broker's session expire, or make the node lose the leadership of the quorum.
 
 pub(crate) mod controller_role;
 pub(crate) mod dashboard_feed;
@@ -123,9 +123,9 @@ pub(crate) fn random_id() -> Uuid {
     }
 }
 
-/// Runs a node until a stop is requested, and then shuts it down cleanly. Under `dev`, `slot` holds the node's
-/// state that survives restarts: it provides the ports, and connects the node to the control API. Without a
-/// `stop` token, the node waits for a signal.
+/// Runs a node until a stop is requested, and then shuts it down cleanly. Under `dev`, `slot` holds the
+/// node's state that survives restarts: it provides the ports, and connects the node to the control API.
+/// Without a `stop` token, the node waits for a signal.
 ///
 /// # Errors
 ///
@@ -233,8 +233,8 @@ async fn serve(
         let cancel = CancellationToken::new();
         let context = NodeServices { channel, metadata, zk_metadata, control, probe, cancel: cancel.clone() };
 
-        // Box the large startup future, so that its memory is freed after the startup. Inline, it would enlarge this
-        // function's future for as long as the node runs.
+        // Box the large startup future, so that its memory is freed after the startup. Inline, it would
+        // enlarge this function's future for as long as the node runs.
         let starting = Box::pin(Broker::start(broker_config, bound, locked, context));
         match start_broker(starting, cancel, &mut stops, &mut ended).await? {
             ControlFlow::Continue(started) => broker = Some(started),
@@ -276,8 +276,8 @@ async fn serve(
     controller_stopped.and(stop)
 }
 
-/// Reads the TLS and SASL settings. In ZooKeeper mode, keystores and truststores that are configured dynamically
-/// take precedence, because the ones that the properties file names may have been deleted since.
+/// Reads the TLS and SASL settings. In ZooKeeper mode, keystores and truststores that are configured
+/// dynamically take precedence, because the ones that the properties file names may have been deleted since.
 fn read_security(config: &NodeConfig, cluster: &Cluster) -> Result<NodeSecurity, NodeError> {
     let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     net::tls::java_options::warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
@@ -297,8 +297,9 @@ fn read_security(config: &NodeConfig, cluster: &Cluster) -> Result<NodeSecurity,
         None => {}
     }
 
-    // Fall back to the keystore from the properties file, which is harmless. Keep any truststore that is set in
-    // ZooKeeper, because the one from the properties file could still trust a CA that has since been removed.
+    // Fall back to the keystore from the properties file, which is harmless. Keep any truststore that is set
+    // in ZooKeeper, because the one from the properties file could still trust a CA that has since been
+    // removed.
     read(&["truststore"])
         .unwrap_or_else(|| NodeSecurity::read(config, &java_options))
         .map_err(NodeError::Security)
@@ -379,8 +380,8 @@ async fn control_with_raft(
 
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let channel = Arc::new(controller_link(&handle, &settings, control, leniency));
-    // Warn about properties of this broker that the active controller overrules with its own values. Skip this
-    // under `dev`, where all nodes have the same properties.
+    // Warn about properties of this broker that the active controller overrules with its own values. Skip
+    // this under `dev`, where all nodes have the same properties.
     if config.is_broker && slot.is_none() {
         let own = broker_config.properties.clone();
         let warning = controller::warn_of_overruled_settings(
@@ -590,8 +591,8 @@ fn announce(
             "[KafkaRaftServer nodeId={node_id}] Kafka Server started"
         );
     } else if settings.auto_leader_rebalance_enable && slot.is_none() {
-        // Delay this line by five seconds, like Kafka. Testcontainers for Rust relies on the delay to change the
-        // advertised address in the meantime.
+        // Delay this line by five seconds, like Kafka. Testcontainers for Rust relies on the delay to change
+        // the advertised address in the meantime.
         let seconds = settings.leader_imbalance_check_interval_seconds;
         net::tasks::spawn(async move {
             tokio::time::sleep(Duration::from_secs(5)).await;

@@ -208,8 +208,9 @@ impl Observer {
                     let is_of_image = HEALTH_ADDRESS.strip_prefix("unix:") == path.to_str();
                     match bind_path(path) {
                         Ok(socket) => drop(runtime.spawn(http::serve(socket, observed, stop))),
-                        // Not an error: several nodes in one container may use copies of the image's `server.properties`, which all
-                        // name this socket. The first node to bind it serves the health check.
+                        // Not an error: several nodes in one container may use copies of the image's
+                        // `server.properties`, which all name this socket. The first node to bind it serves
+                        // the health check.
                         Err(error) if is_of_image && error.kind() == io::ErrorKind::AddrInUse => {
                             tracing::info!("Another node of this container responds to `minikafka health`");
                         }
@@ -250,8 +251,8 @@ pub(crate) fn bind(host: &str, port: u16) -> io::Result<tokio::net::TcpListener>
 
 /// Binds a Unix socket, replacing a stale socket that a killed process has left behind.
 fn bind_path(path: &Path) -> io::Result<tokio::net::UnixListener> {
-    // A socket is stale if it refuses connections. A regular file refuses them too, so check the file type before
-    // deleting.
+    // A socket is stale if it refuses connections. A regular file refuses them too, so check the file type
+    // before deleting.
     let is_socket = path.metadata().is_ok_and(|file| file.file_type().is_socket());
     if is_socket && UnixStream::connect(path).is_err_and(|e| e.kind() == io::ErrorKind::ConnectionRefused) {
         std::fs::remove_file(path)?;

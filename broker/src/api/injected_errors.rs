@@ -22,8 +22,8 @@ use crate::wire::TopicKey;
 /// [`InjectedError`] itself.
 pub(super) type ErrorResponder = Option<fn(Call, ErrorCode, &mut Outbox) -> RequestOutcome>;
 
-/// Defines an [`ErrorResponder`] constant for each row. A row has the API key, the request type, patterns that
-/// bind the request and its version, and the entries for `fill!`.
+/// Defines an [`ErrorResponder`] constant for each row. A row has the API key, the request type, patterns
+/// that bind the request and its version, and the entries for `fill!`.
 macro_rules! error_responses {
     ($($key:ident: $request:ident($request_name:pat, $version:pat) { $($entries:tt)* })+) => {$(
         pub(super) const $key: ErrorResponder = Some(|call, code, out| {

@@ -216,8 +216,8 @@ impl Probe {
     /// The reasons why the broker is not ready for clients, or an empty list. Metadata lag is checked
     /// separately, with [`Probe::wait_for_metadata`].
     ///
-    /// Once the broker is running, it stays ready even if it cannot reach the controllers. Otherwise, an outage of
-    /// the controllers would take all brokers out of service at once.
+    /// Once the broker is running, it stays ready even if it cannot reach the controllers. Otherwise, an
+    /// outage of the controllers would take all brokers out of service at once.
     pub fn unready(&self) -> Vec<String> {
         let stage = self.stage();
         let mut reasons = Vec::new();
@@ -256,8 +256,9 @@ impl Probe {
         reasons
     }
 
-    /// The number of this broker's replicas that are not in the ISR. Partitions without a leader are not counted.
-    /// Neither are replicas that a reassignment is adding, because the partition does not depend on them yet.
+    /// The number of this broker's replicas that are not in the ISR. Partitions without a leader are not
+    /// counted. Neither are replicas that a reassignment is adding, because the partition does not depend on
+    /// them yet.
     pub fn replicas_out_of_sync(&self) -> usize {
         let Some(ctx) = self.ctx() else { return 0 };
         let (image, id) = (ctx.metadata.image(), ctx.config.node_id);
@@ -294,13 +295,13 @@ impl Probe {
         self.ctx().map(|ctx| ctx.groups.committed_offsets(limit)).unwrap_or_default()
     }
 
-    /// The metrics of the replicas, log directories, fetch sessions and coordinators. `None` until the broker has
-    /// registered, and after it has stopped. Briefly locks every replica.
+    /// The metrics of the replicas, log directories, fetch sessions and coordinators. `None` until the broker
+    /// has registered, and after it has stopped. Briefly locks every replica.
     pub fn snapshot(&self) -> Option<Snapshot> {
         let ctx = self.ctx()?;
 
-        // The total starts with the traffic of removed replicas and of requests for partitions that are not on this
-        // node. The loop adds the traffic of the current replicas.
+        // The total starts with the traffic of removed replicas and of requests for partitions that are not
+        // on this node. The loop adds the traffic of the current replicas.
         let mut snapshot = Snapshot { traffic: ctx.replicas.elsewhere.counts(), ..Snapshot::default() };
         for partition in ctx.replicas.all() {
             let counts = partition.traffic.counts();

@@ -1,13 +1,13 @@
-//! Records how far the control API has advanced the clock of a `dev` cluster. All brokers of the cluster share
-//! this state, and it survives their restarts.
+//! Records how far the control API has advanced the clock of a `dev` cluster. All brokers of the cluster
+//! share this state, and it survives their restarts.
 //!
 //! An advance changes no clock and no stored timestamp. Instead, everything that exists at that moment is
 //! treated as older:
 //! - A timestamp that a broker has assigned, such as that of an offset commit, is treated as older if it is
 //!   from before the advance.
 //! - Record timestamps are chosen by producers, so they do not show which records existed at the advance.
-//!   Instead, each replica records its log end offset, and the records below that offset are treated as older.
-//!   A log that is closed during the advance does this when it is next opened.
+//!   Instead, each replica records its log end offset, and the records below that offset are treated as
+//!   older. A log that is closed during the advance does this when it is next opened.
 //!
 //! Invariant: a replica records its log end offset before it appends any record that was sent after the
 //! advance.
@@ -59,15 +59,15 @@ pub struct SavedAges {
 struct EndOffsetsAtAdvances {
     /// For each node, the sum of all advances at the time when it last recorded its log end offset.
     noted_at: BTreeMap<i32, i64>,
-    /// Each entry is `((leader epoch, log end offset), before_ms)`. `before_ms` is the sum of the advances that were
-    /// made before the records below that offset were written, so only advances beyond it make those records older.
-    /// The entries are in ascending order of both the log end and `before_ms`.
+    /// Each entry is `((leader epoch, log end offset), before_ms)`. `before_ms` is the sum of the advances
+    /// that were made before the records below that offset were written, so only advances beyond it make
+    /// those records older. The entries are in ascending order of both the log end and `before_ms`.
     ends: Vec<((i32, i64), i64)>,
 }
 
 impl EndOffsetsAtAdvances {
-    /// Records the log end of the replica on `node`. `advanced_ms` is the sum of all advances so far. The advances
-    /// since that node's previous call apply to all records below `end`.
+    /// Records the log end of the replica on `node`. `advanced_ms` is the sum of all advances so far. The
+    /// advances since that node's previous call apply to all records below `end`.
     fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
         let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
         let Some(end) = end.filter(|_| before_ms < advanced_ms) else { return };

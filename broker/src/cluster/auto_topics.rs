@@ -112,8 +112,9 @@ impl AutoTopics {
     }
 
     /// Creates the topics that a client's request needs, and returns whether it has waited for them. If
-    /// waiting is disabled, this starts the creation and returns false immediately. The caller must then respond
-    /// with the error that Kafka returns for a topic that is being created, even if the topics exist by then.
+    /// waiting is disabled, this starts the creation and returns false immediately. The caller must then
+    /// respond with the error that Kafka returns for a topic that is being created, even if the topics exist
+    /// by then.
     pub(crate) async fn create_for_request(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -247,8 +248,8 @@ impl CreationTask {
         }
     }
 
-    /// Returns the topics to create. A topic whose metadata was lost is left out, because an operator may still
-    /// restore that metadata.
+    /// Returns the topics to create. A topic whose metadata was lost is left out, because an operator may
+    /// still restore that metadata.
     async fn without_lost_topics(&self) -> Vec<CreatableTopic> {
         let names = self.topics.iter().map(|topic| topic.name.to_string()).filter(|name| is_valid_name(name));
         let gaps = self.auto_topics.metadata.image().gaps.clone();

@@ -57,14 +57,15 @@ pub trait ControllerChannel: Send + Sync + 'static {
     }
 
     /// Completes when the active controller may not know that this broker is alive: either the controller has
-    /// changed since the last heartbeat, or the connection has ended. If a channel cannot detect these events,
-    /// the future never completes.
+    /// changed since the last heartbeat, or the connection has ended. If a channel cannot detect these
+    /// events, the future never completes.
     fn connection_lost(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(std::future::pending())
     }
 
-    /// The epoch of this broker's newest registration, or `None` if this channel never registers the broker by
-    /// itself. In ZooKeeper mode, the channel registers the broker again, for example after a session expiry.
+    /// The epoch of this broker's newest registration, or `None` if this channel never registers the broker
+    /// by itself. In ZooKeeper mode, the channel registers the broker again, for example after a session
+    /// expiry.
     fn registered_epoch(&self) -> Option<i64> {
         None
     }

@@ -135,8 +135,8 @@ impl Lifecycle {
         self.epoch.load(Ordering::Acquire)
     }
 
-    /// Like [`Lifecycle::epoch`], but more current in ZooKeeper mode. There, the channel may register the broker
-    /// again by itself, and `epoch` changes only after the next heartbeat.
+    /// Like [`Lifecycle::epoch`], but more current in ZooKeeper mode. There, the channel may register the
+    /// broker again by itself, and `epoch` changes only after the next heartbeat.
     pub(crate) fn newest_epoch(&self) -> i64 {
         self.channel.registered_epoch().unwrap_or_else(|| self.epoch())
     }
@@ -153,8 +153,9 @@ impl Lifecycle {
         self.metadata.wait_until(|image| is_live(image, self.node_id)).await;
     }
 
-    /// Triggers an early heartbeat, which reports the applied metadata offset to the controller. This shortens
-    /// the wait of clients that create a topic, because they wait until every broker knows the topic.
+    /// Triggers an early heartbeat, which reports the applied metadata offset to the controller. This
+    /// shortens the wait of clients that create a topic, because they wait until every broker knows the
+    /// topic.
     pub(crate) fn notify_applied(&self) {
         self.applied.notify_one();
     }
@@ -191,8 +192,8 @@ impl Lifecycle {
             return;
         }
 
-        // After an outage, one delta may fence the broker and unfence it again. The delta then lists the broker
-        // as changed, although its registration is the same as before.
+        // After an outage, one delta may fence the broker and unfence it again. The delta then lists the
+        // broker as changed, although its registration is the same as before.
         if after.fenced || after == before {
             let silent_ms = self.rules.lock().recent_silence_ms(self.now_ms());
             tracing::warn!(
@@ -229,8 +230,8 @@ impl Lifecycle {
                 return state;
             }
 
-            // Send the request, if any, and wait for the next input. A request in flight is abandoned only when
-            // the controlled shutdown begins or times out. Its response is not needed in either case.
+            // Send the request, if any, and wait for the next input. A request in flight is abandoned only
+            // when the controlled shutdown begins or times out. Its response is not needed in either case.
             let sends_heartbeats = matches!(state, BrokerState::Fenced | BrokerState::Running);
             input = tokio::select! {
                 () = self.leaving.cancelled(), if sends_heartbeats => LifecycleInput::ShutDown { replicas: self.replicas.all().len() },
@@ -283,8 +284,8 @@ impl Lifecycle {
         let (response, committed_offset) =
             send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
 
-        // The broker epoch is also the metadata offset of the registration. Take the higher of the two values,
-        // because `committed_offset` is not available if the controller is on another node.
+        // The broker epoch is also the metadata offset of the registration. Take the higher of the two
+        // values, because `committed_offset` is not available if the controller is on another node.
         self.registered_at.store(committed_offset.max(response.broker_epoch), Ordering::Relaxed);
         Ok(LifecycleInput::Registration(response))
     }
@@ -304,8 +305,8 @@ impl Lifecycle {
         let is_accepted = response.error_code == 0 && !response.is_fenced;
         self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
 
-        // Include the epoch of this broker's newest known registration. If it is higher than the epoch in use,
-        // the state machine knows that this process's registration was replaced.
+        // Include the epoch of this broker's newest known registration. If it is higher than the epoch in
+        // use, the state machine knows that this process's registration was replaced.
         let in_metadata = || self.metadata.image().cluster.broker(self.node_id).map(|known| known.epoch);
         Ok(LifecycleInput::Heartbeat(response, self.channel.registered_epoch().or_else(in_metadata)))
     }

@@ -97,8 +97,8 @@ impl Peers {
             () = self.metadata.wait_until_fenced(broker) => Err(ClientError::Disconnected),
         };
 
-        // After a timeout, close the idle connections to this broker too. They may be dead as well, and a request
-        // that used a dead connection would have to wait for its whole timeout.
+        // After a timeout, close the idle connections to this broker too. They may be dead as well, and a
+        // request that used a dead connection would have to wait for its whole timeout.
         if matches!(response, Err(ClientError::TimedOut))
             && let Some(pool) = self.pools.lock().get(&broker)
         {

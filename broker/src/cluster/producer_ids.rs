@@ -1,11 +1,12 @@
 //! Producer ids. The controller grants them to the broker in blocks of a thousand (KIP-730).
 //!
-//! A controller that was restored from a backup would grant the same blocks a second time. A new producer could
-//! then get the id of an old one, and a partition would acknowledge its first batch as a duplicate, without
-//! storing it. Two measures prevent this. Both advance the controller's counter, so they protect all brokers:
+//! A controller that was restored from a backup would grant the same blocks a second time. A new producer
+//! could then get the id of an old one, and a partition would acknowledge its first batch as a duplicate,
+//! without storing it. Two measures prevent this. Both advance the controller's counter, so they protect all
+//! brokers:
 //!
-//! - Each restore has its own range of ids ([`metadata::restore`]). A broker that knows about a restore accepts
-//!   no block below that range.
+//! - Each restore has its own range of ids ([`metadata::restore`]). A broker that knows about a restore
+//!   accepts no block below that range.
 //! - In case the broker was not notified of a restore, it requests blocks at startup until it gets one above
 //!   the ids in its logs.
 
@@ -76,8 +77,8 @@ impl ProducerIds {
     /// id here. `granted` is a lower bound of that counter. Runs until it is dropped.
     ///
     /// The counter is advanced by allocating blocks, which are then discarded. Even the last block, which is
-    /// above the ids in this broker's logs, may contain ids that are in another broker's logs. That broker may
-    /// not have advanced the counter past them yet.
+    /// above the ids in this broker's logs, may contain ids that are in another broker's logs. That broker
+    /// may not have advanced the counter past them yet.
     pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
         let (mut used, mut counter) = (self.used.clone(), None);
         loop {
@@ -143,8 +144,8 @@ impl ProducerIds {
     }
 
     /// Requests that the controller advance its counter to the id range of the restore. The request is an
-    /// AlterPartition with the restore's first leader epoch. It names no real partition, because this broker may
-    /// have none. The response is ignored, because the next block shows whether the counter has moved.
+    /// AlterPartition with the restore's first leader epoch. It names no real partition, because this broker
+    /// may have none. The response is ignored, because the next block shows whether the counter has moved.
     async fn report(&self, restore: Restore) {
         let report =
             PartitionData::default().with_partition_epoch(-1).with_leader_epoch(restore.first_epoch());

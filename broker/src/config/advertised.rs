@@ -1,5 +1,5 @@
-//! Validates a dynamic change of `advertised.listeners`, which ZooKeeper mode allows. After a valid change, the
-//! node updates the broker's registration.
+//! Validates a dynamic change of `advertised.listeners`, which ZooKeeper mode allows. After a valid change,
+//! the node updates the broker's registration.
 
 use metadata::MetadataImage;
 use metadata::config::listeners::Endpoint;

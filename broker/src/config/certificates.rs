@@ -1,8 +1,8 @@
 //! Reloads keystores and truststores at run time, for both incoming and outgoing connections.
 //!
 //! As in Kafka, any update of this node's dynamic configuration reloads them, even if no value changes. The
-//! files are checked for changes only if `certificate.reload.interval.ms` is set. Open connections keep the old
-//! certificate.
+//! files are checked for changes only if `certificate.reload.interval.ms` is set. Open connections keep the
+//! old certificate.
 //!
 //! An unusable keystore or truststore is rejected, including one that would stop the brokers from connecting
 //! to each other. A client that requested new values gets an error. If only the file has changed, the reason
@@ -55,9 +55,9 @@ pub struct ListenerStores {
     pub incoming: Option<Arc<TlsListener>>,
     /// For outgoing connections to this listener on other nodes.
     pub outgoing: Option<TlsClient>,
-    /// Whether new stores are accepted only if brokers can use them to connect to each other. This is true for the
-    /// inter-broker listener, provided that its stores at startup passed the same check. Those may fail it in a
-    /// cluster with a single broker, which does not need to trust its own certificate.
+    /// Whether new stores are accepted only if brokers can use them to connect to each other. This is true
+    /// for the inter-broker listener, provided that its stores at startup passed the same check. Those may
+    /// fail it in a cluster with a single broker, which does not need to trust its own certificate.
     pub joins_brokers: bool,
     /// Shared by all clones, and locked during a reload.
     pub sources: Arc<Mutex<StoreSources>>,
@@ -154,8 +154,8 @@ impl ListenerStores {
         self.reload(&with_own(sources.renewed.as_deref().unwrap_or(fixed), &sources.dynamic));
     }
 
-    /// Checks whether [`ListenerStores::renew`] would succeed. If `joins_nodes` is true, this also checks that nodes
-    /// can connect to each other with the new stores.
+    /// Checks whether [`ListenerStores::renew`] would succeed. If `joins_nodes` is true, this also checks
+    /// that nodes can connect to each other with the new stores.
     ///
     /// # Errors
     /// The reason why the stores are unusable.
@@ -204,8 +204,8 @@ pub(crate) async fn check(
         return Ok(());
     }
 
-    // The blocking thread owns the permit. If a read hangs, no further validation starts, even after the timeout
-    // below has expired.
+    // The blocking thread owns the permit. If a read hangs, no further validation starts, even after the
+    // timeout below has expired.
     let checked = async move {
         let permit = CHECKING.acquire().await.map_err(|error| error.to_string())?;
         let checked = tokio::task::spawn_blocking(move || {
@@ -225,8 +225,8 @@ pub(crate) async fn check(
     tokio::time::timeout(VALIDATION_TIMEOUT, checked).await.map_err(late)?
 }
 
-/// Returns the listeners whose stores are affected by a change. Fails if the change adds a keystore or truststore
-/// property whose name has the wrong letter case.
+/// Returns the listeners whose stores are affected by a change. Fails if the change adds a keystore or
+/// truststore property whose name has the wrong letter case.
 fn affected(
     listeners: &[ListenerStores],
     fixed: &StaticConfig,

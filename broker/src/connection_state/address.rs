@@ -21,8 +21,8 @@ pub(crate) struct Reached {
     pub(crate) broker: i32,
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// The advertised address that the broker guessed at startup. Responses replace only this exact address, so an
-    /// address that is configured later at run time is reported unchanged.
+    /// The advertised address that the broker guessed at startup. Responses replace only this exact address,
+    /// so an address that is configured later at run time is reported unchanged.
     pub(crate) replaces: (String, u16),
 }
 

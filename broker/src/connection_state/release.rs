@@ -170,8 +170,8 @@ impl Release {
             api.min_version <= api.max_version
         });
 
-        // Hide the features for releases before 4.0. A producer that sees `transaction.version` would use transactions
-        // v2 and skip AddPartitionsToTxn, which the older versions of Produce require.
+        // Hide the features for releases before 4.0. A producer that sees `transaction.version` would use
+        // transactions v2 and skip AddPartitionsToTxn, which the older versions of Produce require.
         if self.0.0.starts_with(['2', '3']) {
             response.supported_features.clear();
             response.finalized_features.clear();

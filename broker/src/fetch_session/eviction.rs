@@ -26,8 +26,8 @@ pub(super) struct Candidate {
 /// Chooses the sessions to evict in order to free one slot and room for `lacking_partitions`. Stale sessions
 /// are evicted first, and then those with the lowest [`Priority`].
 ///
-/// Returns `None` unless the new session has a higher priority than the sessions that it would evict, with their
-/// partitions added together. Stale sessions do not count in this comparison.
+/// Returns `None` unless the new session has a higher priority than the sessions that it would evict, with
+/// their partitions added together. Stale sessions do not count in this comparison.
 pub(super) fn choose(
     mut cached: Vec<Candidate>,
     new: Priority,

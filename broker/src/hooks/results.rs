@@ -1,8 +1,8 @@
 //! Reports the errors and offsets in a response to the request log and the fault injection rules, while the
 //! response is being written.
 //!
-//! Parsing the finished response would not work. Parts of it may be file ranges instead of bytes in memory, and a
-//! Produce with acks=0 has no response at all.
+//! Parsing the finished response would not work. Parts of it may be file ranges instead of bytes in memory,
+//! and a Produce with acks=0 has no response at all.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use crate::wire::{PartitionKey, TopicKey};
 
 /// Receives the results of one request.
 pub trait Observer: Send + Sync {
-    /// Called for each part of the request, such as a partition or a group, whose result has an error or an offset.
-    /// Topics are identified by name.
+    /// Called for each part of the request, such as a partition or a group, whose result has an error or an
+    /// offset. Topics are identified by name.
     fn observe(&self, part: &Part<'_>);
 }
 
@@ -44,8 +44,8 @@ impl Drop for Observing {
 /// Runs `write`, which calls the broker or polls a pending response, and reports the results to `observer`.
 /// Also returns the first error in the response.
 ///
-/// `image` is used to translate topic ids to names. It should be the image from when the request arrived, because
-/// a topic may be deleted before the response is written.
+/// `image` is used to translate topic ids to names. It should be the image from when the request arrived,
+/// because a topic may be deleted before the response is written.
 pub fn observe<T>(
     observer: Arc<dyn Observer>,
     image: Arc<MetadataImage>,

@@ -34,8 +34,8 @@ impl Loader {
         Self { tasks: Tasks::new(), apply_lock: Arc::default(), running: watch::Sender::new(0) }
     }
 
-    /// Loads a partition on another thread. If the log is empty, the load completes before this call returns, so that
-    /// a new topic is ready immediately.
+    /// Loads a partition on another thread. If the log is empty, the load completes before this call returns,
+    /// so that a new topic is ready immediately.
     pub(crate) fn load<S: Shard>(
         &self,
         partition: &Arc<Partition>,
@@ -113,8 +113,8 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
     let mut next = partition.lock_unless_offline().map_or(0, |state| state.log.log_start_offset());
     std::iter::from_fn(move || {
         let slice = {
-            // If the log directory has failed, return an error. Simply ending the iteration would make the coordinator
-            // treat a partly loaded log as complete.
+            // If the log directory has failed, return an error. Simply ending the iteration would make the
+            // coordinator treat a partly loaded log as complete.
             let Ok(state) = partition.lock_unless_offline() else {
                 let error = std::io::Error::other("the log directory is offline");
                 return Some(Err(read_error(partition, error)));
@@ -133,8 +133,8 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
         Some(piece.and_then(|mut bytes| {
             let whole = whole_batches(&bytes, &mut next);
             if whole == 0 {
-                // The piece has no complete batch. Report corruption, because the iterator would otherwise read from
-                // the same offset forever.
+                // The piece has no complete batch. Report corruption, because the iterator would otherwise
+                // read from the same offset forever.
                 let base_offset = partition
                     .lock_unless_offline()
                     .map_or(next, |state| state.log.active_segment_base_offset());

@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use protocol::throttle::rate::{Rate, Window};
 use tokio::time::Instant;
 
-/// Once this many rates are being tracked, those of idle clients are removed. The number can grow without limit,
-/// because clients choose their own ids.
+/// Once this many rates are being tracked, those of idle clients are removed. The number can grow without
+/// limit, because clients choose their own ids.
 const RATES_BEFORE_CLEANUP: usize = 10_000;
 
 /// The resource that a quota limits.
@@ -111,8 +111,8 @@ impl ClientQuotas {
         let found = quota_of(&image.quotas, limited.key(), client.user, client.client_id);
         let Some(Quota { limit, sharers }) = found else { return 0 };
 
-        // Remove the rates of idle clients. The next cleanup happens when the map has doubled in size, which keeps the
-        // amortized cost low if most clients are active.
+        // Remove the rates of idle clients. The next cleanup happens when the map has doubled in size, which
+        // keeps the amortized cost low if most clients are active.
         let now_ms = self.now_ms();
         let mut rates = self.rates.lock();
         if rates.all.len() >= rates.cleanup_threshold {

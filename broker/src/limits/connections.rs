@@ -23,8 +23,8 @@ pub struct Capacity {
     pub process_memory: ProcessMemory,
     /// The maximum number of file descriptors for this broker's connections.
     pub files: usize,
-    /// The maximum number of file descriptors for the connections of all brokers together, if the process can run
-    /// several brokers.
+    /// The maximum number of file descriptors for the connections of all brokers together, if the process can
+    /// run several brokers.
     pub shared_files: Option<usize>,
 }
 
@@ -44,8 +44,8 @@ pub fn memory_budget(layers: &Layers<'_>, capacity: Capacity) -> Arc<MemoryBudge
     MemoryBudget::new(MemoryShares::new(capacity.memory_bytes, layers).request_bytes)
 }
 
-/// The connection and memory limits for the listeners with these names. `exempt` names the inter-broker listener,
-/// if it is among them.
+/// The connection and memory limits for the listeners with these names. `exempt` names the inter-broker
+/// listener, if it is among them.
 pub fn bounds(
     layers: &Layers<'_>,
     listeners: &[String],

@@ -2,12 +2,12 @@
 //!
 //! A conversion takes one of the decompression slots ([`crate::limits::decompression`]), which even a small
 //! request can occupy for seconds. While all those slots are taken, light conversions use a separate set of
-//! slots, so that one client cannot block all old clients. This module decompresses the records an extra time to
-//! determine their size, so it is used only while the decompression slots are all taken.
+//! slots, so that one client cannot block all old clients. This module decompresses the records an extra time
+//! to determine their size, so it is used only while the decompression slots are all taken.
 //!
 //! Only Produce v0-2 and Fetch v0-3 need a conversion, because appends always use message format 2.
-//! Conversions run outside the threads that serve connections. Each of the two sets has up to eight slots. The
-//! memory for a converted response is reserved from the client's share before the conversion starts.
+//! Conversions run outside the threads that serve connections. Each of the two sets has up to eight slots.
+//! The memory for a converted response is reserved from the client's share before the conversion starts.
 
 use protocol::batch::{OpenRecordsError, RawBatch, batches};
 use protocol::compress::DecompressError;
@@ -15,8 +15,8 @@ use protocol::compress::DecompressError;
 /// A light conversion has at most this many bytes of records, both compressed and decompressed.
 pub(crate) const LIGHT_BYTES: usize = 2 * 1024 * 1024;
 
-/// Whether converting the message sets of a request is light. [`LIGHT_BYTES`] is divided among the messages in
-/// proportion to their part of `request_bytes`, and each message must fit in its part when decompressed.
+/// Whether converting the message sets of a request is light. [`LIGHT_BYTES`] is divided among the messages
+/// in proportion to their part of `request_bytes`, and each message must fit in its part when decompressed.
 pub(crate) fn are_light<'a>(sets: impl Iterator<Item = &'a [u8]>, request_bytes: usize) -> bool {
     let ratio = LIGHT_BYTES / request_bytes.max(1);
     let mut messages = sets.flat_map(|set| batches(set).map_while(Result::ok));
@@ -35,9 +35,9 @@ pub(crate) fn light_part(log: &[u8]) -> &[u8] {
     &log[..len]
 }
 
-/// Returns the decompressed size of the records, or `None` if it exceeds `limit`. Records that cannot be parsed
-/// count as `limit` bytes. They may still be valid, because old producers can give their messages arbitrary
-/// offsets.
+/// Returns the decompressed size of the records, or `None` if it exceeds `limit`. Records that cannot be
+/// parsed count as `limit` bytes. They may still be valid, because old producers can give their messages
+/// arbitrary offsets.
 fn decompressed_size(batch: RawBatch<'_>, limit: usize) -> Option<usize> {
     let mut scratch = Vec::new();
     match batch.open_records(limit, &mut scratch).map(drop) {

@@ -1,5 +1,5 @@
-//! Validating a produced batch requires decompressing it. This module limits how much of that work runs on the
-//! threads that serve clients.
+//! Validating a produced batch requires decompressing it. This module limits how much of that work runs on
+//! the threads that serve clients.
 //!
 //! A few KiB can expand to many MiB, and no field of a batch reliably gives the size. So the thread that
 //! serves the connection decompresses only a small amount. If the batch is larger, its validation restarts as
@@ -131,8 +131,9 @@ impl DecompressionBudget {
         args: &ValidateArgs<'_>,
         slots: &DecompressionSlots,
     ) -> Result<Validated, ValidateError> {
-        // If the batch looks light, validate it on this thread. If it then expands beyond `INLINE_BYTES`, start again
-        // in a slot. That limit is not reduced by `self.used`, because every restart wastes what was decompressed.
+        // If the batch looks light, validate it on this thread. If it then expands beyond `INLINE_BYTES`,
+        // start again in a slot. That limit is not reduced by `self.used`, because every restart wastes what
+        // was decompressed.
         let expected = expected_work(records, args.compression);
         let is_light = !self.is_heavy && self.used < INLINE_BYTES && expected <= INLINE_BYTES;
         let inline_args =
@@ -171,8 +172,8 @@ fn expected_work(records: &[u8], topic: CompressionType) -> usize {
     let Some(source) = BatchHeader::parse(records).ok().and_then(|header| header.codec()) else { return 0 };
 
     let weight = match (source, topic) {
-        // A slow compression level makes every batch heavy. Even a batch that already has the topic's codec is
-        // compressed again if its offset deltas are not consecutive.
+        // A slow compression level makes every batch heavy. Even a batch that already has the topic's codec
+        // is compressed again if its offset deltas are not consecutive.
         (_, CompressionType::Codec { codec, level: Some(level) }) if is_slow_level(codec, level) => {
             usize::MAX
         }

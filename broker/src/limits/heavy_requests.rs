@@ -11,8 +11,9 @@ use net::tasks::run_blocking;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
-/// The slots for heavy requests. When a slot is freed, all waiting requests compete for it. It is not handed to
-/// one of them, because that request's connection may be blocked by a slow peer, and would leave the slot unused.
+/// The slots for heavy requests. When a slot is freed, all waiting requests compete for it. It is not handed
+/// to one of them, because that request's connection may be blocked by a slow peer, and would leave the slot
+/// unused.
 pub(crate) struct Heavy {
     free: AtomicUsize,
     freed: Arc<Notify>,

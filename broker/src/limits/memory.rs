@@ -1,5 +1,5 @@
-//! Divides the memory of a node into shares, from which the default memory limits are derived. In a container, the
-//! node's memory is the container's limit.
+//! Divides the memory of a node into shares, from which the default memory limits are derived. In a
+//! container, the node's memory is the container's limit.
 //!
 //! Invariant: work that has used up its share waits or slows down. Only group members are rejected, because
 //! they cannot wait. Anything without a share is limited by the memory that is actually free
@@ -22,13 +22,13 @@ const WHOLE: usize = REQUESTS + GROUP_MEMBERS + CLEANER + REPLICA_FETCHES + FETC
 
 /// The memory that one partition in a fetch session uses.
 const SESSION_PARTITION_BYTES: usize = 400;
-/// Enough memory for 100,000 partitions in fetch sessions. The sessions may use this or a tenth of the request
-/// memory, whichever is larger, but never more than the [`FETCH_SESSIONS`] share.
+/// Enough memory for 100,000 partitions in fetch sessions. The sessions may use this or a tenth of the
+/// request memory, whichever is larger, but never more than the [`FETCH_SESSIONS`] share.
 const AMPLE_SESSION_BYTES: usize = 100_000 * SESSION_PARTITION_BYTES;
 /// The expected memory use for decompressing one large batch.
 const DECOMPRESSION_BYTES: usize = 16 << 20;
-/// The maximum number of large batches that are decompressed at once. It matches the number of request handler
-/// threads in Apache Kafka.
+/// The maximum number of large batches that are decompressed at once. It matches the number of request
+/// handler threads in Apache Kafka.
 const MAX_DECOMPRESSIONS: usize = 8;
 
 /// The limits that follow from a node's memory and its settings.

@@ -11,8 +11,8 @@
 //! [`ZkMetadata::read_lock`] from the start of its read until the result is in [`ZkState`].
 //!
 //! The image is used for responses to clients, while replicas get their roles from LeaderAndIsr and
-//! StopReplica. UpdateMetadata changes a replica only in the cases that those two requests do not cover, which
-//! [`state`] lists.
+//! StopReplica. UpdateMetadata changes a replica only in the cases that those two requests do not cover,
+//! which [`state`] lists.
 
 mod fencing;
 mod rules;

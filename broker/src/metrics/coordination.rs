@@ -38,8 +38,8 @@ pub(crate) struct MarkerBacklog {
 }
 
 impl MarkerBacklog {
-    /// Sets the number of transaction markers that are waiting for a retry, and the number of transactions whose
-    /// final state has not been written to the transaction log yet.
+    /// Sets the number of transaction markers that are waiting for a retry, and the number of transactions
+    /// whose final state has not been written to the transaction log yet.
     pub(crate) fn set(&self, markers: usize, ends: usize) {
         self.markers.store(markers as u64, Ordering::Relaxed);
         self.ends.store(ends as u64, Ordering::Relaxed);
@@ -76,11 +76,11 @@ pub struct VerificationCounts {
 pub struct TransactionSnapshot {
     /// The number of producers that have state in this broker's replicas.
     pub producers: usize,
-    /// The number of partitions that this broker leads and that have a transaction that should have timed out long
-    /// ago.
+    /// The number of partitions that this broker leads and that have a transaction that should have timed out
+    /// long ago.
     pub late: usize,
-    /// The number of transaction markers that are waiting for a leader or a retry, and the number of transactions
-    /// whose final state has not been written to the transaction log yet.
+    /// The number of transaction markers that are waiting for a leader or a retry, and the number of
+    /// transactions whose final state has not been written to the transaction log yet.
     pub backlog: (u64, u64),
     /// The verification requests to transaction coordinators.
     pub verifications: VerificationCounts,
@@ -108,6 +108,7 @@ pub struct SharePartitionSnapshot {
     pub partition: i32,
     /// The number of records from the first unfinished one to the last one that was delivered to a member.
     pub records: i64,
-    /// The number of ranges that those records form. A range is a run of consecutive records in the same state.
+    /// The number of ranges that those records form. A range is a run of consecutive records in the same
+    /// state.
     pub ranges: usize,
 }

@@ -1,8 +1,8 @@
 //! Counts the error codes in the response that a thread is writing.
 //!
 //! The API table lists the fields that contain error codes. Produce, Fetch and ApiVersions encode their
-//! responses directly, and call [`record`] instead. If request metrics are off, recording a code costs only the
-//! reads of two thread-local cells.
+//! responses directly, and call [`record`] instead. If request metrics are off, recording a code costs only
+//! the reads of two thread-local cells.
 
 use std::cell::{Cell, RefCell};
 

@@ -75,8 +75,8 @@ pub struct ApiSnapshot {
     pub name: &'static str,
     /// (version, requests) for the versions that were used.
     pub versions: Vec<(i16, u64)>,
-    /// A histogram of request durations, from the start of the handling until the response is ready. The buckets
-    /// are [`BUCKETS_MS`] and one for longer times. They are not cumulative.
+    /// A histogram of request durations, from the start of the handling until the response is ready. The
+    /// buckets are [`BUCKETS_MS`] and one for longer times. They are not cumulative.
     pub times: [u64; BUCKETS_MS.len() + 1],
     /// The total time spent working.
     pub local: Duration,
@@ -109,8 +109,8 @@ fn shard_of_thread() -> usize {
 }
 
 impl Requests {
-    /// Creates the counters. If `is_watched` is false, there are no shards, so nothing is counted and no memory is
-    /// used.
+    /// Creates the counters. If `is_watched` is false, there are no shards, so nothing is counted and no
+    /// memory is used.
     pub(super) fn new(is_watched: bool) -> Self {
         let shards = if is_watched { serving_threads().next_power_of_two().min(SHARDS_MAX) } else { 0 };
         let shard = |_| Shard(versions::APIS.iter().map(|_| ApiCounters::default()).collect());

@@ -1,7 +1,8 @@
 //! A leader's view of its followers, from which it derives the high watermark and changes to the ISR.
 //!
 //! The code is pure: the caller passes in the time, the leader's offsets, and whether a broker may join the
-//! ISR. The partition holds the committed ISR. This module holds a proposed ISR until the controller responds.
+//! ISR. The partition holds the committed ISR. This module holds a proposed ISR until the controller
+//! responds.
 //!
 //! The high watermark is computed from the union of the committed and the proposed ISR, which Kafka calls the
 //! "maximal ISR". So a new member counts as soon as it is proposed, and a member that is being removed counts

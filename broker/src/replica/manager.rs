@@ -107,8 +107,8 @@ pub(crate) struct ReplicaManager {
     pub(crate) compacted: ReplicaSet<Partition>,
     /// The replicas with `flush.ms`.
     pub(crate) flushed_by_time: ReplicaSet<Partition>,
-    /// Tracks how much each log's records have aged because a test has advanced the clock. Set only in a `dev`
-    /// cluster.
+    /// Tracks how much each log's records have aged because a test has advanced the clock. Set only in a
+    /// `dev` cluster.
     pub(crate) ages: OnceLock<Arc<Ages>>,
     unavailable: Mutex<Unavailable>,
     stall_probe: Mutex<StallProbe>,
@@ -143,9 +143,9 @@ pub(crate) struct ReplicaManager {
     changes: Mutex<Vec<LeadershipChange>>,
 }
 
-/// A thread's permission to apply metadata. Only the most recently issued permission is valid. If the applying
-/// thread hangs on a disk, a new thread replaces it and gets a new permission. When the old thread resumes, it
-/// sees that its permission has been revoked, and stops.
+/// A thread's permission to apply metadata. Only the most recently issued permission is valid. If the
+/// applying thread hangs on a disk, a new thread replaces it and gets a new permission. When the old thread
+/// resumes, it sees that its permission has been revoked, and stops.
 pub(crate) struct ApplyAttempt<'a> {
     current: &'a AtomicU64,
     number: u64,

@@ -346,7 +346,8 @@ impl Partition {
     }
 
     /// Returns whether to log corruption in the segment with this base offset. Returns false if the previous
-    /// call was for the same segment, because clients keep retrying the read and would flood the broker's log.
+    /// call was for the same segment, because clients keep retrying the read and would flood the broker's
+    /// log.
     pub(crate) fn is_new_damage(&self, segment: i64) -> bool {
         self.logged_damage.swap(segment, Ordering::Relaxed) != segment
     }

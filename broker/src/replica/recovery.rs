@@ -8,14 +8,15 @@
 //!
 //! Invariant: the leadership passes only to a replica whose log reaches the leader's log end, or ends in a
 //! later leader epoch. The reason is that the leader's newest records may be committed even if they are above
-//! the checkpointed high watermark, which is only a lower bound. So if the leader lacks records in the middle of
-//! its log, a follower that has them must fetch the leader's newest records before it can take over.
+//! the checkpointed high watermark, which is only a lower bound. So if the leader lacks records in the middle
+//! of its log, a follower that has them must fetch the leader's newest records before it can take over.
 //!
 //! The handover uses only Kafka's protocol, so the controller and the followers can be Apache Kafka's. It
 //! usually takes a fraction of a second. The wait for the followers is bounded by the timeouts below, and
 //! after a timeout, records that only an absent replica has are lost. A leader that has lost its whole log
-//! waits without a timeout for the first follower. In KRaft mode below metadata version 3.7, the leader serves
-//! at once, because a handover needs it to report its replica as lost, which those versions do not support.
+//! waits without a timeout for the first follower. In KRaft mode below metadata version 3.7, the leader
+//! serves at once, because a handover needs it to report its replica as lost, which those versions do not
+//! support.
 //!
 //! The code is pure: the positions of the followers and the waiting time are arguments.
 //!

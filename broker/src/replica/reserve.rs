@@ -1,4 +1,5 @@
-//! Keeps the space given by `log.dir.reserved.space` free in a log directory. Only internal topics may use it.
+//! Keeps the space given by `log.dir.reserved.space` free in a log directory. Only internal topics may use
+//! it.
 //!
 //! A background task measures the free space ([`crate::tasks::free_space`]). Between measurements, each
 //! append subtracts its size from the last measured value. This needs no system call, and it stops a fast

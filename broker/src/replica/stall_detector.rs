@@ -6,8 +6,8 @@
 //! after [`STALLED_AFTER`], the directory is *stalled*. Other threads then avoid it until it responds again.
 //!
 //! Each directory has two counters, called generations. Threads that enter use one of them, while the check
-//! waits for the other to drop to zero and then swaps the two. With a single counter, a hung thread would look
-//! the same as a continuous stream of new ones.
+//! waits for the other to drop to zero and then swaps the two. With a single counter, a hung thread would
+//! look the same as a continuous stream of new ones.
 //!
 //! Long file operations, such as the creation of a log, are tracked separately. They reveal a hung disk even
 //! if no thread is appending to it ([`StallDetector::hangs_for`]). But of these operations, only a sync that

@@ -1,8 +1,8 @@
 //! Tracks each request until its response is ready: measures its duration, updates the metrics, and writes a
 //! line to the request log.
 //!
-//! In this module, "request log" means Kafka's `kafka.request.logger` at level DEBUG, and not the request log of
-//! the control API.
+//! In this module, "request log" means Kafka's `kafka.request.logger` at level DEBUG, and not the request log
+//! of the control API.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,9 +1,10 @@
 //! Dead-letter queues (KIP-1191): a topic receives the records that a share group rejects, or that reach the
 //! delivery limit.
 //!
-//! A dead-letter record is written at least once. While the dead-letter topic is unavailable, the original record
-//! stays in the archiving state and the caller retries, whereas Apache Kafka gives up after a few attempts. If the
-//! topic is not configured as a dead-letter queue, the records are skipped and the reason is logged.
+//! A dead-letter record is written at least once. While the dead-letter topic is unavailable, the original
+//! record stays in the archiving state and the caller retries, whereas Apache Kafka gives up after a few
+//! attempts. If the topic is not configured as a dead-letter queue, the records are skipped and the reason is
+//! logged.
 
 use std::sync::Arc;
 
@@ -136,8 +137,8 @@ impl DeadLetterQueues {
 
             match produced.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) {
                 Ok(()) => return Ok(last),
-                // Retry with the first half of the range, so that one invalid record does not fail the others. For
-                // example, a compacted topic rejects a record that has no key.
+                // Retry with the first half of the range, so that one invalid record does not fail the
+                // others. For example, a compacted topic rejects a record that has no key.
                 Err(ErrorCode::INVALID_RECORD) if last > letters.first => {
                     letters.last = letters.first + (last - letters.first) / 2
                 }

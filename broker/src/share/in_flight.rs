@@ -53,9 +53,9 @@ impl Limits {
     }
 
     /// Returns the maximum number of records that a fetch may acquire if it starts at this record, or `None`
-    /// if the record is not throttled. A record is throttled once its delivery count reaches half the delivery
-    /// limit, and at least two. The maximum starts at half the size of the record's first delivery, and halves
-    /// with each further attempt. So a poison record uses up the attempts of fewer other records.
+    /// if the record is not throttled. A record is throttled once its delivery count reaches half the
+    /// delivery limit, and at least two. The maximum starts at half the size of the record's first delivery,
+    /// and halves with each further attempt. So a poison record uses up the attempts of fewer other records.
     fn portion_of(self, delivery: &Delivery) -> Option<i64> {
         let halvings =
             u32::try_from(delivery.count.saturating_sub((self.deliveries.saturating_add(1) / 2).max(2)))
@@ -82,8 +82,8 @@ pub(crate) struct AcquireLimit {
     pub(crate) records: i64,
     /// Whether `records` is a strict limit (KIP-1206). Otherwise the member gets whole batches.
     pub(crate) is_exact: bool,
-    /// The number of records after which an [`AcquiredRange`] ends and the next one begins. Where possible, the
-    /// member acknowledges each range with a single acknowledgement batch.
+    /// The number of records after which an [`AcquiredRange`] ends and the next one begins. Where possible,
+    /// the member acknowledges each range with a single acknowledgement batch.
     pub(crate) range: i64,
 }
 
@@ -231,7 +231,8 @@ impl Stable {
 pub(super) struct Write {
     number: u64,
     pub(super) start_offset: i64,
-    /// The number of accepted or archived records at or after the start offset ([`PartitionState::finished`]).
+    /// The number of accepted or archived records at or after the start offset
+    /// ([`PartitionState::finished`]).
     pub(super) finished: i32,
     pub(super) batches: Vec<StateBatch>,
 }
@@ -316,8 +317,8 @@ impl InFlight {
         };
 
         for batch in batches {
-            // Once the in-flight limit is reached, only records that are already in flight may be acquired. They
-            // may cover just part of a batch.
+            // Once the in-flight limit is reached, only records that are already in flight may be acquired.
+            // They may cover just part of a batch.
             let is_full = next - self.start >= self.limits.records;
             let until = if is_full { batch.last.min(self.records.last().unwrap_or(-1)) } else { batch.last };
             if taken >= portion.records || is_full && until < next {
@@ -340,8 +341,8 @@ impl InFlight {
                     until
                 };
                 self.records.update(next, end, |(first, last), old| {
-                    // Skip a record that is throttled or on its last attempt, unless this fetch starts at such a
-                    // record. A later fetch will start there, and will then acquire fewer records.
+                    // Skip a record that is throttled or on its last attempt, unless this fetch starts at
+                    // such a record. A later fetch will start there, and will then acquire fewer records.
                     let before = match old {
                         None => 0,
                         Some(delivery) if delivery.is_last_chance(limits) && !is_alone => {

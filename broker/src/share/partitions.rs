@@ -308,9 +308,10 @@ impl SharePartitions {
             && let Ok(stored) = self.persister.send(key, &StateRequest::Summary).await
         {
             // Fencing usually means that there is a newer leader. But if the metadata was restored from a
-            // backup, the partition's leader epoch may stay below the epoch that the coordinator has stored. So
-            // request that the controller raise it above the stored epoch. After a reset of the group's offsets,
-            // the summary does not report the stored epoch, so assume at least the current epoch plus one.
+            // backup, the partition's leader epoch may stay below the epoch that the coordinator has stored.
+            // So request that the controller raise it above the stored epoch. After a reset of the group's
+            // offsets, the summary does not report the stored epoch, so assume at least the current epoch
+            // plus one.
             let fencing = stored.leader_epoch.max(leader_epoch.saturating_add(1));
             self.replicas.raise_epoch_above(partition.clone(), fencing);
         }
@@ -350,8 +351,8 @@ impl SharePartitions {
     pub(crate) async fn confirm(self: Arc<Self>, partition: Arc<SharePartition>) {
         let Ok(state) = self.persister.send(&partition.key, &StateRequest::Summary).await else { return };
         let (state_epoch, leader_epoch) = partition.epochs;
-        // If the group was deleted and recreated, the state epoch can be the same. That case is detected by the
-        // missing start offset.
+        // If the group was deleted and recreated, the state epoch can be the same. That case is detected by
+        // the missing start offset.
         let is_replaced =
             state.state_epoch != state_epoch || state.start_offset < 0 || state.leader_epoch > leader_epoch;
         if is_replaced {

@@ -143,8 +143,8 @@ impl ShareSessions {
             new.remove(known);
         }
         session.partitions.extend(added.into_iter().filter(|partition| new.contains(partition)));
-        // Remove the forgotten partitions last. A request may list a partition both as forgotten and as added,
-        // in order to send its final acknowledgements.
+        // Remove the forgotten partitions last. A request may list a partition both as forgotten and as
+        // added, in order to send its final acknowledgements.
         session.partitions.retain(|partition| !forgotten.contains(partition));
 
         let mut partitions = session.partitions.clone();

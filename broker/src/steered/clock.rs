@@ -27,8 +27,8 @@ use crate::replica::partition::Partition;
 use crate::server::BrokerService;
 use crate::tasks::{cleaner, maintenance};
 
-/// How long a job waits for a log cleaning in progress, or for a follower to adopt its leader's log start offset.
-/// The second wait needs a limit because the leader may be unreachable.
+/// How long a job waits for a log cleaning in progress, or for a follower to adopt its leader's log start
+/// offset. The second wait needs a limit because the leader may be unreachable.
 const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The clock of a cluster whose brokers all run in one process.
@@ -36,8 +36,8 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct ClusterClock {
     ages: Arc<Ages>,
     survivors: Arc<Survivors>,
-    /// The replicas of each node. Through these references, an advance also reaches a node that is frozen or not
-    /// ready.
+    /// The replicas of each node. Through these references, an advance also reaches a node that is frozen or
+    /// not ready.
     nodes: Mutex<BTreeMap<i32, Weak<ReplicaManager>>>,
 }
 
@@ -62,8 +62,8 @@ impl ClusterClock {
             replicas.all().iter().for_each(|partition| replicas.record_ages(partition));
         }
 
-        // A timestamp from the same millisecond as the advance is treated as older too. Sleep past that millisecond,
-        // so that data created after this call is not affected.
+        // A timestamp from the same millisecond as the advance is treated as older too. Sleep past that
+        // millisecond, so that data created after this call is not affected.
         std::thread::sleep(Duration::from_millis(1));
     }
 
@@ -105,8 +105,8 @@ impl ClusterClock {
 /// A job that applies a clock advance. All brokers finish one job before any of them starts the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AgeJob {
-    /// Waits up to this long for pending transaction markers to be written, and for group members to reconnect. If
-    /// the time really passed, both would happen before any timeout expired.
+    /// Waits up to this long for pending transaction markers to be written, and for group members to
+    /// reconnect. If the time really passed, both would happen before any timeout expired.
     Prepare(Duration),
     /// Expires the sessions of disconnected group members.
     Sessions,
@@ -118,8 +118,8 @@ pub enum AgeJob {
     Retention,
     /// Aborts timed-out transactions, and deletes expired transactional ids.
     Transactions,
-    /// Expires committed offsets. This runs after [`Self::Transactions`], because aborting a transaction discards its
-    /// pending offset commits.
+    /// Expires committed offsets. This runs after [`Self::Transactions`], because aborting a transaction
+    /// discards its pending offset commits.
     Offsets,
     /// Applies retention on follower replicas, and removes the files that are scheduled for deletion.
     Files,
@@ -199,8 +199,8 @@ impl BrokerService {
         Some(self.ctx.replicas.by_id(topic, index).ok()?.high_watermark())
     }
 
-    /// Rolls a replica's active segment and compacts its log. Returns the number of removed records, or the reason
-    /// for a failure. Removed records are counted only on the leader.
+    /// Rolls a replica's active segment and compacts its log. Returns the number of removed records, or the
+    /// reason for a failure. Removed records are counted only on the leader.
     pub async fn compact(self: Arc<Self>, (topic, index): (Uuid, i32)) -> Result<u64, &'static str> {
         const UNAVAILABLE: &str = "its log is offline, damaged or being moved; see the cluster's log";
         let ctx = self.ctx.clone();
@@ -253,8 +253,8 @@ fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
     replicas.record_ages(partition);
 
     let files = partition.files.try_lock_for(JOB_TIMEOUT);
-    // Wait for the partition's lock even if its directory is slow. Periodic retention can skip the partition and
-    // try again later, but this job runs only once.
+    // Wait for the partition's lock even if its directory is slow. Periodic retention can skip the partition
+    // and try again later, but this job runs only once.
     let Ok(mut state) = partition.lock_unless_offline() else { return (0, 0) };
     let producers = state.without_activating().log.expire_producers(clock::now_ms());
     (maintenance::apply_retention_locked(replicas, partition, files, state), producers)
@@ -283,8 +283,8 @@ fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
 
 /// Waits until this broker's in-sync replicas have reached the log start offsets of their leaders.
 ///
-/// Without this wait, a follower might not know yet that its last records are committed. Retention deletes only
-/// committed records, so it would keep them, and they would reappear if the follower became the leader.
+/// Without this wait, a follower might not know yet that its last records are committed. Retention deletes
+/// only committed records, so it would keep them, and they would reappear if the follower became the leader.
 async fn wait_for_log_starts(ctx: &Context, report: &Report) {
     let listener = ChangeListener::subscribe();
     let log_starts = report.lock().log_starts.clone();
@@ -328,8 +328,8 @@ async fn age_tokens(ctx: &Context, report: &Report) {
         let earlier_by = older_by.saturating_sub(ages.token_shortened_ms(id));
         let Some(owner) = Principal::parse(&token.owner).filter(|_| earlier_by > 0) else { continue };
 
-        // Move both the token's expiry time and its maximum lifetime earlier, and use whichever comes first. If that
-        // time has passed, a period of -1 expires the token immediately.
+        // Move both the token's expiry time and its maximum lifetime earlier, and use whichever comes first.
+        // If that time has passed, a period of -1 expires the token immediately.
         let ends_ms = token.expiration_timestamp.saturating_sub(earlier_by);
         let left_ms =
             ends_ms.min(token.max_timestamp.saturating_sub(older_by)).saturating_sub(clock::now_ms());

@@ -2,8 +2,8 @@
 //!
 //! Every request under `dev` passes through here, and briefly locks the ring buffer to add its entry. A
 //! connection handles its buffered requests in a run, called a *turn*, before it sends their responses. The
-//! requests of a turn share their timestamps, and their entries are completed under a single lock. Readers hold
-//! the lock only to copy a few entries at a time.
+//! requests of a turn share their timestamps, and their entries are completed under a single lock. Readers
+//! hold the lock only to copy a few entries at a time.
 //!
 //! Invariants:
 //! - An entry is created when its request arrives, and is complete before the response is sent.
@@ -45,8 +45,8 @@ const COPY_STEP: usize = 128;
 pub struct Fired {
     /// The id of the rule.
     pub rule: u64,
-    /// The error that the rule injects, if any. If there is one, only the parts of the request that get this error
-    /// count as affected by the rule.
+    /// The error that the rule injects, if any. If there is one, only the parts of the request that get this
+    /// error count as affected by the rule.
     pub error: Option<ErrorCode>,
 }
 
@@ -319,8 +319,9 @@ impl Journal {
         }
     }
 
-    /// Stores the outcomes of requests, and notifies the tasks that wait on `changed`. They are notified even if
-    /// `ends` is empty, because a request without an entry may have changed the state that they are waiting for.
+    /// Stores the outcomes of requests, and notifies the tasks that wait on `changed`. They are notified even
+    /// if `ends` is empty, because a request without an entry may have changed the state that they are
+    /// waiting for.
     fn end(&self, ends: &[Completion]) {
         if !ends.is_empty() {
             let (now, mut ring) = (Instant::now(), self.ring.lock());
@@ -379,8 +380,9 @@ pub struct Recorder {
     from: Option<i32>,
     /// See [`Entry::connection`].
     connection: Arc<()>,
-    /// Whether any request was handled in this turn, in which case `Journal::changed` must be notified. Requests
-    /// without an entry count too. For example, a follower's fetch can commit records that a task is waiting for.
+    /// Whether any request was handled in this turn, in which case `Journal::changed` must be notified.
+    /// Requests without an entry count too. For example, a follower's fetch can commit records that a task is
+    /// waiting for.
     has_served: bool,
     /// The arrival time that all requests of this turn share.
     arrived: Option<Instant>,
@@ -439,8 +441,8 @@ impl Recorder {
             (None, _) => (self.broker.call(connection, frame, out), ErrorCode::NONE),
         };
 
-        // Queue the outcome of a finished request for `turn_ended`, which completes all entries of the turn under one
-        // lock. If the request is parked or will be dispatched again, its entry stays open.
+        // Queue the outcome of a finished request for `turn_ended`, which completes all entries of the turn
+        // under one lock. If the request is parked or will be dispatched again, its entry stays open.
         let response_bytes = match outcome {
             RequestOutcome::Responded | RequestOutcome::NoResponse => {
                 Some(out.len().saturating_sub(len_before))
@@ -591,8 +593,8 @@ impl Drop for Parked {
 /// The `acks` of a Produce request. `None` for `acks=all`, for other APIs, and for transactional requests,
 /// which always use `acks=all`.
 pub fn weak_acks(header: &HeaderView, frame: &[u8]) -> Option<i16> {
-    // From version 3, `acks` follows the transactional id. Only a null id is of interest, so expect the bytes that
-    // encode null in this version.
+    // From version 3, `acks` follows the transactional id. Only a null id is of interest, so expect the bytes
+    // that encode null in this version.
     let no_transactional_id: &[u8] = match (header.api_key, header.api_version) {
         (ApiKey::PRODUCE, ..3) => &[],
         (ApiKey::PRODUCE, 3..9) => &[0xff, 0xff],

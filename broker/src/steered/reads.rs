@@ -122,8 +122,8 @@ impl BrokerService {
         Ok(Bytes::from(std::mem::take(out.buffer())).split_off(size_of::<i32>()))
     }
 
-    /// All properties of a topic, as DescribeConfigs returns them. They come from the broker's metadata even in
-    /// ZooKeeper mode, because ZooKeeper may be unavailable.
+    /// All properties of a topic, as DescribeConfigs returns them. They come from the broker's metadata even
+    /// in ZooKeeper mode, because ZooKeeper may be unavailable.
     pub fn topic_configs(&self, topic: &str) -> Vec<DescribeConfigsResourceResult> {
         let resource = DescribeConfigsResource::default()
             .with_resource_type(resource_type::TOPIC)

@@ -1,5 +1,5 @@
-//! The API-specific parts of fault injection and of the request log: finding the resources that a request names,
-//! and responding with an injected error.
+//! The API-specific parts of fault injection and of the request log: finding the resources that a request
+//! names, and responding with an injected error.
 
 mod keys;
 mod subjects;
@@ -76,12 +76,12 @@ impl BrokerService {
     ) -> RequestOutcome {
         let can_be_split =
             frame.first_chunk().is_some_and(|key| PARTIAL_FAILURE_APIS.contains(&i16::from_be_bytes(*key)));
-        // REBOOTSTRAP_REQUIRED always fails the whole request. It concerns the connection, and clients do not look
-        // for it in the result of a topic.
+        // REBOOTSTRAP_REQUIRED always fails the whole request. It concerns the connection, and clients do not
+        // look for it in the result of a topic.
         let can_be_split = can_be_split && code != ErrorCode::REBOOTSTRAP_REQUIRED;
 
-        // Store the error in the connection's state, where the handlers check for it. If `only` selects nothing, the
-        // request is handled normally.
+        // Store the error in the connection's state, where the handlers check for it. If `only` selects
+        // nothing, the request is handled normally.
         let only =
             only.filter(|_| can_be_split).map(|is_selected| self.selected_partitions(frame, is_selected));
         if only.as_ref().is_none_or(|only| !only.is_empty()) {
@@ -95,8 +95,8 @@ impl BrokerService {
         outcome
     }
 
-    /// Returns a function that builds an error response to this request. The caller can use it later to replace the
-    /// real response.
+    /// Returns a function that builds an error response to this request. The caller can use it later to
+    /// replace the real response.
     ///
     /// Quotas and metrics do not see the request a second time.
     pub fn deferred_error(&self, connection: &ConnectionState, frame: &[u8]) -> DeferredError {
@@ -106,8 +106,8 @@ impl BrokerService {
         Box::new(move |code| {
             connection.injected_error = Some(Arc::new(InjectedError { code, only: None }));
 
-            // Dispatch a copy of the request directly, which bypasses quotas and metrics. If the future returns
-            // `None`, the connection is closed.
+            // Dispatch a copy of the request directly, which bypasses quotas and metrics. If the future
+            // returns `None`, the connection is closed.
             Box::pin(async move {
                 loop {
                     let mut out = Outbox::new();

@@ -13,13 +13,13 @@ impl BrokerService {
     /// not report offsets until the fetches of its followers have shown which records are committed.
     pub fn is_taking_over(&self, topic_id: Uuid, partition: i32) -> bool {
         let Ok(partition) = self.ctx.replicas.by_id(topic_id, partition) else { return false };
-        // If the log directory is stalled, the partition cannot be locked. Return false, because that is a disk fault
-        // and not a change of leader.
+        // If the log directory is stalled, the partition cannot be locked. Return false, because that is a
+        // disk fault and not a change of leader.
         let Some(state) = partition.lock_unless_stalled() else { return false };
         match &state.role {
             Role::Leader(leadership) => {
-                // If the ISR is smaller than `min.insync.replicas`, the high watermark cannot advance. Return false
-                // then, or the leader would appear to be taking over forever.
+                // If the ISR is smaller than `min.insync.replicas`, the high watermark cannot advance. Return
+                // false then, or the leader would appear to be taking over forever.
                 partition.high_watermark() < leadership.epoch_start_offset
                     && state.isr.len() >= state.min_isr()
             }

@@ -1,4 +1,5 @@
-//! Matches requests against the conditions of a fault injection rule or of a request log query. It does no IO.
+//! Matches requests against the conditions of a fault injection rule or of a request log query. It does no
+//! IO.
 
 use protocol::response_parts::Scope;
 
@@ -32,8 +33,8 @@ pub struct RequestInfo<'a> {
     pub node: i32,
     /// The client id. Empty if there is none.
     pub client: &'a str,
-    /// Lists the request's resources. For most APIs that means decoding the request, so this is called only if a
-    /// selector has a condition on the resources.
+    /// Lists the request's resources. For most APIs that means decoding the request, so this is called only
+    /// if a selector has a condition on the resources.
     pub subjects: Subjects<'a>,
 }
 

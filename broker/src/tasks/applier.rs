@@ -18,8 +18,8 @@ use crate::replica::manager::LeadershipChange;
 use crate::replica::partition::Partition;
 
 /// Applies one metadata change on a blocking thread. If that thread hangs on a log directory, it is abandoned
-/// once the hang is detected or the directory goes offline. A new thread then applies the same change, and skips
-/// that directory.
+/// once the hang is detected or the directory goes offline. A new thread then applies the same change, and
+/// skips that directory.
 pub(crate) async fn apply_on_blocking_thread(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) {
     loop {
         let hangs = ctx.replicas.applier_hangs();
@@ -46,12 +46,12 @@ pub(crate) fn full_delta(ctx: &Context) -> Arc<MetadataDelta> {
 
 /// Applies one metadata change, and publishes the new image. This blocks on file operations.
 pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
-    // An earlier thread may still be hung in this function. Revoke its permission to apply metadata, so that it
-    // stops if it ever resumes.
+    // An earlier thread may still be hung in this function. Revoke its permission to apply metadata, so that
+    // it stops if it ever resumes.
     let attempt = ctx.replicas.begin_attempt();
 
-    // The image is published only at the end, but the replicas and coordinators need it before that. For example,
-    // a group shard that is loaded below checks its offsets against the topics in this image.
+    // The image is published only at the end, but the replicas and coordinators need it before that. For
+    // example, a group shard that is loaded below checks its offsets against the topics in this image.
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
     ctx.groups.metadata_coming(image.clone());
@@ -220,7 +220,8 @@ fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, ch
     if !change.leads {
         // The partition was deleted, has another leader, or must recover before this broker leads it. In the
         // last case, the shard is loaded later in this same epoch, so resign with the previous epoch to allow
-        // that load. After a deletion, pass no epoch, because a new topic with the same name may start at epoch 0.
+        // that load. After a deletion, pass no epoch, because a new topic with the same name may start at
+        // epoch 0.
         let last_epoch = if is_elected { epoch - 1 } else { epoch };
         let epoch_may_restart = change.is_deleted || epoch < 0;
         coordinator.resign(index, (!epoch_may_restart).then_some(last_epoch));
@@ -241,8 +242,8 @@ fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, ch
 }
 
 /// Returns the partition count of a coordinator's topic, and logs an error if it has grown. minikafka's
-/// controller rejects adding partitions to these topics, but Apache Kafka's controller allows it, and a tool can
-/// add partitions directly in ZooKeeper.
+/// controller rejects adding partitions to these topics, but Apache Kafka's controller allows it, and a tool
+/// can add partitions directly in ZooKeeper.
 fn coordinator_partitions(delta: &MetadataDelta, name: &str) -> Option<i32> {
     let topic = delta.after().topics.by_name(name)?;
     let (before, now) = (

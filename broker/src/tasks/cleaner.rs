@@ -171,8 +171,8 @@ impl Cleaner {
                 return;
             }
 
-            // Clean until no log is due. If a hung directory goes offline, the cleaning thread may be blocked on
-            // that directory. So stop waiting for the thread, and continue with the next log.
+            // Clean until no log is due. If a hung directory goes offline, the cleaning thread may be blocked
+            // on that directory. So stop waiting for the thread, and continue with the next log.
             let mut cleaned = true;
             while cleaned && !self.cancel.is_cancelled() {
                 let cleaner = self.clone();
@@ -227,9 +227,9 @@ impl Cleaner {
     fn clean_claimed(&self, claim: &Claim, cleanable: &Cleanable) -> Option<Cleaned> {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
 
-        // Sync first, because a record must be durable before the older record with the same key is removed. The
-        // marker that ends the record's transaction must be durable too, and can be anywhere below the high
-        // watermark.
+        // Sync first, because a record must be durable before the older record with the same key is removed.
+        // The marker that ends the record's transaction must be durable too, and can be anywhere below the
+        // high watermark.
         let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
         let cleaned =
@@ -281,8 +281,8 @@ impl Cleaner {
             self.cancel.is_cancelled() || partition.is_deleted() || is_moving(replicas, partition)
         };
 
-        // The cleaner calls `free_memory` before each large allocation, which claims that much of the process's
-        // memory. The claim is released at the next call, or before the next batch.
+        // The cleaner calls `free_memory` before each large allocation, which claims that much of the
+        // process's memory. The claim is released at the next call, or before the next batch.
         let space = SpaceGuard::new(&replicas.dirs()[partition.log_dir()], &partition.name);
         let memory = Cell::new(MemoryClaim::default());
         let args = CleanArgs {
@@ -431,8 +431,8 @@ fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> 
         return None;
     }
 
-    // Read the cleanable range and the replication state under the same partition lock. This periodic check must
-    // not mark an idle replica as active.
+    // Read the cleanable range and the replication state under the same partition lock. This periodic check
+    // must not mark an idle replica as active.
     let mut state = partition.lock_unless_stalled()?;
     let found = state.without_activating().log.cleanable(clock::now_ms()).transpose()?;
     let view = View {

@@ -1,5 +1,5 @@
-//! Measures the free space of a log directory that has a [reserve](crate::replica::reserve), and logs an error
-//! when the free space has shrunk to the reserve.
+//! Measures the free space of a log directory that has a [reserve](crate::replica::reserve), and logs an
+//! error when the free space has shrunk to the reserve.
 //!
 //! Each directory has its own task, so a hung disk delays no other.
 
@@ -37,8 +37,8 @@ async fn watch(replicas: Arc<ReplicaManager>, log_dir: usize) {
         let measured = blocking(move || shared.dirs()[log_dir].update_reserve()).await;
 
         if let Some(space) = measured.filter(|space| space.usable <= dir.reserve.bytes(*space)) {
-            // The message lists the stray directories, because deleting them frees space. More may appear later,
-            // so look them up each time, and log again if the list has changed.
+            // The message lists the stray directories, because deleting them frees space. More may appear
+            // later, so look them up each time, and log again if the list has changed.
             let path = dir.dir.path().to_owned();
             let strays = blocking(move || stray_dirs(&path)).await;
             if reported.as_ref() != Some(&strays) {

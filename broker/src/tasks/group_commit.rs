@@ -65,8 +65,8 @@ async fn sync_while_needed(
         let next = blocking(move || sync(&replicas, &synced)).await;
         drop(permit);
 
-        // The next sync may be delayed briefly (`Linger`), so that it covers more appends. The permit has been
-        // released, so other partitions can sync meanwhile.
+        // The next sync may be delayed briefly (`Linger`), so that it covers more appends. The permit has
+        // been released, so other partitions can sync meanwhile.
         match next {
             Ok(NextSync::None) => return,
             Ok(NextSync::Now) => {}

@@ -25,8 +25,8 @@ use crate::replica::partition::{CommittedIsr, IsrProposal};
 /// The number of checks for lagging followers per `replica.lag.time.max.ms`.
 const CHECKS_PER_LAG: i64 = 4;
 
-/// Checks for lagging followers four times per `replica.lag.time.max.ms`, until cancelled. Apache Kafka checks
-/// only twice in that time, so it takes longer to remove a hung follower that is blocking writes.
+/// Checks for lagging followers four times per `replica.lag.time.max.ms`, until cancelled. Apache Kafka
+/// checks only twice in that time, so it takes longer to remove a hung follower that is blocking writes.
 pub(crate) async fn watch_lag(ctx: Arc<Context>, cancel: CancellationToken) {
     loop {
         let period = millis(ctx.settings().replica_lag_time_max_ms / CHECKS_PER_LAG);
@@ -85,8 +85,8 @@ impl Queued for IsrProposal {
     fn handle_response(batch: &mut Vec<Self>, response: &AlterPartitionResponse) -> Result<(), String> {
         let code = ErrorCode(response.error_code);
         if code.is_error() {
-            // Retry the whole batch. Do so even after STALE_BROKER_EPOCH, because the retry uses the new epoch
-            // once the broker has registered again.
+            // Retry the whole batch. Do so even after STALE_BROKER_EPOCH, because the retry uses the new
+            // epoch once the broker has registered again.
             return Err(code.name().to_owned());
         }
 

@@ -154,8 +154,8 @@ async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     let (topic_id, partition) = (moving.partition.topic_id, moving.partition.name.partition);
     let dir = ctx.replicas.dirs()[moving.to].id;
 
-    // Set `was_reported` before sending, because the controller may store the new directory even if its response
-    // is lost. If the move is then aborted, the old directory must be reported again.
+    // Set `was_reported` before sending, because the controller may store the new directory even if its
+    // response is lost. If the move is then aborted, the old directory must be reported again.
     moving.was_reported.store(true, Ordering::Release);
     let result = controller_requests::send_now(ctx, vec![DirAssignment { topic_id, partition, dir }]).await;
     result.map_err(|error| format!("cannot notify the controller: {error}"))?;

@@ -4,8 +4,8 @@
 //! neither requests nor other tasks.
 //!
 //! Most jobs cover only the active replicas, which were used recently or have work pending. The checks for
-//! retention and producer expiration cover every replica, because records and producers also expire in idle logs.
-//! For an idle log, only the first such check reads files.
+//! retention and producer expiration cover every replica, because records and producers also expire in idle
+//! logs. For an idle log, only the first such check reads files.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -177,8 +177,8 @@ async fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
     let _ = tokio::time::timeout(JOB_WAIT_TIMEOUT, blocking(work)).await;
 }
 
-/// Syncs the log below `up_to`. Does nothing if the log directory is stalled, because a later flush will cover
-/// these records.
+/// Syncs the log below `up_to`. Does nothing if the log directory is stalled, because a later flush will
+/// cover these records.
 pub(crate) fn flush(replicas: &ReplicaManager, request: &FlushRequest) {
     if !request.partition.is_stalled() {
         // No request waits for the result.
@@ -197,8 +197,8 @@ pub(crate) fn sync_log<Guard>(
     up_to: i64,
     watch: impl Fn(usize) -> Guard,
 ) -> Result<(), ErrorCode> {
-    // Allow only one sync of this log at a time. The wait for another sync is really a wait for the disk, so it
-    // is monitored too.
+    // Allow only one sync of this log at a time. The wait for another sync is really a wait for the disk, so
+    // it is monitored too.
     let _only_sync = {
         let _watched = watch(partition.log_dir());
         partition.syncing.lock()
@@ -284,8 +284,8 @@ pub(crate) fn apply_retention_locked(
     let log = &mut state.without_activating().log;
     let mut removed = log.release_idle().and_then(|()| match files {
         Some(_) => {
-            // Once the free space has shrunk to the reserve, appends are rejected, so nothing rolls the active
-            // segment. If all its records are deleted, roll it here so that its space can be freed.
+            // Once the free space has shrunk to the reserve, appends are rejected, so nothing rolls the
+            // active segment. If all its records are deleted, roll it here so that its space can be freed.
             if replicas.reserve_of(partition).is_reached() && log_start == log.log_end_offset() {
                 log.roll(clock::now_ms())?;
             }
@@ -298,15 +298,15 @@ pub(crate) fn apply_retention_locked(
         removed = removed.and_then(|deleted_files| log.release().map(|()| deleted_files));
     }
 
-    // If retention has removed segments or failed, mark the replica as active so that the periodic tasks include
-    // it. If the log start offset has moved, wake the delayed requests so that they see it.
+    // If retention has removed segments or failed, mark the replica as active so that the periodic tasks
+    // include it. If the log start offset has moved, wake the delayed requests so that they see it.
     if state.log.first_segment_base_offset() != first_segment || removed.is_err() {
         state.mark_active();
     }
     if state.log.log_start_offset() != log_start {
         partition.waiters.wake_all();
-        // The start offset of the oldest leader epoch has moved too. If it is now beyond the recovery point, that
-        // epoch has no synced records, and the log may need a sync.
+        // The start offset of the oldest leader epoch has moved too. If it is now beyond the recovery point,
+        // that epoch has no synced records, and the log may need a sync.
         partition.request_sync(state.without_activating());
     }
     drop((state, files));

@@ -40,8 +40,8 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
     let mut last_hang = last;
 
     loop {
-        // A probe task is spawned on the data runtime to test its workers. Until it has run, they may be hung, so
-        // check at a fixed interval. Otherwise let the stall detector schedule the next check.
+        // A probe task is spawned on the data runtime to test its workers. Until it has run, they may be
+        // hung, so check at a fixed interval. Otherwise let the stall detector schedule the next check.
         tokio::select! {
             () = cancelled.cancelled() => return,
             () = tokio::time::sleep(CHECK_INTERVAL), if spares.may_be_missed() => {}

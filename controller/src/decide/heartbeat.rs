@@ -117,8 +117,8 @@ fn next_state(
         State::Fenced => State::Fenced,
         State::Unfenced if request.want_fence && request.want_shut_down => State::ShutdownNow,
         State::Unfenced if request.want_fence => State::Fenced,
-        // A broker that leads nothing could stop at once. But if its controlled shutdown has already begun, it
-        // must still wait for the other brokers to learn the new leaders.
+        // A broker that leads nothing could stop at once. But if its controlled shutdown has already begun,
+        // it must still wait for the other brokers to learn the new leaders.
         State::Unfenced
             if request.want_shut_down
                 && (broker.in_controlled_shutdown || leads_anything(view, broker.id)) =>

@@ -148,7 +148,8 @@ pub struct Filter {
 
 impl Filter {
     fn matches(&self, transaction: &Transaction, advances: &storage::Advances) -> bool {
-        // When `minikafka dev` advances its clock, the transaction counts as having started that much earlier.
+        // When `minikafka dev` advances its clock, the transaction counts as having started that much
+        // earlier.
         let started_ms = transaction.started_ms.saturating_sub(advances.older_by(transaction.started_ms));
         self.states.as_ref().is_none_or(|states| states.contains(&transaction.state))
             && self.producer_ids.as_ref().is_none_or(|ids| ids.contains(&transaction.producer.id))

@@ -59,11 +59,7 @@ pub async fn respond(
     body: &[u8],
 ) -> Result<Bytes, Problem> {
     // Another site could not read the response, but it could cause the work and time it.
-    if head
-        .headers
-        .get("sec-fetch-site")
-        .is_some_and(|site| site != "same-origin" && site != "none")
-    {
+    if head.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none") {
         return Err(Problem::new(403, "the dashboard does not accept requests from other sites"));
     }
     if route == "about" {

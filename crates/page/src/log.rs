@@ -90,10 +90,7 @@ impl Batch<'_> {
     }
 
     /// Like [`Self::each_record`], but stops when `visit` returns false.
-    pub(crate) fn records_while(
-        &self,
-        mut visit: impl FnMut(i64, &RecordRef<'_>) -> bool,
-    ) -> Option<usize> {
+    pub(crate) fn records_while(&self, mut visit: impl FnMut(i64, &RecordRef<'_>) -> bool) -> Option<usize> {
         if self.header.is_control() {
             return Some(self.raw.bytes.len());
         }

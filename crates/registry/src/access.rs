@@ -80,7 +80,9 @@ impl Access {
 
         let path = request.uri.path();
         let is_open = |pattern: &String| match pattern.strip_suffix("/*") {
-            Some(prefix) => path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
+            Some(prefix) => {
+                path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            }
             None => path == pattern,
         };
         let users = self.users.as_ref().filter(|_| !self.open_paths.iter().any(is_open))?;

@@ -85,8 +85,8 @@ pub struct Setup {
     pub steer: Option<Steer>,
     /// If set, clients are offered only the API versions of this older Kafka release.
     pub apis: Option<broker::refusals::Release>,
-    /// The initial settings. They override the defaults and, if the cluster starts from a snapshot, the settings in
-    /// that snapshot.
+    /// The initial settings. They override the defaults and, if the cluster starts from a snapshot, the
+    /// settings in that snapshot.
     pub settings: SettingsChange,
     /// Whether the cluster has TLS, SASL or an authorizer.
     pub is_protected: bool,
@@ -113,21 +113,21 @@ pub type Launcher = dyn Fn(&Arc<Slot>) -> Result<(), String> + Send + Sync;
 pub struct Cluster {
     pub(crate) setup: Setup,
     pub(crate) page: Arc<Page>,
-    /// The runtime that accepts connections. It belongs to no node. Spawn only light work on it, because anything
-    /// slow would delay new connections.
+    /// The runtime that accepts connections. It belongs to no node. Spawn only light work on it, because
+    /// anything slow would delay new connections.
     runtime: Handle,
     slots: Vec<Arc<Slot>>,
     http_handler: Arc<port::HttpQueue>,
     launcher: OnceLock<Arc<Launcher>>,
     /// Set when the cluster shuts down. No node may start after that.
     is_shut_down: AtomicBool,
-    /// Serializes the calls that start or stop nodes, and other calls during which no node may start or stop, such
-    /// as taking a snapshot.
+    /// Serializes the calls that start or stop nodes, and other calls during which no node may start or stop,
+    /// such as taking a snapshot.
     lifecycle_lock: Mutex<()>,
     /// Notified whenever something has happened that a test may wait for.
     changed: Arc<Notify>,
-    /// The error of a node that has failed. Setting it shuts the cluster down. It is not set if the node fails after
-    /// a test has injected a fault.
+    /// The error of a node that has failed. Setting it shuts the cluster down. It is not set if the node
+    /// fails after a test has injected a fault.
     failure: watch::Sender<Option<String>>,
     scram: ScramUsers,
     has_explained_localhost: AtomicBool,

@@ -1,13 +1,14 @@
 //! The HTTP server. `/v1` is the control API, `/schema-registry` is the Schema Registry, and all other paths
 //! belong to the dashboard.
 //!
-//! The server keeps up to 256 connections, and at that limit closes an idle one to make room for a new one. Each
-//! route allows 192 concurrent requests and returns 429 beyond that. Unless `--steer all` is set, other machines
-//! have a separate pool of 32 connections and 24 requests per route, so they cannot crowd out local tests.
+//! The server keeps up to 256 connections, and at that limit closes an idle one to make room for a new one.
+//! Each route allows 192 concurrent requests and returns 429 beyond that. Unless `--steer all` is set, other
+//! machines have a separate pool of 32 connections and 24 requests per route, so they cannot crowd out local
+//! tests.
 //!
 //! A response is counted against the budgets in [`memory`] only after it has been rendered. One thread parses
-//! all requests and renders all responses, so at most one response at a time is uncounted. Kafka connections are
-//! accepted on another thread.
+//! all requests and renders all responses, so at most one response at a time is uncounted. Kafka connections
+//! are accepted on another thread.
 
 mod guard;
 mod memory;
@@ -50,8 +51,8 @@ const HEADER_BYTES: usize = 16 * 1024;
 const BODY_BYTES: usize = 4 * 1024 * 1024;
 /// The maximum body size for a route that ignores its body.
 const IGNORED_BODY_BYTES: usize = 1024;
-/// The memory reserved for a parsed body is this many times the size of its text, up to `PARSED_BYTES_MAX`. That
-/// is enough for a large body too, because the lengths of its arrays are limited.
+/// The memory reserved for a parsed body is this many times the size of its text, up to `PARSED_BYTES_MAX`.
+/// That is enough for a large body too, because the lengths of its arrays are limited.
 const PARSED_RATIO: usize = 64;
 const PARSED_BYTES_MAX: usize = 10 * BODY_BYTES;
 /// How long the rest of a rejected body is read and discarded. Many clients read the response only after they
@@ -74,8 +75,8 @@ struct Connection {
     entry: Arc<PoolEntry>,
 }
 
-/// The memory reserved for a request's body: one lease for the received bytes, and one for the parsed form. Both
-/// are held until memory has been reserved for the response.
+/// The memory reserved for a request's body: one lease for the received bytes, and one for the parsed form.
+/// Both are held until memory has been reserved for the response.
 type BodyLeases = [Lease; 2];
 
 /// Serves the HTTP connections of all ports, each in its own task.
@@ -125,8 +126,8 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
     let (mut head, mut body) = request.into_parts();
     let (budget, mut reserved) = (&connection.entry.memory().responses, Lease::default());
 
-    // If the response does not fit into the budget, wait for memory. A request that modifies the cluster cannot be
-    // handled twice, so its response stays in memory during the wait.
+    // If the response does not fit into the budget, wait for memory. A request that modifies the cluster
+    // cannot be handled twice, so its response stays in memory during the wait.
     let (response, lease) = loop {
         let mut leases = BodyLeases::default();
         let handled = dispatch(connection, &mut head, &mut body, &mut leases).await;
@@ -135,8 +136,8 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
         match budget.try_resize(reserved, bytes) {
             Some(lease) => break (response, lease),
             None if !head.method.is_safe() => break (response, budget.take(bytes).await),
-            // A read-only request can be handled again, so free its response and repeat it after the wait. Reserve
-            // 25% more than this response needed, in case the data grows in the meantime.
+            // A read-only request can be handled again, so free its response and repeat it after the wait.
+            // Reserve 25% more than this response needed, in case the data grows in the meantime.
             None => drop((response, leases)),
         }
         reserved = budget.take(bytes + bytes / 4).await;
@@ -255,8 +256,8 @@ async fn handle_dashboard_api(
     let Connection { cluster, is_local, entry } = connection;
     guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
 
-    // If a client may not read through the control API, the dashboard shows it only what a Kafka client without
-    // credentials could see. Otherwise the dashboard would bypass the cluster's security.
+    // If a client may not read through the control API, the dashboard shows it only what a Kafka client
+    // without credentials could see. Otherwise the dashboard would bypass the cluster's security.
     let [read_denial, read_only] = [false, true]
         .map(|is_write| guard::check_access(&cluster.setup, *is_local, is_write).err().map(|why| why.detail));
     let source: Arc<dyn page::source::Source> = match read_denial {
@@ -355,8 +356,8 @@ async fn handle_control_api(
     Ok((route.response.0, result?))
 }
 
-/// Finds the first path template that matches `path`, and returns its routes, one for each HTTP method. Each comes
-/// with the path parameters, encoded as a query string.
+/// Finds the first path template that matches `path`, and returns its routes, one for each HTTP method. Each
+/// comes with the path parameters, encoded as a query string.
 fn routes_at(path: &str) -> impl Iterator<Item = (&'static Route, String)> {
     let template = ROUTES.iter().find(|route| route.matches(path).is_some()).map(|route| route.path);
     let routes = ROUTES.iter().filter(move |route| Some(route.path) == template);

@@ -29,8 +29,8 @@ pub use self::cluster::*;
 pub use self::duration::Span;
 pub use self::problem::Problem;
 
-/// Creates a cluster without starting its nodes. The cluster accepts connections and serves HTTP on `runtime`,
-/// which is expected to be single-threaded.
+/// Creates a cluster without starting its nodes. The cluster accepts connections and serves HTTP on
+/// `runtime`, which is expected to be single-threaded.
 pub fn cluster(setup: Setup, runtime: &Handle) -> Arc<Cluster> {
     cluster_with_runtimes(setup, runtime, runtime)
 }

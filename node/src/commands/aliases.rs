@@ -86,8 +86,8 @@ pub(crate) fn scripts() -> impl Iterator<Item = (&'static str, bool)> {
 
 /// Resolves a command line by the program's name, or else by its first argument.
 pub(crate) fn resolve(mut args: Vec<OsString>) -> Invocation {
-    // Rewrite `minikafka help NAME` as `minikafka NAME --help`, because clap does not know the names of Kafka's
-    // scripts and tools.
+    // Rewrite `minikafka help NAME` as `minikafka NAME --help`, because clap does not know the names of
+    // Kafka's scripts and tools.
     if let [program, help, name, ..] = args.as_slice()
         && help == "help"
         && target_of(&name_of(program)).is_none()
@@ -124,8 +124,8 @@ fn call(script: &Script, mut args: Vec<OsString>) -> Invocation {
         args.retain(|arg| arg != "-daemon");
     }
 
-    // Parse the arguments here only to report errors and print help, so that the usage text shows the script's
-    // name instead of the `minikafka` command. The real parse comes later.
+    // Parse the arguments here only to report errors and print help, so that the usage text shows the
+    // script's name instead of the `minikafka` command. The real parse comes later.
     if let Some(command) =
         script.command.first().and_then(|name| Cli::command().find_subcommand(name).cloned())
     {

@@ -32,8 +32,8 @@ fn directory_in(variable: &str) -> Option<PathBuf> {
 
 /// Reruns a script in the background, and returns immediately. `command_line` starts with the script's name.
 pub(crate) fn start(command_line: &[OsString], files: LogFiles) -> ExitCode {
-    // Fall back to a default log directory, because `LOG_DIR` may be unset if this program was called through a
-    // symlink instead of a script from `minikafka layout`.
+    // Fall back to a default log directory, because `LOG_DIR` may be unset if this program was called through
+    // a symlink instead of a script from `minikafka layout`.
     let home =
         || directory_in("KAFKA_HOME").or_else(|| container::health::is_here().then(|| "/opt/kafka".into()));
     let directory = log_dir().unwrap_or_else(|| home().unwrap_or_default().join("logs"));

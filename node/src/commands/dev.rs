@@ -106,7 +106,8 @@ impl Default for Plan {
 /// resources in field order.
 pub(crate) struct DevCluster {
     steering: Arc<steering::Cluster>,
-    /// The first node. Its controller ports are 0 here, because they are not bound until [`DevCluster::start`].
+    /// The first node. Its controller ports are 0 here, because they are not bound until
+    /// [`DevCluster::start`].
     first: Member,
     plan: Arc<Plan>,
     data_dir: Arc<DataDir>,
@@ -231,8 +232,8 @@ impl DevCluster {
         // The control API keeps this closure, and also calls it to restart a node.
         let (plan, data_dir) = (self.plan.clone(), self.data_dir.clone());
         let launch = move |slot: &Arc<Slot>| {
-            // Derive the node's position from its id. A single node is always first, because `node.id` may have given
-            // it any id.
+            // Derive the node's position from its id. A single node is always first, because `node.id` may
+            // have given it any id.
             let index = if first.brokers == 1 { 0 } else { slot.id().abs_diff(first.first_id) };
             let port = if plan.port == 0 { 0 } else { plan.port + index as u16 };
             run_node(&plan, &data_dir, &Member { number: index + 1, port, ..first.clone() }, Some(slot))
@@ -297,8 +298,8 @@ fn metadata_of(
 ) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
     match plan.zookeeper.as_deref() {
         None => {
-            // If the data is from a cluster with three voters, convert it first. The first node is about to become the
-            // only voter, but its metadata log may lack committed records.
+            // If the data is from a cluster with three voters, convert it first. The first node is about to
+            // become the only voter, but its metadata log may lack committed records.
             if plan.controllers == 1 && !data_dir.is_temporary && !data_dir.is_single_node_dir() {
                 old_quorum::migrate(&data_dir.data, &data_dir.nodes(), first_id)
                     .map_err(|error| StartError::Unsupported(error.to_string()))?;
@@ -386,8 +387,8 @@ fn setup(
 fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
     let Some(requested) = &plan.host else { return Ok(String::new()) };
     let host = match listeners {
-        // Reject the combination: `listeners` would override `--host`, so the node could listen on an interface that
-        // the user meant to exclude.
+        // Reject the combination: `listeners` would override `--host`, so the node could listen on an
+        // interface that the user meant to exclude.
         Some(listeners) => Err(format!("listeners is also set, to {listeners}. Remove one of them")),
         None => host::checked(requested),
     };
@@ -453,8 +454,8 @@ impl DataDir {
         self.data.join("zookeeper")
     }
 
-    /// Rejects existing data from KRaft mode if ZooKeeper mode is requested, and vice versa. Also rejects data from
-    /// an external ZooKeeper if no address is given. `zookeeper` is the value of `--zookeeper`.
+    /// Rejects existing data from KRaft mode if ZooKeeper mode is requested, and vice versa. Also rejects
+    /// data from an external ZooKeeper if no address is given. `zookeeper` is the value of `--zookeeper`.
     fn check_mode(&self, zookeeper: Option<&str>) -> Result<(), StartError> {
         let Some(stored) = self.meta_properties(1) else { return Ok(()) };
 
@@ -482,8 +483,8 @@ impl DataDir {
             3 if brokers < 3 => {
                 "every controller is also a broker, so three brokers are required. Add --brokers 3".to_owned()
             }
-            // Growing from one voter to three could lose the metadata: the two new voters have empty logs, but form a
-            // majority that can elect a leader without the first node.
+            // Growing from one voter to three could lose the metadata: the two new voters have empty logs,
+            // but form a majority that can elect a leader without the first node.
             3 if has_metadata() && old_quorum::is_only_voter(&first) => {
                 format!("the data in {} is from a cluster with one controller", self.data.display())
             }
@@ -584,8 +585,8 @@ fn run_node(
 ) -> Result<(), StartError> {
     let data = data_dir.of_node(member.number).display().to_string();
     let mut properties = properties_of(member, &data, plan.properties.clone());
-    // Only one node can bind the address of `--metrics`, so it goes to the first node, and the others keep their
-    // default. `--metrics off` applies to all nodes.
+    // Only one node can bind the address of `--metrics`, so it goes to the first node, and the others keep
+    // their default. `--metrics off` applies to all nodes.
     let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");
     let own = start::prepare(&mut properties, metrics)?;
     let mut config = configure(properties)?;
@@ -604,8 +605,8 @@ fn run_node(
     Ok(())
 }
 
-/// Checks whether several brokers can use consecutive ports from `port` and share `user_properties`. Returns the
-/// reason if they cannot.
+/// Checks whether several brokers can use consecutive ports from `port` and share `user_properties`. Returns
+/// the reason if they cannot.
 fn conflict(brokers: u32, port: u16, user_properties: &BTreeMap<String, String>) -> Option<String> {
     if port != 0 && u32::from(port) + brokers - 1 > u32::from(u16::MAX) {
         return Some(format!("each broker needs a port, and there are not enough after --port {port}"));
@@ -700,8 +701,8 @@ fn defaults(
         ("metrics.listener", owned("http://127.0.0.1:0")),
     ];
 
-    // Set the node's id, and how it finds the cluster. The user can set the id only for a single node, because
-    // `conflict` rejects `node.id` and `broker.id` if there are several brokers.
+    // Set the node's id, and how it finds the cluster. The user can set the id only for a single node,
+    // because `conflict` rejects `node.id` and `broker.id` if there are several brokers.
     let configured_id = user_properties.get("node.id").or_else(|| user_properties.get("broker.id"));
     let id_of =
         |number| configured_id.map_or_else(|| member.id_of(number).to_string(), |id| owned(id.trim()));
@@ -718,7 +719,8 @@ fn defaults(
         ]),
         Metadata::ZooKeeper { connect, .. } => {
             properties.extend([("zookeeper.connect", connect.clone()), ("broker.id", id_of(*number))]);
-            // While id generation is enabled, ids above this limit are reserved for it. Disable it to use such ids.
+            // While id generation is enabled, ids above this limit are reserved for it. Disable it to use
+            // such ids.
             if member.id_of(*brokers) > RESERVED_ID_MAX {
                 properties.push(("broker.id.generation.enable", owned("false")));
             }
@@ -732,8 +734,8 @@ fn defaults(
     }
 
     if *brokers > 1 {
-        // Use one partition per broker. With Kafka's default of 50 partitions and three replicas, the first group or
-        // transaction would create 150 logs. An existing topic keeps its partition count.
+        // Use one partition per broker. With Kafka's default of 50 partitions and three replicas, the first
+        // group or transaction would create 150 logs. An existing topic keeps its partition count.
         for key in ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"] {
             properties.push((key, brokers.to_string()));
         }

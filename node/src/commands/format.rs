@@ -143,8 +143,8 @@ pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Resul
     let count = |file: &str| all.iter().filter(|directory| Path::new(directory).join(file).exists()).count();
     let formatted = count("meta.properties");
     // Formatting writes the bootstrap file into all directories before any `meta.properties`. So it was
-    // interrupted if all have the bootstrap file, some lack `meta.properties`, and the node has never run, which
-    // would have created a metadata log.
+    // interrupted if all have the bootstrap file, some lack `meta.properties`, and the node has never run,
+    // which would have created a metadata log.
     let was_interrupted = formatted < all.len()
         && count(controller::kraft::format::BOOTSTRAP_FILE) == all.len()
         && count(storage::dirs::CLUSTER_METADATA_DIR) == 0;
@@ -170,7 +170,8 @@ fn newest_levels() -> BTreeMap<String, i16> {
 /// The content of the new files.
 pub(crate) struct Plan<'a> {
     pub(crate) cluster_id: &'a str,
-    /// The directory id for the metadata directory, if this node is an initial voter. Otherwise the id is random.
+    /// The directory id for the metadata directory, if this node is an initial voter. Otherwise the id is
+    /// random.
     pub(crate) metadata_id: Option<Uuid>,
     pub(crate) bootstrap: Vec<Record>,
     pub(crate) voters: Option<&'a VoterSet>,

@@ -112,8 +112,9 @@ fn entries(program: &str, uses_zookeeper: bool) -> Vec<Entry> {
     scripts.chain(config).collect()
 }
 
-/// Returns the text of a script in `bin/`. A symlink would not do, because users run these scripts with `sh` and
-/// edit them. Lines that users add often refer to the shell variable `base_dir`, so server scripts define it.
+/// Returns the text of a script in `bin/`. A symlink would not do, because users run these scripts with `sh`
+/// and edit them. Lines that users add often refer to the shell variable `base_dir`, so server scripts define
+/// it.
 fn script(program: &str, name: &str, is_server: bool) -> String {
     let is_relative = Path::new(program).is_relative();
     let mut text = String::from("#!/bin/sh\n");

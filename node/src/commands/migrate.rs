@@ -113,8 +113,8 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     // Verify the cluster id before changing anything, because the chroot may belong to another cluster.
     dirs.verify(&runtime.block_on(migration::cluster_id(&ensemble))?, Some(config.node_id))?;
 
-    // Freeze the metadata, which keeps brokers from starting in ZooKeeper mode, and read it. If this node cannot
-    // be converted, unfreeze the metadata again, unless another node has already been converted.
+    // Freeze the metadata, which keeps brokers from starting in ZooKeeper mode, and read it. If this node
+    // cannot be converted, unfreeze the metadata again, unless another node has already been converted.
     let departure = runtime.block_on(migration::begin(&ensemble, config.node_id))?;
     if let Err(e) = check(&config, &dirs, &departure) {
         if departure.is_first {

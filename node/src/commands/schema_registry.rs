@@ -112,8 +112,8 @@ async fn find_brokers(properties: &mut Properties) -> Outcome<()> {
     Ok(())
 }
 
-/// Retries `attempt` until Kafka is available, because a Compose file starts Kafka and the registry at the same
-/// time. `attempt` fails with a message, and a flag that is true if the error is retriable.
+/// Retries `attempt` until Kafka is available, because a Compose file starts Kafka and the registry at the
+/// same time. `attempt` fails with a message, and a flag that is true if the error is retriable.
 async fn wait_for_kafka<T>(attempt: impl AsyncFn() -> Result<T, (String, bool)>) -> Outcome<T> {
     let mut next_warning = Instant::now();
     loop {

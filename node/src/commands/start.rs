@@ -129,8 +129,8 @@ pub(crate) fn prepare(
     properties: &mut BTreeMap<String, String>,
     metrics: Option<&str>,
 ) -> Result<OwnProperties, StartError> {
-    // Create the certificate watcher before resolving the placeholders. It keeps them in their unresolved form,
-    // and resolves them again on each reload.
+    // Create the certificate watcher before resolving the placeholders. It keeps them in their unresolved
+    // form, and resolves them again on each reload.
     let watcher = CertificateWatcher::take(properties).map_err(ConfigError::Invalid)?;
     providers::resolve(properties).map_err(|e| ConfigError::Invalid(e.to_string()))?;
     let reserved_space = take_reserved_space(properties).map_err(ConfigError::Invalid)?;
@@ -179,8 +179,8 @@ const OLD_ADDRESSES: [&str; 4] = ["advertised.host.name", "advertised.port", "ho
 fn without_effect(properties: &StaticConfig) -> Option<String> {
     let unused: Vec<&str> = properties.unused().collect();
 
-    // An unknown name may really be a line of a multi-line secret. Names that look like one are counted instead
-    // of logged.
+    // An unknown name may really be a line of a multi-line secret. Names that look like one are counted
+    // instead of logged.
     let (mut unknown, stray): (Vec<&str>, Vec<&str>) = properties
         .unknown()
         .partition(|name| may_be_shown(name, properties.original(name).unwrap_or_default()));

@@ -66,8 +66,8 @@ impl Selection {
                 }
             };
 
-            // Reject an empty value, which usually comes from an unset shell variable. Ignoring the option would stop
-            // every node.
+            // Reject an empty value, which usually comes from an unset shell variable. Ignoring the option
+            // would stop every node.
             let value =
                 value.map(str::to_owned).or_else(|| arguments.next()).filter(|value| !value.is_empty());
             *option = Some(value.ok_or_else(|| format!("{name} needs a value"))?);

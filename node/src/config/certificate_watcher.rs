@@ -26,8 +26,8 @@ pub(crate) struct CertificateWatcher {
 
 struct Listener {
     stores: ListenerStores,
-    /// Whether nodes could connect to each other on this listener at startup. If so, new certificates are accepted
-    /// only if nodes can still connect with them.
+    /// Whether nodes could connect to each other on this listener at startup. If so, new certificates are
+    /// accepted only if nodes can still connect with them.
     joins_nodes: bool,
 }
 
@@ -94,8 +94,9 @@ impl CertificateWatcher {
         }
         let fixed = Arc::new(StaticConfig::new(contents.properties.clone()).map_err(|e| e.to_string())?);
 
-        // Check all listeners before renewing any. Only the check of a listener between nodes includes a trial
-        // handshake, which detects an expired or untrusted certificate. The other listeners would load it unnoticed.
+        // Check all listeners before renewing any. Only the check of a listener between nodes includes a
+        // trial handshake, which detects an expired or untrusted certificate. The other listeners would load
+        // it unnoticed.
         for Listener { stores, joins_nodes } in listeners {
             stores
                 .check_renewal(&fixed, *joins_nodes)

@@ -31,8 +31,8 @@ pub(crate) struct OwnProperties {
 }
 
 impl OwnProperties {
-    /// Removes the remaining minikafka-specific properties from `properties`, and combines them with the values
-    /// that the caller has already parsed. `metrics` is the value of `--metrics`, which overrides
+    /// Removes the remaining minikafka-specific properties from `properties`, and combines them with the
+    /// values that the caller has already parsed. `metrics` is the value of `--metrics`, which overrides
     /// [`METRICS_LISTENER`].
     ///
     /// # Errors

@@ -20,8 +20,8 @@ pub(crate) fn warnings(properties: &StaticConfig) -> Vec<String> {
 fn nearest(name: &str) -> Option<&'static str> {
     let normalized = name.to_lowercase().replace(['_', '-'], ".");
     let normalized = normalized.strip_prefix("kafka.").unwrap_or(&normalized);
-    // Count a missing `log.` prefix as one edit. Users often write a topic property such as `retention.ms` where
-    // the broker needs `log.retention.ms`.
+    // Count a missing `log.` prefix as one edit. Users often write a topic property such as `retention.ms`
+    // where the broker needs `log.retention.ms`.
     let edits = |known: &str| match known.strip_prefix("log.") == Some(normalized) {
         true => 1,
         false => strsim::osa_distance(normalized, known),

@@ -1,9 +1,9 @@
 //! Finds security settings that this node would not enforce.
 //!
 //! A missing protection is easy to overlook, because everything works. If Apache Kafka would enforce the
-//! setting, startup fails. If Apache Kafka ignores it too, the node starts with a prominent warning. Properties
-//! for the listeners of other nodes cause no error or warning, because many clusters share one file among all
-//! nodes.
+//! setting, startup fails. If Apache Kafka ignores it too, the node starts with a prominent warning.
+//! Properties for the listeners of other nodes cause no error or warning, because many clusters share one
+//! file among all nodes.
 
 use metadata::config::Layers;
 use metadata::config::listener_keys::ListenerKeys;

@@ -118,8 +118,8 @@ impl Service for ControllerService {
         let decoded = guard::check(header.api_key, header.api_version, body).map_or(0, |c| c.decoded_bytes);
         state.retained_bytes = frame.len() + decoded;
 
-        // Track which connections carry heartbeats, so that the controller can check whether a broker is still alive
-        // when its last such connection closes.
+        // Track which connections carry heartbeats, so that the controller can check whether a broker is
+        // still alive when its last such connection closes.
         state.broker = self.handle.record_heartbeat(&header, body, state.broker.take());
 
         // Handle the request asynchronously. If the handler fails, returning `None` closes the connection.
@@ -185,8 +185,8 @@ impl ControllerChannel for ControllerLink {
     fn call(&self, origin: Origin, request: Bytes) -> ControllerCall {
         let active = self.active.clone();
         let forward_timeout = self.forward_timeout;
-        // With the `dev` setting `wait_for_slow_nodes`, the broker's own requests also get the timeout of forwarded
-        // requests. Timing out sooner and retrying would only add to a slow controller's load.
+        // With the `dev` setting `wait_for_slow_nodes`, the broker's own requests also get the timeout of
+        // forwarded requests. Timing out sooner and retrying would only add to a slow controller's load.
         let own_timeout =
             if self.leniency.waits_for_slow_nodes() { forward_timeout } else { self.own_timeout };
         Box::pin(async move {

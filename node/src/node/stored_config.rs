@@ -23,8 +23,8 @@ impl StoredConfig {
         format!("/config/brokers/{id}")
     }
 
-    /// Extracts the broker's properties from `znodes`. A znode that does not exist gives empty properties. Returns
-    /// `None` if `znodes` has no entry for the broker's path, or the znode is corrupt.
+    /// Extracts the broker's properties from `znodes`. A znode that does not exist gives empty properties.
+    /// Returns `None` if `znodes` has no entry for the broker's path, or the znode is corrupt.
     pub(crate) fn find(id: i32, znodes: &[(String, Option<Znode>)]) -> Option<Self> {
         let own = Self::path(id);
         let Some(znode) = &znodes.iter().find(|(path, _)| *path == own)?.1 else {
@@ -33,9 +33,9 @@ impl StoredConfig {
         Some(Self(ConfigZnode::decode(&znode.data).ok()?.0.into_iter().collect()))
     }
 
-    /// Returns `config` with the listeners' keystore and truststore properties from ZooKeeper applied. `kinds`
-    /// selects them: `keystore` selects `listener.name.*.ssl.keystore.*`, for example. Returns `None` if no such
-    /// property is stored, or the result is invalid.
+    /// Returns `config` with the listeners' keystore and truststore properties from ZooKeeper applied.
+    /// `kinds` selects them: `keystore` selects `listener.name.*.ssl.keystore.*`, for example. Returns `None`
+    /// if no such property is stored, or the result is invalid.
     pub(crate) fn with_stores(&self, config: &NodeConfig, kinds: &[&str]) -> Option<NodeConfig> {
         let is_store = |name: &str| {
             name.starts_with("listener.name.")

@@ -136,9 +136,9 @@ pub(crate) async fn start(
     let znodes = Arc::new(Znodes { member: member.clone(), control: control.clone() });
     let zk_metadata = ZkMetadata::new(config.node_id, &config.inter_broker_listener_name, znodes);
 
-    // Pass znode changes to the broker. `ZkMetadata` owns `ZkBroker`, which owns the `observe` callback below, so
-    // the callback may hold only a weak reference to `ZkMetadata`. A reference cycle would keep them, and the
-    // runtime, alive after the node stops.
+    // Pass znode changes to the broker. `ZkMetadata` owns `ZkBroker`, which owns the `observe` callback
+    // below, so the callback may hold only a weak reference to `ZkMetadata`. A reference cycle would keep
+    // them, and the runtime, alive after the node stops.
     let known = Arc::new(zk_metadata.clone());
     let (follower, weak_metadata, update_lock) =
         (member.clone(), Arc::downgrade(&known), zk_metadata.read_lock());

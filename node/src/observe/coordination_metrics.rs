@@ -20,8 +20,8 @@ pub(super) fn write(text: &mut Text, probe: &Probe, snapshot: &Snapshot) {
     write_shares(text, &snapshot.shares);
 }
 
-/// Writes the committed offsets. There is no lag metric, because the lag needs the partition's high watermark,
-/// and the coordinator's broker may not have a replica of the partition.
+/// Writes the committed offsets. There is no lag metric, because the lag needs the partition's high
+/// watermark, and the coordinator's broker may not have a replica of the partition.
 fn write_offsets(text: &mut Text, probe: &Probe) {
     let selected = probe.committed_offsets(OFFSETS_MAX);
 

@@ -19,7 +19,8 @@ use super::Observed;
 
 /// An event loop that does not respond within this time is considered stuck.
 const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a readiness check waits for the broker to apply the metadata that was committed when the check began.
+/// How long a readiness check waits for the broker to apply the metadata that was committed when the check
+/// began.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long after startup a controller without a leader begins to list the voters that it is waiting for. The
 /// delay gives the host names of containers that start together time to become resolvable.
@@ -143,8 +144,8 @@ pub(super) async fn ready(observed: &Observed) -> HealthResult {
 /// Like [`ready`], but also requires that the replicas have rejoined their ISRs since startup. A rolling
 /// restart can then move on to the next node.
 ///
-/// Once the replicas have been in sync, they are not checked again. Otherwise, replicas that fall behind under
-/// load could take all brokers out of service at once.
+/// Once the replicas have been in sync, they are not checked again. Otherwise, replicas that fall behind
+/// under load could take all brokers out of service at once.
 pub(super) async fn caught_up(observed: &Observed) -> HealthResult {
     let mut result = ready(observed).await;
     if result.reasons.is_empty() && !observed.has_caught_up.load(Ordering::Relaxed) {
@@ -156,8 +157,8 @@ pub(super) async fn caught_up(observed: &Observed) -> HealthResult {
     result
 }
 
-/// Returns the problems that keep this node from working with its peers, for `/health/ready?peers`. Once a check
-/// has found no problem, later calls skip the check, as in [`caught_up`].
+/// Returns the problems that keep this node from working with its peers, for `/health/ready?peers`. Once a
+/// check has found no problem, later calls skip the check, as in [`caught_up`].
 pub(super) async fn peer_problems(observed: &Observed) -> Vec<String> {
     let parts = observed.controller.get().zip(observed.peer_access.get());
     let Some((controller, access)) = parts.filter(|_| !observed.is_accepted.load(Ordering::Relaxed)) else {

@@ -1,9 +1,9 @@
 //! Checks that this node and the other nodes accept each other, for `/health/ready?peers`.
 //!
 //! A node that has just restarted leads no partition, so it connects to its peers, but they do not connect to
-//! it. It can therefore look healthy although it would reject every peer, and a rolling upgrade would then go on
-//! until the cluster is down. The nodes of a cluster usually share their credentials, so the node tests its own
-//! listeners by connecting to them as a peer would.
+//! it. It can therefore look healthy although it would reject every peer, and a rolling upgrade would then go
+//! on until the cluster is down. The nodes of a cluster usually share their credentials, so the node tests
+//! its own listeners by connecting to them as a peer would.
 //!
 //! Only a definite rejection fails the check. If an unreachable peer failed it too, nodes that start together
 //! could wait for each other.
@@ -75,8 +75,8 @@ impl PeerAccess {
         let cluster = &image.cluster;
         let is_other = |id: &i32| *id != self.node_id;
         let has_other_brokers = cluster.brokers.keys().any(is_other);
-        // Count the quorum's leader as a peer too, because the controllers of a new cluster may not have registered
-        // yet.
+        // Count the quorum's leader as a peer too, because the controllers of a new cluster may not have
+        // registered yet.
         let has_peers = has_other_brokers || cluster.controllers.keys().chain(&leader).any(is_other);
 
         // Check this node's own listeners and the other unfenced brokers concurrently. The results are kept
@@ -113,8 +113,8 @@ impl PeerAccess {
     }
 }
 
-/// Collects the rejections by this node's `own` listeners and by the `others`. If any other broker accepts this
-/// node, the brokers that reject it are assumed to be at fault, and are ignored.
+/// Collects the rejections by this node's `own` listeners and by the `others`. If any other broker accepts
+/// this node, the brokers that reject it are assumed to be at fault, and are ignored.
 fn reasons(own: Vec<Outcome>, mut others: Vec<Outcome>) -> Vec<String> {
     if others.contains(&Outcome::Accepted) {
         others.clear();

@@ -1,10 +1,10 @@
 //! Makes a server's heap shrink again when its load drops. A program that embeds a cluster keeps its own
 //! allocator settings.
 //!
-//! By default, glibc spreads the threads over eight arenas per host processor. A trim, which returns free memory
-//! to the system, shrinks only the first arena, so the others retain their peak size. minikafka therefore uses a
-//! single arena. Threads rarely wait for that arena's lock, because small allocations come from per-thread
-//! caches, and request buffers are reused.
+//! By default, glibc spreads the threads over eight arenas per host processor. A trim, which returns free
+//! memory to the system, shrinks only the first arena, so the others retain their peak size. minikafka
+//! therefore uses a single arena. Threads rarely wait for that arena's lock, because small allocations come
+//! from per-thread caches, and request buffers are reused.
 
 use std::sync::Once;
 use std::thread;
@@ -16,8 +16,8 @@ use crate::process::platform::{trim_heap, tune_heap};
 
 /// The minimum interval between two trims, which return free memory to the system.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
-/// The interval between trims is at least this multiple of the last trim's CPU time. This limits the CPU share
-/// of trimming if the heap is large.
+/// The interval between trims is at least this multiple of the last trim's CPU time. This limits the CPU
+/// share of trimming if the heap is large.
 const INTERVAL_PER_COST: u32 = 200;
 
 /// Configures the allocator, and starts the thread that returns free memory. Call it before other threads

@@ -35,10 +35,10 @@ pub(crate) fn capacity(configured_memory: Option<usize>) -> Capacity {
     }
 }
 
-/// Returns the limits for one broker in a `dev` cluster of `brokers` brokers. Their connections share one pool of
-/// file descriptors, which is sized to leave an eighth of the process's limit for the control API and its ports.
-/// Memory is divided instead of pooled, because a broker that fault injection has frozen would never release its
-/// part of a pool.
+/// Returns the limits for one broker in a `dev` cluster of `brokers` brokers. Their connections share one
+/// pool of file descriptors, which is sized to leave an eighth of the process's limit for the control API and
+/// its ports. Memory is divided instead of pooled, because a broker that fault injection has frozen would
+/// never release its part of a pool.
 pub(crate) fn shared_capacity(configured_memory: Option<usize>, brokers: usize) -> Capacity {
     let Capacity { memory_bytes, process_memory, files, .. } = capacity(configured_memory);
     Capacity {
@@ -49,8 +49,8 @@ pub(crate) fn shared_capacity(configured_memory: Option<usize>, brokers: usize) 
     }
 }
 
-/// Returns the canonical path of this executable. On macOS, `current_exe` alone returns the path that the program
-/// was started by, which may be relative or a symlink.
+/// Returns the canonical path of this executable. On macOS, `current_exe` alone returns the path that the
+/// program was started by, which may be relative or a symlink.
 pub(crate) fn program() -> io::Result<PathBuf> {
     std::env::current_exe()?.canonicalize()
 }

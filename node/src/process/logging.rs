@@ -70,8 +70,8 @@ pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
     let (levels, ignored) = levels::parse(options.log_level.as_deref().unwrap_or_default());
     let (levels, handle) = tracing_subscriber::reload::Layer::new(levels);
     let registry = tracing_subscriber::registry().with(levels);
-    // Do not report errors in writing the log. The report would go to standard error, and printing it would panic
-    // if that is the same closed pipe.
+    // Do not report errors in writing the log. The report would go to standard error, and printing it would
+    // panic if that is the same closed pipe.
     let lines = tracing_subscriber::fmt::layer().with_writer(writer).log_internal_errors(false);
     // This fails only if a subscriber is already installed, which then stays in use.
     let installed = match options.log_format {

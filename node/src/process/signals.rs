@@ -43,9 +43,9 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Installs handlers for the shutdown signals, which would otherwise end the process at once. A signal that the
-    /// parent process has set to be ignored stays ignored, like in a JVM. Examples are SIGHUP under `nohup`, and
-    /// SIGINT for a script's background process.
+    /// Installs handlers for the shutdown signals, which would otherwise end the process at once. A signal
+    /// that the parent process has set to be ignored stays ignored, like in a JVM. Examples are SIGHUP under
+    /// `nohup`, and SIGINT for a script's background process.
     ///
     /// # Errors
     ///

@@ -100,10 +100,11 @@ pub(crate) struct LifecycleRules {
     heard_ms: i64,
     /// The time between the last two responses to heartbeats.
     last_gap_ms: i64,
-    /// The time that is added to the controlled shutdown's timeout: `SHUTDOWN_MS_PER_REPLICA` for each replica.
+    /// The time that is added to the controlled shutdown's timeout: `SHUTDOWN_MS_PER_REPLICA` for each
+    /// replica.
     allowance_ms: i64,
-    /// When the broker, while fenced, last warned about a failed heartbeat. Before the first warning, this is the
-    /// time at which heartbeats began.
+    /// When the broker, while fenced, last warned about a failed heartbeat. Before the first warning, this is
+    /// the time at which heartbeats began.
     warned_ms: i64,
 }
 
@@ -244,8 +245,8 @@ impl LifecycleRules {
         })
     }
 
-    /// Schedules the next request after the previous one has completed. If the broker is still registering and
-    /// the registration timeout has expired, enters the `Failed` state instead.
+    /// Schedules the next request after the previous one has completed. If the broker is still registering
+    /// and the registration timeout has expired, enters the `Failed` state instead.
     fn pause(&mut self, now_ms: i64) {
         let pause_ms = match self.state {
             BrokerState::Registering if now_ms >= self.deadline_ms => {

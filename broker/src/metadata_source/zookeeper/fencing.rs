@@ -1,5 +1,5 @@
-//! Fences stale control requests: either a whole request, or its entry for one replica. All rules are those of
-//! Apache Kafka 3.9, except that requests on a controller's earlier connections are rejected too.
+//! Fences stale control requests: either a whole request, or its entry for one replica. All rules are those
+//! of Apache Kafka 3.9, except that requests on a controller's earlier connections are rejected too.
 //!
 //! Source: `KafkaApis.isBrokerEpochStale`, `ReplicaManager.becomeLeaderOrFollower`,
 //! `ReplicaManager.stopReplicas`.
@@ -72,9 +72,9 @@ impl Stamp {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
 
-        // After a timeout, a controller resends its request on a new connection. So reject requests on its older
-        // connections: if the first attempt arrived late, it would undo the requests sent since then. The damage
-        // would be permanent, because UpdateMetadata is incremental and has no version.
+        // After a timeout, a controller resends its request on a new connection. So reject requests on its
+        // older connections: if the first attempt arrived late, it would undo the requests sent since then.
+        // The damage would be permanent, because UpdateMetadata is incremental and has no version.
         if self.controller_epoch == newest.epoch && arrival.connection_number < newest.connection_number {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
@@ -100,8 +100,8 @@ pub(crate) enum LogState {
     Unavailable,
     /// There is no log. If there was one, it may be in a directory that has failed.
     PerhapsOffline,
-    /// The topic's logs are open under an earlier topic id, which ZooKeeper has lost. The logs get the topic's new
-    /// id at the next startup.
+    /// The topic's logs are open under an earlier topic id, which ZooKeeper has lost. The logs get the
+    /// topic's new id at the next startup.
     OpenWithLostId,
 }
 

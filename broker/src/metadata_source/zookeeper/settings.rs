@@ -38,7 +38,8 @@ impl SettingZnodes {
             _ => "Its unreadable credentials and quotas are ignored",
         };
 
-        // If the znode is unreadable, replay substitute records instead. `consequence` describes their effect.
+        // If the znode is unreadable, replay substitute records instead. `consequence` describes their
+        // effect.
         let result = match diff::data(delta.after(), path, znode, &mut |_| Uuid::nil()) {
             Ok(difference) => replay(delta, &difference.records),
             Err(error) => {
@@ -84,8 +85,8 @@ fn replay_config(
     resource: &ConfigResource,
     znode: Option<&Znode>,
 ) -> Result<(), String> {
-    // A missing topic configuration is an error, because Kafka creates this znode before the topic, even if the
-    // topic overrides nothing.
+    // A missing topic configuration is an error, because Kafka creates this znode before the topic, even if
+    // the topic overrides nothing.
     if resource.kind == resource_type::TOPIC && znode.is_none() {
         return Err("it does not exist".to_owned());
     }

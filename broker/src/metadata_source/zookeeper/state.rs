@@ -2,9 +2,9 @@
 //! delta.
 //!
 //! The image is used for responses to clients. The local replicas get their roles from LeaderAndIsr and
-//! StopReplica instead, because UpdateMetadata can be ahead of those. At the end of a reassignment, for example,
-//! UpdateMetadata omits a replica that is still in the ISR. If that replica were deleted and the controller then
-//! died, the replica could be elected without its records.
+//! StopReplica instead, because UpdateMetadata can be ahead of those. At the end of a reassignment, for
+//! example, UpdateMetadata omits a replica that is still in the ISR. If that replica were deleted and the
+//! controller then died, the replica could be elected without its records.
 //!
 //! UpdateMetadata changes a replica only in two cases, which the other two requests do not cover:
 //! - The partition has changed, but has the same leader and leader epoch. No LeaderAndIsr is sent for that.
@@ -79,9 +79,9 @@ impl ZkState {
         &self.image
     }
 
-    /// Returns the image, or `None` if no znodes have been read yet. Before the first UpdateMetadata, the image's
-    /// offset is reported as 0 instead of -1, because its ACLs would otherwise not take effect. The controller may
-    /// need one of those ACLs to be allowed to send that UpdateMetadata.
+    /// Returns the image, or `None` if no znodes have been read yet. Before the first UpdateMetadata, the
+    /// image's offset is reported as 0 instead of -1, because its ACLs would otherwise not take effect. The
+    /// controller may need one of those ACLs to be allowed to send that UpdateMetadata.
     pub(super) fn observed(&self) -> Option<MetadataImage> {
         let mut image = self.image.clone();
         image.provenance.last_offset = image.provenance.last_offset.max(0);
@@ -177,9 +177,9 @@ impl ZkState {
         self.publish(delta, local)
     }
 
-    /// Removes the roles of replicas that were reassigned to other brokers, but whose StopReplica was lost in a
-    /// controller failover or when this broker registered again. This is safe because a full UpdateMetadata is
-    /// never ahead of ZooKeeper. The logs are not deleted, because ZooKeeper may have been restored from a
+    /// Removes the roles of replicas that were reassigned to other brokers, but whose StopReplica was lost in
+    /// a controller failover or when this broker registered again. This is safe because a full UpdateMetadata
+    /// is never ahead of ZooKeeper. The logs are not deleted, because ZooKeeper may have been restored from a
     /// backup. They are kept as strays, in renamed directories that an administrator can recover.
     fn release_moved(&mut self, image: &MetadataImage, local: &mut LocalChanges) {
         self.roles.retain(|_, role| {
@@ -279,8 +279,8 @@ impl ZkState {
                 });
 
                 if checked.is_ok() {
-                    // Even after an unclean election, the leader skips recovery and serves immediately. In ZooKeeper
-                    // mode, it could not hand its leadership over to another replica.
+                    // Even after an unclean election, the leader skips recovery and serves immediately. In
+                    // ZooKeeper mode, it could not hand its leadership over to another replica.
                     let leader_recovery_state = LeaderRecoveryState::Recovered;
                     let state = PartitionRegistration { leader_recovery_state, ..decode::role(state) };
                     let topic = StrBytes::from_string(topic.topic_name.clone());

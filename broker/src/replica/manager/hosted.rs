@@ -124,9 +124,9 @@ impl ReplicaManager {
         self.flushed_by_time.set(&replica, is_here && settings.log.flush_ms < i64::MAX);
     }
 
-    /// Supports tests that advance the clock of a `dev` cluster. Records where the log ends, which shows which
-    /// records were written before the advances so far. Then passes the resulting ages of the records to the
-    /// log, for retention and compaction.
+    /// Supports tests that advance the clock of a `dev` cluster. Records where the log ends, which shows
+    /// which records were written before the advances so far. Then passes the resulting ages of the records
+    /// to the log, for retention and compaction.
     pub(crate) fn record_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.lock_unless_offline() else { return };

@@ -431,8 +431,8 @@ pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bo
     others_lead || others_have_records(state, node_id)
 }
 
-/// Returns the loss to assume for a replica that gets a new, empty log, and whether that loss must be recorded
-/// on disk.
+/// Returns the loss to assume for a replica that gets a new, empty log, and whether that loss must be
+/// recorded on disk.
 ///
 /// If the partition has changed since its creation, this replica may once have had records, so the log counts
 /// as having lost its tail. Normally the replica refetches the records as a follower before it can be

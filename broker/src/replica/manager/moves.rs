@@ -169,7 +169,8 @@ impl Move {
         };
 
         // Opening may change the copy, so stop writing its recovery point to the checkpoint. If the copy is
-        // damaged or cannot be opened, start again with an empty one. The replica's log still has all records.
+        // damaged or cannot be opened, start again with an empty one. The replica's log still has all
+        // records.
         self.closed_at.store(-1, Ordering::Release);
         let config = self.partition.settings().log.clone();
         let log = match Log::open(&closed.path, config.clone(), closed.args) {

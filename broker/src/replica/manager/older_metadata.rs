@@ -42,8 +42,8 @@ const SIGNAL_FILE: &str = "metadata-restored";
 pub(super) struct Announcement {
     restore: Restore,
     /// The restore number that selects the range of new producer ids. This is normally `restore`. But a log's
-    /// leader epoch may show that an earlier restore has used that number. Then this is the first number whose
-    /// range of leader epochs lies above the epochs of all logs.
+    /// leader epoch may show that an earlier restore has used that number. Then this is the first number
+    /// whose range of leader epochs lies above the epochs of all logs.
     of_producer_ids: Restore,
     /// Whether the startup has finished, but the signal file has not been removed yet.
     is_ending: AtomicBool,

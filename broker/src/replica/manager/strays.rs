@@ -140,8 +140,8 @@ impl ReplicaManager {
         }
 
         // The partition has returned without a reassignment, so the metadata was wrong when this log became a
-        // stray. If another broker leads by now, restore the log only if it is sure to catch up as an ordinary
-        // follower: its topic is not compacted, and it has no leader epoch above the current one.
+        // stray. If another broker leads by now, restore the log only if it is sure to catch up as an
+        // ordinary follower: its topic is not compacted, and it has no leader epoch above the current one.
         let others_lead =
             !state.isr.is_empty() && !state.isr.contains(&self.node_id) && !self.is_metadata_restored;
         let can_catch_up = !settings.log.cleanup_compact && stray.latest_epoch <= Some(state.leader_epoch);

@@ -1,8 +1,9 @@
 //! The follower role: appending the leader's records, and truncating records that the leader does not have.
 //!
 //! Invariants:
-//! - The high watermark is never above the log end offset, and never advances past the high watermark that the
-//!   leader has sent. It may still be above that of a newly elected leader, because only a truncation lowers it.
+//! - The high watermark is never above the log end offset, and never advances past the high watermark that
+//!   the leader has sent. It may still be above that of a newly elected leader, because only a truncation
+//!   lowers it.
 //! - The log start offset follows the leader's, but never passes the high watermark.
 //! - If a new leader's log starts above this replica's high watermark, the records in between cannot be
 //!   compared with the leader's. They are not served to consumers, and their producer state is discarded.
@@ -32,8 +33,8 @@ pub(crate) enum Truncation {
 
 /// Appends records that were copied from another replica.
 ///
-/// DeleteRecords can move the log start offset into the middle of a batch, so the first copied batch may begin
-/// below the start of an empty log. As in Kafka, the log is then restarted at the batch's base offset.
+/// DeleteRecords can move the log start offset into the middle of a batch, so the first copied batch may
+/// begin below the start of an empty log. As in Kafka, the log is then restarted at the batch's base offset.
 pub(crate) fn append_copied(log: &mut Log, records: &[u8], now_ms: i64) -> Result<AppendInfo, AppendError> {
     match log.append_as_follower(records, now_ms) {
         Err(AppendError::OffsetOrder { expected, found })

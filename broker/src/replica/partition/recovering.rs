@@ -153,8 +153,8 @@ impl PartitionState {
             && reader.current_leader_epoch == self.leader_epoch
         {
             let end = match reader.last_fetched_epoch {
-                // The follower reports a leader epoch that does not exist yet, so its log is corrupt. Treat it
-                // as empty.
+                // The follower reports a leader epoch that does not exist yet, so its log is corrupt. Treat
+                // it as empty.
                 epoch if epoch > self.leader_epoch => LogEnd { epoch: -1, offset: 0 },
                 epoch => LogEnd { epoch, offset: reader.fetch_offset },
             };

@@ -9,11 +9,11 @@
 //! expire soon. Once this replica has acknowledged them, the other replicas may remove them. If this replica
 //! then lost them in a power failure, it could not fetch them again.
 //!
-//! In a cluster without eligible leader replicas (KIP-966), a log also needs a sync at the start of each leader
-//! epoch. There, the last ISR member stays in the ISR after a crash, and is elected again. If a follower then
-//! has records of an epoch that this leader does not know, the leader treats them as uncommitted
-//! ([`crate::replica::recovery`]). So a power failure must not erase an epoch from the log. Apache Kafka syncs
-//! its leader epoch checkpoint for each new epoch.
+//! In a cluster without eligible leader replicas (KIP-966), a log also needs a sync at the start of each
+//! leader epoch. There, the last ISR member stays in the ISR after a crash, and is elected again. If a
+//! follower then has records of an epoch that this leader does not know, the leader treats them as
+//! uncommitted ([`crate::replica::recovery`]). So a power failure must not erase an epoch from the log.
+//! Apache Kafka syncs its leader epoch checkpoint for each new epoch.
 //!
 //! Invariants while a log needs a sync:
 //! - A leader does not advance its high watermark past the recovery point. That holds back consumers,
@@ -46,7 +46,8 @@ const WRITEBACK_MS: i64 = 60_000;
 /// The progress of a partition's group commit.
 #[derive(Default)]
 pub(super) struct SyncState {
-    /// Whether a task is syncing this log. The task keeps syncing until `end_sync` returns [`NextSync::None`].
+    /// Whether a task is syncing this log. The task keeps syncing until `end_sync` returns
+    /// [`NextSync::None`].
     has_task: bool,
     /// The number of appends that have requested a sync since the last sync began.
     appends: usize,

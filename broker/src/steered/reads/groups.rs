@@ -77,8 +77,8 @@ impl BrokerService {
         let mut group = SeenGroup { kind, ..described.map_err(|(error, _)| error)? };
         group.subscribed.extend(subscribed);
 
-        // Read `assigned_at` after the assignment. If the group changes in between, the value is then too new for the
-        // returned assignment, but never too old.
+        // Read `assigned_at` after the assignment. If the group changes in between, the value is then too new
+        // for the returned assignment, but never too old.
         group.assigned_at = groups.assigned_at(id)?;
         group.last_commit_ms = groups.last_commit_ms(id)?;
 

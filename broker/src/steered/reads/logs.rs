@@ -116,8 +116,8 @@ impl BrokerService {
 /// Returns a handle for a leader's log. If the leader is new, waits until its high watermark is reliable, or
 /// until `deadline`.
 async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog> {
-    // Returns the handle, and whether its high watermark is reliable. That is the case once the high watermark has
-    // reached the first offset of the leader's epoch.
+    // Returns the handle, and whether its high watermark is reliable. That is the case once the high
+    // watermark has reached the first offset of the leader's epoch.
     let read_offsets = || {
         let state = partition.lock_unless_stalled()?;
         let Role::Leader(leadership) = &state.role else { return None };

@@ -29,8 +29,9 @@ impl BrokerService {
     ) -> Result<(), RequestOutcome> {
         let mut read = |allowance| self.read_keys(header, frame, allowance, found);
 
-        // Try up to three times, each with a higher decompression limit: on this thread, as blocking work, and in a
-        // decompression slot. As in record validation, only a request that expands to a large size needs a slot.
+        // Try up to three times, each with a higher decompression limit: on this thread, as blocking work,
+        // and in a decompression slot. As in record validation, only a request that expands to a large size
+        // needs a slot.
         let is_done =
             (frame.len() <= INLINE_BYTES && read(INLINE_BYTES)) || run_blocking(|| read(LIGHT_BYTES));
         if !is_done {
@@ -58,8 +59,8 @@ impl BrokerService {
             };
             let Some(name) = known.map(|known| known.name.as_str()) else { continue };
 
-            // Two limits apply. `limit` is the usual decompression limit for the records of one partition, and
-            // `allowance` covers the whole request.
+            // Two limits apply. `limit` is the usual decompression limit for the records of one partition,
+            // and `allowance` covers the whole request.
             for partition in topic.partitions {
                 let bytes = partition.records.and_then(|range| frame.get(range)).unwrap_or_default();
                 let mut limit = max_decompressed(bytes.len(), CLIENT_RATIO);

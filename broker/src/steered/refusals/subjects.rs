@@ -54,11 +54,11 @@ pub struct SubjectKinds {
     pub transactions: bool,
 }
 
-/// The maximum length of a valid topic name. Longer names are not reported. A name is reported once for each of
-/// its partitions, so a very long one would be expensive.
+/// The maximum length of a valid topic name. Longer names are not reported. A name is reported once for each
+/// of its partitions, so a very long one would be expensive.
 const MAX_TOPIC_NAME_BYTES: usize = 249;
-/// Parsing stops if a fetch removes more partitions than this from its session. This bounds the memory for the
-/// set of removed partitions.
+/// Parsing stops if a fetch removes more partitions than this from its session. This bounds the memory for
+/// the set of removed partitions.
 const MAX_FORGOTTEN_PARTITIONS: usize = 100_000;
 /// The key types of FindCoordinator.
 const GROUP_KEY: i8 = 0;
@@ -167,8 +167,8 @@ impl Finder<'_> {
             TopicRef::Name(name) => Some(name).filter(|name| name.len() <= MAX_TOPIC_NAME_BYTES),
             TopicRef::Id(id) => self.image.topics.by_id(id).map(|topic| &*topic.name),
         };
-        // Consume the iterator even if the topic is unknown. It may be parsing the request as it goes, and must get
-        // past these partitions to reach the next topic.
+        // Consume the iterator even if the topic is unknown. It may be parsing the request as it goes, and
+        // must get past these partitions to reach the next topic.
         for (index, offset) in partitions {
             if let Some(name) = name {
                 (self.found)(Subject::Partition(name, index));

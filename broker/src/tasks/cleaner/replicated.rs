@@ -6,7 +6,8 @@
 //! producer's next marker instead.
 //!
 //! While all replicas are in sync, the offset is the high watermark. Otherwise it is 0. The offset that an
-//! out-of-sync replica had reached cannot be used, because that replica may since have lost the end of its log.
+//! out-of-sync replica had reached cannot be used, because that replica may since have lost the end of its
+//! log.
 //!
 //! A follower needs the offset too, because it may become the leader. It learns the high watermark from the
 //! leader, but it learns the ISR from the controller, possibly later. So it trusts a high watermark only

@@ -1,8 +1,8 @@
 //! Stops a cleaning before it fills a log directory that has a reserve (`log.dir.reserved.space`).
 //!
 //! A cleaning writes a copy of each segment before the old one is deleted. It may use the reserve for this,
-//! because it frees space in the end. But committed offsets and metadata need room too. So the cleaning may use
-//! only three quarters of the reserved space that was free when it started.
+//! because it frees space in the end. But committed offsets and metadata need room too. So the cleaning may
+//! use only three quarters of the reserved space that was free when it started.
 
 use std::cell::Cell;
 

@@ -2,9 +2,9 @@
 //! usually one request in flight. [`super::task`] does its network IO and its waiting.
 //!
 //! A second request is sent while the first is in flight only if a partition has just been added, or if a
-//! partition's backoff has ended. (Backoffs are common, because a follower may fetch before the new leader knows
-//! that it leads.) The leader responds to the first request as soon as the second arrives. So the partition does
-//! not have to wait until the long poll for the other partitions ends.
+//! partition's backoff has ended. (Backoffs are common, because a follower may fetch before the new leader
+//! knows that it leads.) The leader responds to the first request as soon as the second arrives. So the
+//! partition does not have to wait until the long poll for the other partitions ends.
 //!
 //! Before each request, the fetcher recomputes the fetch position only for the partitions that are *due*. A
 //! partition is due if it was in the last response, or if something other than the fetcher has changed it.
@@ -97,9 +97,9 @@ enum Link {
     Connecting,
     Up {
         version: i16,
-        /// Whether the leader may delay its response to the next request until records arrive. This is false for
-        /// the request that opens the fetch session. Until the session exists, the fetcher cannot end that wait
-        /// with a second request, so newly added partitions would be delayed.
+        /// Whether the leader may delay its response to the next request until records arrive. This is false
+        /// for the request that opens the fetch session. Until the session exists, the fetcher cannot end
+        /// that wait with a second request, so newly added partitions would be delayed.
         may_wait: bool,
     },
     /// The connection must be closed.
@@ -304,7 +304,8 @@ impl Fetcher {
         }
 
         // When the log directory runs short of space, or has space again, every partition must report that to
-        // the leader, even an idle one. All partitions of a fetcher share one directory, so checking one is enough.
+        // the leader, even an idle one. All partitions of a fetcher share one directory, so checking one is
+        // enough.
         let is_short = self
             .followed
             .values()
@@ -346,8 +347,8 @@ impl Fetcher {
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => self.session.opened(response.session_id),
             code => {
-                // The leader does not know the session, or the session epoch is wrong. Reconnect, which starts a
-                // new session.
+                // The leader does not know the session, or the session epoch is wrong. Reconnect, which
+                // starts a new session.
                 tracing::debug!("leader {}: {}", self.leader, code.name());
                 self.link = Link::Failed;
                 return;
@@ -459,8 +460,8 @@ impl Followed {
         let index = partition.name.partition;
         let key = (TopicKey::Id(partition.topic_id), index);
 
-        // Register to be notified when something else changes the partition. Otherwise the fetcher would not know
-        // that it must recompute the position.
+        // Register to be notified when something else changes the partition. Otherwise the fetcher would not
+        // know that it must recompute the position.
         self.idle.get_or_insert_with(|| partition.waiters.add_idle(idle, key, WaitsFor::LogStarts));
         if !response::is_followed(&state, self.leader_epoch) || partition.is_offline() {
             return NextFetch::Gone;

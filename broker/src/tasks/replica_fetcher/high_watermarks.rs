@@ -5,11 +5,11 @@
 //!   this task                     Fetch: asks for no bytes ──▶   returns when they are committed ──▶ consumer
 //! ```
 //!
-//! A fetcher learns a new high watermark only with the next records, or at the end of its long poll. The leader
-//! could end that poll as soon as the high watermark moves. But the next record would then have to wait for a
-//! new fetch, which costs producers a round trip. So this task requests the high watermark on separate
-//! connections, and only while a consumer is waiting for uncommitted records. Its requests run concurrently, so
-//! that a partition that commits slowly does not delay the others.
+//! A fetcher learns a new high watermark only with the next records, or at the end of its long poll. The
+//! leader could end that poll as soon as the high watermark moves. But the next record would then have to
+//! wait for a new fetch, which costs producers a round trip. So this task requests the high watermark on
+//! separate connections, and only while a consumer is waiting for uncommitted records. Its requests run
+//! concurrently, so that a partition that commits slowly does not delay the others.
 //!
 //! This task is only an optimization. If it fails, consumers get their records with the same delay as in
 //! Apache Kafka.
@@ -47,8 +47,8 @@ const RETRY_MIN_MS: i32 = 100;
 /// firewall may have dropped them silently.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to stop sending requests to a leader that has responded with records. Such a leader treats the
-/// request as an ordinary fetch, as Apache Kafka does. The fetcher receives the same records, so they would be
-/// transferred twice.
+/// request as an ordinary fetch, as Apache Kafka does. The fetcher receives the same records, so they would
+/// be transferred twice.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The replicas of one request, each with its position at that time.

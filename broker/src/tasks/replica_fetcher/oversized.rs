@@ -1,7 +1,7 @@
 //! Finds the partition to pause when a fetch response does not fit in memory.
 //!
-//! A leader exceeds the follower's size limit only for the first batch of a response. So an oversized batch is
-//! always the first one, and the beginning of the response is enough to identify its partition.
+//! A leader exceeds the follower's size limit only for the first batch of a response. So an oversized batch
+//! is always the first one, and the beginning of the response is enough to identify its partition.
 
 use protocol::wire::{DecodeError, Form, Reader};
 

@@ -74,9 +74,10 @@ pub(super) fn take(
                 let step = repair(ctx, partition, &mut state, chosen);
 
                 let ends_at_hole = state.hole().is_none() && state.log.log_end_offset() == hole;
-                // A hole is a range of lost records in the middle of the log, and the request has fetched from its
-                // start. If the repair has truncated the log to that offset, the records in this response continue
-                // the log. Apply the response right away, because the session would not resend its high watermark.
+                // A hole is a range of lost records in the middle of the log, and the request has fetched
+                // from its start. If the repair has truncated the log to that offset, the records in this
+                // response continue the log. Apply the response right away, because the session would not
+                // resend its high watermark.
                 if ends_at_hole { append(ctx, partition, state, data) } else { step }
             }
             None => append(ctx, partition, state, data),
@@ -158,8 +159,8 @@ pub(super) fn handle_out_of_range(
 ) -> Option<FetcherStep> {
     let log_end = state.hole().unwrap_or(state.log.log_end_offset());
     let truncation = match into_range(log_end, earliest, latest)? {
-        // The log has a hole (a range of lost records), so `choose_repair` decides what happens to the records
-        // after it.
+        // The log has a hole (a range of lost records), so `choose_repair` decides what happens to the
+        // records after it.
         Truncation::FullyAndStartAt(_) if state.hole().is_some() => {
             let leader = LeaderOffsets { high_watermark: earliest, log_start: earliest };
             let chosen = state.choose_repair(ctx.config.node_id, log_end, leader, &[]);
@@ -198,8 +199,8 @@ pub(super) fn is_short_of_space(ctx: &Context, partition: &Partition) -> bool {
 }
 
 /// Whether this replica is a reassignment's copy, and appending `bytes` would leave its disk nearly full. A
-/// replica counts as a copy (`is_copy`) from when it is outside the ISR during a reassignment until it joins the
-/// ISR.
+/// replica counts as a copy (`is_copy`) from when it is outside the ISR during a reassignment until it joins
+/// the ISR.
 fn is_copy_without_space(ctx: &Context, partition: &Partition, state: &PartitionState, bytes: usize) -> bool {
     static WARNINGS: LogPause = LogPause::new();
     if bytes == 0 || !state.is_copy {

@@ -38,8 +38,8 @@ impl Position {
     pub(super) fn of(state: &PartitionState, log_start: i64, is_short_of_space: bool) -> Self {
         let (offset, last_epoch) = match state.hole() {
             // Send the epoch of the last record before the hole. If the hole is at the log start, there is no
-            // such record, so use the epoch of the records after the hole. This shows a leader with an empty log
-            // that this log is not empty.
+            // such record, so use the epoch of the records after the hole. This shows a leader with an empty
+            // log that this log is not empty.
             Some(hole) => (hole, state.log.epoch_for_offset(state.log.log_start_offset().max(hole - 1))),
             None => (state.log.log_end_offset(), state.log.latest_epoch()),
         };
@@ -107,9 +107,9 @@ pub(super) struct FollowerSession {
     positions: BTreeMap<Key, Position>,
     /// The partitions that the next request must add, update or remove from the session.
     unsent: BTreeSet<Key>,
-    /// One map for each request in flight, because a response must be interpreted with the positions of its own
-    /// request. A map holds only the partitions whose position has changed since the request was sent, each with
-    /// its position in that request.
+    /// One map for each request in flight, because a response must be interpreted with the positions of its
+    /// own request. A map holds only the partitions whose position has changed since the request was sent,
+    /// each with its position in that request.
     in_flight: VecDeque<BTreeMap<Key, Option<Position>>>,
 }
 

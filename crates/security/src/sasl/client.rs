@@ -85,9 +85,9 @@ impl ClientLogin {
             } else if name == "unsecuredLoginLifetimeSeconds" {
                 seconds = value.parse().map_err(|_| format!("{name} must be a number"))?;
             } else if name.starts_with("unsecuredLogin") {
-                // Reject unknown options only if they start with `unsecuredLogin`. Others may be valid: a node
-                // uses one login module as both client and server, so it may have the server's options too,
-                // and Java also accepts `debug`.
+                // Reject unknown options only if they start with `unsecuredLogin`. Others may be valid: a
+                // node uses one login module as both client and server, so it may have the server's options
+                // too, and Java also accepts `debug`.
                 return Err(format!(
                     "the option {name} of the OAUTHBEARER login module is not supported yet"
                 ));

@@ -2,8 +2,8 @@
 //! these ways:
 //!
 //! - A client that supports channel binding (flag `y`) is rejected.
-//! - The server does not check that the `c=` attribute of the client's final message repeats the header of its
-//!   first message. The attribute is still covered by the signature.
+//! - The server does not check that the `c=` attribute of the client's final message repeats the header of
+//!   its first message. The attribute is still covered by the signature.
 //! - librdkafka before 2.6.1 prefixes the combined nonce with a second copy of its own nonce. Kafka 3.9
 //!   accepts that, and so does this server.
 //! - An unknown user is rejected right after the first message.

@@ -208,9 +208,9 @@ fn store_of_bag(bag: &[u8]) -> Vec<u8> {
     store_of(&content_of(DATA, &put(SEQUENCE, bag)))
 }
 
-/// Builds a key's certificate chain: its own certificate, then that certificate's issuer, and so on. The key's
-/// own certificate is the one with the same `localKeyId`. As in Java, that id may be missing if the store has
-/// only one key.
+/// Builds a key's certificate chain: its own certificate, then that certificate's issuer, and so on. The
+/// key's own certificate is the one with the same `localKeyId`. As in Java, that id may be missing if the
+/// store has only one key.
 fn chain(bags: &Bags, key: &KeyBag) -> Vec<CertificateDer<'static>> {
     let all = &bags.certificates;
     let named = all.iter().find(|bag| key.id.is_some() && bag.local_key_id == key.id);

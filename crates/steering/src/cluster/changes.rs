@@ -15,7 +15,8 @@ use super::Cluster;
 /// The shortest and the longest pause that is enforced between two checks of the state.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// How often to poll for changes that send no notification, for example when a stalled disk responds again or an elected controller becomes active.
+/// How often to poll for changes that send no notification, for example when a stalled disk responds again or
+/// an elected controller becomes active.
 const UNREPORTED_CHANGE_DELAY: Duration = Duration::from_millis(100);
 
 impl Cluster {
@@ -31,7 +32,8 @@ impl Cluster {
     }
 }
 
-/// A subscription to changes in the cluster. Check the state, call [`Changes::next`], and repeat. The subscription sees every change that happens after it was created.
+/// A subscription to changes in the cluster. Check the state, call [`Changes::next`], and repeat. The
+/// subscription sees every change that happens after it was created.
 pub(super) struct Changes<'a> {
     cluster: &'a Cluster,
     listener: ChangeListener,
@@ -54,7 +56,8 @@ impl<'a> Changes<'a> {
         self.next_by(self.deadline).await
     }
 
-    /// Like [`Self::next`], but also returns after [`UNREPORTED_CHANGE_DELAY`] if nothing was reported. Use it for a state that depends on a disk or on the controller, whose changes may send no notification.
+    /// Like [`Self::next`], but also returns after [`UNREPORTED_CHANGE_DELAY`] if nothing was reported. Use
+    /// it for a state that depends on a disk or on the controller, whose changes may send no notification.
     pub(super) async fn next_or_unreported(&mut self) -> bool {
         self.next_by(self.deadline.min(Instant::now() + UNREPORTED_CHANGE_DELAY)).await
     }

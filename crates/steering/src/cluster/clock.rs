@@ -193,12 +193,14 @@ impl Cluster {
             return Err(Problem::conflict(detail));
         }
 
-        // Callers advance by zero to finish the work of the previous advance. In that case, leave the previous `producers` option in force, unless this call specifies `Expire`.
+        // Callers advance by zero to finish the work of the previous advance. In that case, leave the
+        // previous `producers` option in force, unless this call specifies `Expire`.
         if by_ms > 0 || producers == IdleProducers::Expire {
             clock.expire_producers(producers == IdleProducers::Expire);
         }
 
-        // If a job does not finish by the deadline, carry on, so that the clock still advances by the full amount. The jobs that run after the loop report what is stuck.
+        // If a job does not finish by the deadline, carry on, so that the clock still advances by the full
+        // amount. The jobs that run after the loop report what is stuck.
         let _ = self.run_age_jobs(&[AgeJob::Prepare(by.min(RECONNECT_TIMEOUT))], &report, deadline).await;
         let mut passed_ms = 0;
         while passed_ms < by_ms {
@@ -207,7 +209,8 @@ impl Cluster {
             let timeout_ms = report.lock().timeouts_ms.drain(..).min().filter(|_| done.is_ok());
             let step_ms = next_step_ms(passed_ms, by_ms, timeout_ms);
 
-            // Hold `lifecycle_lock`, so that no node restarts while this step records the ages of that node's replicas.
+            // Hold `lifecycle_lock`, so that no node restarts while this step records the ages of that node's
+            // replicas.
             let (clock, limit) = (clock.clone(), deadline.max(Instant::now() + CATCH_UP_TIMEOUT));
             let _nodes = timeout_at(limit, self.lifecycle_lock.lock()).await.map_err(|_| {
                 Problem::conflict(format!(

@@ -75,7 +75,8 @@ impl Cluster {
             if !faults.is_healthy() {
                 // Record the fault while `faults` is still locked, so that no write can encounter it earlier.
                 self.links.network.record_fault();
-                // A node normally exits when all its log directories have failed. Keep it alive if it is the only controller, because the other nodes need a controller to take over its partitions.
+                // A node normally exits when all its log directories have failed. Keep it alive if it is the
+                // only controller, because the other nodes need a controller to take over its partitions.
                 faults.spares_node = self.is_only_controller_of_others(node);
             }
             before
@@ -88,14 +89,17 @@ impl Cluster {
             return Ok(disk);
         }
 
-        // A failed log directory recovers only after a restart, so find out whether one has failed. Checking `has_injected_error` is not enough: the broker can also take a directory offline because the disk is too slow, without any injected error.
+        // A failed log directory recovers only after a restart, so find out whether one has failed. Checking
+        // `has_injected_error` is not enough: the broker can also take a directory offline because the disk
+        // is too slow, without any injected error.
         let is_damaged = before.has_injected_error
             || match slot.running() {
                 Some(running) => running.broker.has_offline_dir(),
                 None => !before.latency.is_zero(),
             };
         if is_damaged && matches!(slot.state(), NodeState::Running | NodeState::Failed) {
-            // Ignore an error from the stop. Either the node has already failed and needs no stop, or the same problem makes the start fail too, and is reported then.
+            // Ignore an error from the stop. Either the node has already failed and needs no stop, or the
+            // same problem makes the start fail too, and is reported then.
             let _ = self.set_state(node, NodeState::Stopped).await;
             self.set_state(node, NodeState::Running).await?;
         }

@@ -1,7 +1,8 @@
 //! Human-readable cluster events: metadata changes, node states, group membership, rules and other control
 //! API calls.
 //!
-//! Every node eventually applies each metadata change, but the change must produce its events only once. Events therefore describe the difference from the last metadata image that any node reported.
+//! Every node eventually applies each metadata change, but the change must produce its events only once.
+//! Events therefore describe the difference from the last metadata image that any node reported.
 
 mod membership;
 mod subscriptions;
@@ -217,7 +218,8 @@ impl Cluster {
             NodeState::Failed => "has failed",
         };
 
-        // If the node began to start while events were muted, as during a reset, omit its "is running" event too.
+        // If the node began to start while events were muted, as during a reset, omit its "is running" event
+        // too.
         let mut newest = self.events.newest.lock();
         if !(newest.muted_starts.remove(&node) && state == NodeState::Running) {
             newest.push(&format!("Node {node} {description}"), None, None);
@@ -228,7 +230,8 @@ impl Cluster {
         drop(newest);
 
         if self.slots.iter().all(|slot| slot.state().is_down()) {
-            // Forget the last reported image. The nodes may restart with different files and lower metadata offsets, and their changes would then look as if they had already been reported.
+            // Forget the last reported image. The nodes may restart with different files and lower metadata
+            // offsets, and their changes would then look as if they had already been reported.
             *self.events.last_reported.lock() = None;
         }
     }

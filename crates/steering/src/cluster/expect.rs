@@ -246,7 +246,9 @@ impl Cluster {
         if let Some(name) = &expectation.topic {
             let topic = topic_in(&*self.newest_metadata()?, name)?;
             expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
-            // For consumers that use `assign()`, `group.offsets` lists only the partitions with a commit. If the group reads this topic at all, add the other partitions that the expectation selects, so that their lag counts too.
+            // For consumers that use `assign()`, `group.offsets` lists only the partitions with a commit. If
+            // the group reads this topic at all, add the other partitions that the expectation selects, so
+            // that their lag counts too.
             let is_left_out = |index: &&i32| {
                 reads_topic
                     && expectation.partition.is_none_or(|one| one == **index)
@@ -274,7 +276,9 @@ impl Cluster {
             lag: total(group.offsets.iter().map(|offset| offset.lag.filter(|lag| *lag >= 0))),
             unknown_lag: group.offsets.iter().find_map(why_lag_is_unknown),
             not_reading,
-            // If the group has no committed offsets, report 0. For a share group, report the value as unknown instead: its offsets are stored on other nodes, and may be missing only because those are unavailable.
+            // If the group has no committed offsets, report 0. For a share group, report the value as unknown
+            // instead: its offsets are stored on other nodes, and may be missing only because those are
+            // unavailable.
             committed: committed.or((group.kind != "share").then_some(0)),
             ..Found::default()
         })

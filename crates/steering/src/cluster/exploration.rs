@@ -1,6 +1,8 @@
-//! The cluster's part in `minikafka explore`, which reruns tests with injected faults. When a test begins, the cluster adds the fault rule that the command has planned for it. Afterwards it logs what the test did.
+//! The cluster's part in `minikafka explore`, which reruns tests with injected faults. When a test begins,
+//! the cluster adds the fault rule that the command has planned for it. Afterwards it logs what the test did.
 //!
-//! Invariant: this module has no effect unless the environment variable [`VARIABLE`] names the directory that the command uses to communicate with its clusters.
+//! Invariant: this module has no effect unless the environment variable [`VARIABLE`] names the directory that
+//! the command uses to communicate with its clusters.
 
 #[doc(hidden)]
 pub mod exchange;
@@ -121,7 +123,9 @@ impl Exploration {
     fn open(dir: &Path) -> io::Result<Self> {
         let plan = serde_json::from_slice(&fs::read(dir.join(PLAN_FILE))?)?;
 
-        // Name the log after the process id and the first unused number, because one process can run several clusters. Then take a file lock on it, which shows `minikafka explore` that this cluster is still running.
+        // Name the log after the process id and the first unused number, because one process can run several
+        // clusters. Then take a file lock on it, which shows `minikafka explore` that this cluster is still
+        // running.
         let mut number = 0;
         let log = loop {
             match File::create_new(dir.join(format!("{}-{number}.{LOG_EXTENSION}", std::process::id()))) {
@@ -177,7 +181,8 @@ impl Exploration {
                     &if passed { Event::Passed } else { Event::Failed(message.unwrap_or_default()) },
                 );
             }
-            // Another test begins while one is running, so log that they overlap. The guard excludes subtests and a second call with the same name, which are part of the running test.
+            // Another test begins while one is running, so log that they overlap. The guard excludes subtests
+            // and a second call with the same name, which are part of the running test.
             (Some(test), None) if !format!("{name}/").starts_with(&format!("{}/", test.name)) => {
                 self.write(&test.name, &Event::Overlapped);
                 self.write(&name, &Event::Overlapped);

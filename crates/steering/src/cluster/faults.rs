@@ -1,4 +1,5 @@
-//! The injected disk and ISR faults that a broker consults. They are stored in the node's `Slot`, the state that survives restarts of the node.
+//! The injected disk and ISR faults that a broker consults. They are stored in the node's `Slot`, the state
+//! that survives restarts of the node.
 
 use std::collections::HashMap;
 use std::io;
@@ -20,7 +21,8 @@ pub(super) struct NodeFaults {
     pub(super) disk: Mutex<DiskFaults>,
     /// Writes to a slow disk wait here.
     writers: Condvar,
-    /// The nodes that may not join the ISR, by topic id and partition. Every node has an identical copy of this map.
+    /// The nodes that may not join the ISR, by topic id and partition. Every node has an identical copy of
+    /// this map.
     pub(super) kept_out: Mutex<HashMap<(Uuid, i32), Vec<i32>>>,
 }
 
@@ -29,7 +31,8 @@ pub(super) struct DiskFaults {
     pub(super) is_full: bool,
     pub(super) is_failing: bool,
     pub(super) latency: Duration,
-    /// Whether a read or write has returned an injected error since the node last started. If so, a log directory has failed or is about to.
+    /// Whether a read or write has returned an injected error since the node last started. If so, a log
+    /// directory has failed or is about to.
     pub(super) has_injected_error: bool,
     /// See [`broker::Faults::spares_node`].
     pub(super) spares_node: bool,
@@ -49,7 +52,8 @@ impl DiskFaults {
 }
 
 impl NodeFaults {
-    /// Wakes the writes that are waiting for a slow disk. Call this after changing the latency, and after stopping or killing the node.
+    /// Wakes the writes that are waiting for a slow disk. Call this after changing the latency, and after
+    /// stopping or killing the node.
     pub(super) fn wake_writers(&self) {
         let _disk = self.disk.lock();
         self.writers.notify_all();

@@ -1,6 +1,9 @@
 //! Delays client requests until the first group or transaction coordinators are ready.
 //!
-//! `__consumer_offsets` and `__transaction_state` are created on first use. A broker names the coordinator in its FindCoordinator response as soon as that broker knows the new topic. The coordinator's own node may receive the metadata later, and would respond with NOT_COORDINATOR until then. The setting `waitForAutoCreatedTopics` controls the delay.
+//! `__consumer_offsets` and `__transaction_state` are created on first use. A broker names the coordinator in
+//! its FindCoordinator response as soon as that broker knows the new topic. The coordinator's own node may
+//! receive the metadata later, and would respond with NOT_COORDINATOR until then. The setting
+//! `waitForAutoCreatedTopics` controls the delay.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,13 +39,15 @@ struct State {
 
 #[derive(Default)]
 pub(super) struct FirstCoordinators {
-    /// Whether [`State::since`] is set. Every request checks this flag, which is cheaper than locking `state`.
+    /// Whether [`State::since`] is set. Every request checks this flag, which is cheaper than locking
+    /// `state`.
     is_holding: AtomicBool,
     state: Mutex<State>,
 }
 
 impl FirstCoordinators {
-    /// Starts delaying requests if this metadata change creates the groups or transactions topic. A node calls this method before its clients can see the change.
+    /// Starts delaying requests if this metadata change creates the groups or transactions topic. A node
+    /// calls this method before its clients can see the change.
     pub(super) fn record(&self, delta: &MetadataDelta) {
         let mut state = self.state.lock();
         for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC] {
@@ -76,7 +81,8 @@ impl Cluster {
 
     fn are_coordinators_up(&self) -> bool {
         let first = &self.first_coordinators;
-        // Copy the state, so that `first.state` is unlocked while the brokers are queried. Brokers call `record`, which locks it, while they hold their own locks, so holding it here could deadlock.
+        // Copy the state, so that `first.state` is unlocked while the brokers are queried. Brokers call
+        // `record`, which locks it, while they hold their own locks, so holding it here could deadlock.
         let (topics, since) = {
             let state = first.state.lock();
             (state.topics.clone(), state.since)

@@ -298,7 +298,8 @@ impl Cluster {
             broker.seen_transaction(&id)
         });
         let missing = || unknown(id, "not a transactional id that a producer has initialized", [""; 0]);
-        // A transactional id has no timeout until the coordinator has committed its first InitProducerId. Until then, treat the id as unknown.
+        // A transactional id has no timeout until the coordinator has committed its first InitProducerId.
+        // Until then, treat the id as unknown.
         let begun = seen.await?.filter(|(_, seen)| seen.timeout_ms > 0);
         begun.ok_or_else(|| Problem::not_found(field, missing()))
     }

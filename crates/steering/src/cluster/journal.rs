@@ -1,4 +1,5 @@
-//! The request log, which keeps the latest 10,000 requests. It records all client requests, but inter-broker requests only if they matched a rule.
+//! The request log, which keeps the latest 10,000 requests. It records all client requests, but inter-broker
+//! requests only if they matched a rule.
 //!
 //! The brokers write it ([`broker::journal`]), and this module queries and formats it. An entry keeps about
 //! 250 partitions, and is marked as truncated if the request had more.

@@ -1,8 +1,11 @@
 //! Moves leaders and coordinators, and keeps replicas out of the ISR.
 //!
-//! To move a leader or shrink an ISR, the active controller writes an ordinary partition change record. The order of the replicas is not changed.
+//! To move a leader or shrink an ISR, the active controller writes an ordinary partition change record. The
+//! order of the replicas is not changed.
 //!
-//! A replica that is *kept out* may not join the ISR, even if it has caught up. Invariant: a replica is marked as kept out before the controller removes it from the ISR. Otherwise the leader could add it back before the mark is set.
+//! A replica that is *kept out* may not join the ISR, even if it has caught up. Invariant: a replica is
+//! marked as kept out before the controller removes it from the ISR. Otherwise the leader could add it back
+//! before the mark is set.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
@@ -204,7 +207,8 @@ impl Cluster {
         partition: i32,
         change: PartitionChange,
     ) -> Result<PartitionRoles, Problem> {
-        // The first lookup only finds the key to lock. Read the state again once the partition is locked, because the call that held the lock may have changed it.
+        // The first lookup only finds the key to lock. Read the state again once the partition is locked,
+        // because the call that held the lock may have changed it.
         let (key, _) = self.find_partition(topic, partition).await?;
         let _partition_guard = self.partition_locks.take(key).await;
         let (key, state) = self.find_partition(topic, partition).await?;
@@ -221,7 +225,9 @@ impl Cluster {
             self.elect_unclean(key, &state, leader).await?;
         }
 
-        // Update which replicas are kept out. Also collect in `members` the replicas that must have joined the ISR before the request goes to the controller. After an unclean election without `isr`, those are the former ISR members that can follow the new leader.
+        // Update which replicas are kept out. Also collect in `members` the replicas that must have joined
+        // the ISR before the request goes to the controller. After an unclean election without `isr`, those
+        // are the former ISR members that can follow the new leader.
         let (before, mut members) = (self.kept_out(key), request.isr.clone().unwrap_or_default());
         match &change.isr {
             None if change.unclean => {
@@ -254,7 +260,8 @@ impl Cluster {
         self.wait_until_shown(key, &state).await?;
         self.changed.notify_waiters();
 
-        // Return the latest state, which can be newer than the controller's response. While taking over, the new leader may have had an unreachable replica removed from the ISR.
+        // Return the latest state, which can be newer than the controller's response. While taking over, the
+        // new leader may have had an unreachable replica removed from the ISR.
         let now = self.image_now().and_then(|image| image.topics.partition(key.0, key.1).cloned());
         if let Some(now) =
             now.filter(|now| now.leader == state.leader && now.partition_epoch > state.partition_epoch)
@@ -291,7 +298,8 @@ impl Cluster {
             is_unclean: true,
         };
 
-        // Whether or not the election succeeds, restore the previous set of kept-out replicas afterwards. If the new leader was elected, it is left out of that set.
+        // Whether or not the election succeeds, restore the previous set of kept-out replicas afterwards. If
+        // the new leader was elected, it is left out of that set.
         let serves =
             || self.brokers().any(|(slot, broker)| slot.id() == leader && broker.serves_all_it_leads());
         let election = async {
@@ -412,7 +420,8 @@ impl Cluster {
         }
 
         let members = isr.unwrap_or_default();
-        // This loop is quadratic, but a long list is harmless. Once it has passed as many ids as there are nodes, the next id must be unknown or repeated, which ends the loop.
+        // This loop is quadratic, but a long list is harmless. Once it has passed as many ids as there are
+        // nodes, the next id must be unknown or repeated, which ends the loop.
         for (at, id) in members.iter().enumerate() {
             if members[..at].contains(id) {
                 return Err(Problem::invalid("isr", format!("node {id} is listed twice")));
@@ -420,7 +429,8 @@ impl Cluster {
             self.check_replica("isr", state, *id)?;
         }
 
-        // A clean election waits for the new leader to join the ISR. Reject it if that replica is kept out, because the wait could only time out.
+        // A clean election waits for the new leader to join the ISR. Reject it if that replica is kept out,
+        // because the wait could only time out.
         let Some(leader) = change.leader else { return Ok(()) };
         self.check_replica("leader", state, leader)?;
         if !change.unclean

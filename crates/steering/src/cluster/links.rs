@@ -132,7 +132,8 @@ impl Cluster {
             self.links.network.record_fault();
         }
 
-        // A link between two nodes depends on the link states of both, so recompute the blocked directions (`cuts`) for the whole network.
+        // A link between two nodes depends on the link states of both, so recompute the blocked directions
+        // (`cuts`) for the whole network.
         let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
         self.links.network.set(cuts(&link_states, &nodes, &self.listening_ports()));
         self.note_event(format!("The link of node {node} is {}", serde_json::json!(link)));

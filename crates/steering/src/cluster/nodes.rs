@@ -170,7 +170,8 @@ impl Cluster {
     pub async fn end(&self, state: NodeState) {
         self.observe_test().await;
 
-        // Do not take `lifecycle_lock`, because the call that holds it may be waiting for a node that cannot start.
+        // Do not take `lifecycle_lock`, because the call that holds it may be waiting for a node that cannot
+        // start.
         self.is_shut_down.store(true, Ordering::SeqCst);
         for slot in &self.slots {
             match state {
@@ -212,7 +213,8 @@ impl Cluster {
                 return Ok(view(slot));
             }
             (_, NodeState::Frozen) => return Err(Problem::conflict("only a running node can be frozen")),
-            // The node has lost a log directory and needs a restart. Its disk fault was cleared while it was frozen, so `set_disk` could not restart it then.
+            // The node has lost a log directory and needs a restart. Its disk fault was cleared while it was
+            // frozen, so `set_disk` could not restart it then.
             (NodeState::Frozen, NodeState::Running) if needs_restart_for_disk(slot) => {
                 self.end_node(slot, NodeState::Stopped).await?;
                 self.start_again(slot).await?;
@@ -226,7 +228,8 @@ impl Cluster {
                 self.links.network.record_fault();
                 self.end_node(slot, state).await?;
                 if state == NodeState::Killed {
-                    // Set the state even if the node had already failed. If it stayed `failed`, clearing its disk fault would restart it.
+                    // Set the state even if the node had already failed. If it stayed `failed`, clearing its
+                    // disk fault would restart it.
                     slot.enter(state);
                 }
                 self.end_zookeeper_sessions(node).await;
@@ -235,7 +238,8 @@ impl Cluster {
         }
 
         let ended = view(slot);
-        // Release `lifecycle_lock` before waiting. This node may be unable to become ready until another call starts a second node, such as the controller, and that call needs the lock.
+        // Release `lifecycle_lock` before waiting. This node may be unable to become ready until another call
+        // starts a second node, such as the controller, and that call needs the lock.
         drop(guard);
         if state != NodeState::Running {
             let other_end =
@@ -247,7 +251,8 @@ impl Cluster {
         let mut started = view(slot);
         started.warning = self.wait_for_leaders(slot).await?;
 
-        // `wait_for_leaders` does not wait for a node that has a disk fault. If the disk is merely slow, the node can still serve the partitions that it leads, so wait briefly until it does.
+        // `wait_for_leaders` does not wait for a node that has a disk fault. If the disk is merely slow, the
+        // node can still serve the partitions that it leads, so wait briefly until it does.
         let own = || self.brokers().filter(|(other, _)| other.id() == node && !has_offline_dir(other));
         self.wait_until(LONE_START_TIMEOUT, || own().all(|(_, broker)| broker.serves_all_it_leads())).await;
         self.catch_up_with_clock().await;
@@ -301,7 +306,8 @@ impl Cluster {
         slot.life.lock().failure = Some(why.clone());
         slot.enter(NodeState::Failed);
 
-        // If a test has injected a fault, the failure is expected, so only close the node's ports. Any other failure shuts the cluster down.
+        // If a test has injected a fault, the failure is expected, so only close the node's ports. Any other
+        // failure shuts the cluster down.
         if self.links.network.has_faults() {
             tracing::error!("Node {} has failed: {why}", slot.id());
             let (cluster, slot) = (self.clone(), slot.clone());

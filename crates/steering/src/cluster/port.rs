@@ -1,4 +1,5 @@
-//! A node's port, which serves both Kafka and HTTP. Connections are accepted here, outside the node, so that the control API stays reachable while the node is unresponsive.
+//! A node's port, which serves both Kafka and HTTP. Connections are accepted here, outside the node, so that
+//! the control API stays reachable while the node is unresponsive.
 //!
 //! | The node | Kafka connections | HTTP connections |
 //! |---|---|---|
@@ -32,15 +33,20 @@ use super::Setup;
 use super::faults::NodeFaults;
 use super::node_state::NodeState;
 
-/// The upper bound for [`Setup::connections_per_stage`], in connections. It applies however high the file descriptor limit is.
+/// The upper bound for [`Setup::connections_per_stage`], in connections. It applies however high the file
+/// descriptor limit is.
 const STAGE_MAX: usize = 4096;
-/// For a port that only other nodes use: the maximum number of connections that wait for their first bytes, and also the maximum number that wait for the node.
+/// For a port that only other nodes use: the maximum number of connections that wait for their first bytes,
+/// and also the maximum number that wait for the node.
 const INTERNAL_STAGE_MAX: usize = 512;
 /// How long a new connection may send nothing before it is treated as a Kafka connection.
 const FIRST_BYTES_TIME: Duration = Duration::from_secs(2);
 
 impl Setup {
-    /// Returns how many connections may be in each stage at once. An accepted connection that no node has taken over is in one of four stages: waiting for its first bytes, waiting for a node, waiting for the HTTP server, or being served by the HTTP server. The brokers leave a sixth of the file descriptors unused, and each stage gets a quarter of those.
+    /// Returns how many connections may be in each stage at once. An accepted connection that no node has
+    /// taken over is in one of four stages: waiting for its first bytes, waiting for a node, waiting for the
+    /// HTTP server, or being served by the HTTP server. The brokers leave a sixth of the file descriptors
+    /// unused, and each stage gets a quarter of those.
     pub(crate) fn connections_per_stage(&self) -> usize {
         (self.capacity.files / 6 / 4).clamp(16, STAGE_MAX)
     }
@@ -51,7 +57,8 @@ pub(super) struct HttpQueue {
     sender: mpsc::Sender<HttpConnection>,
     /// Whether any HTTP connection has arrived.
     pub(super) has_http_clients: Arc<AtomicBool>,
-    /// The maximum number of one port's connections that wait for their first bytes, and also the maximum number that wait for its node. This is the port's share of [`Setup::connections_per_stage`].
+    /// The maximum number of one port's connections that wait for their first bytes, and also the maximum
+    /// number that wait for its node. This is the port's share of [`Setup::connections_per_stage`].
     per_port: usize,
 }
 
@@ -70,15 +77,19 @@ impl HttpHandler for HttpQueue {
     }
 }
 
-/// Passes the HTTP connections of a port to the control API. Normally the node recognizes HTTP and passes the connection back. The fields after `http_handler` decide when the port must instead recognize HTTP itself, by peeking at the first bytes.
+/// Passes the HTTP connections of a port to the control API. Normally the node recognizes HTTP and passes the
+/// connection back. The fields after `http_handler` decide when the port must instead recognize HTTP itself,
+/// by peeking at the first bytes.
 #[derive(Clone)]
 pub(super) struct HttpHandoff {
     pub(super) http_handler: Arc<HttpQueue>,
     /// Always peek if the node uses TLS or SASL, because it would treat HTTP as a failed login.
     pub(super) peeks_first: bool,
-    /// Peek while the node has a disk fault, because the node may exit at any moment, which would close an HTTP connection that it still holds.
+    /// Peek while the node has a disk fault, because the node may exit at any moment, which would close an
+    /// HTTP connection that it still holds.
     pub(super) faults: Arc<NodeFaults>,
-    /// Peek once the control API is in use. From then on, a call may kill or freeze any node, which would break another call's connection if that node still held it.
+    /// Peek once the control API is in use. From then on, a call may kill or freeze any node, which would
+    /// break another call's connection if that node still held it.
     pub(super) has_http_clients: Arc<AtomicBool>,
 }
 
@@ -107,7 +118,8 @@ struct Held {
     hurry: Notify,
     /// Limits the number of Kafka connections that wait for the node.
     waiting: Semaphore,
-    /// Held by a connection that has sent nothing while it waits for room in the node's backlog. Only one such connection queues at a time, so a client that has sent a request overtakes the rest.
+    /// Held by a connection that has sent nothing while it waits for room in the node's backlog. Only one
+    /// such connection queues at a time, so a client that has sent a request overtakes the rest.
     silent: Mutex<()>,
 }
 
@@ -208,13 +220,16 @@ impl Dispatcher {
                 held.hurry.notify_one();
             }
             let Ok(permit) = unclassified.clone().acquire_owned().await else { return };
-            // If no connection consumed the `hurry` notification, discard it, so that it does not cut short the wait of a later connection.
+            // If no connection consumed the `hurry` notification, discard it, so that it does not cut short
+            // the wait of a later connection.
             held.hurry.notified().now_or_never();
             tasks.spawn(self.clone().classify((stream, peer), permit, held.clone()));
         }
     }
 
-    /// Determines whether a connection is HTTP or Kafka, from its first bytes, and whether it comes from a node or a client. Then passes it on. If a network fault disconnects the node from clients, a client's connection is held here, so that not even a handshake succeeds.
+    /// Determines whether a connection is HTTP or Kafka, from its first bytes, and whether it comes from a
+    /// node or a client. Then passes it on. If a network fault disconnects the node from clients, a client's
+    /// connection is held here, so that not even a handshake succeeds.
     async fn classify(
         mut self,
         (stream, peer): (TcpStream, SocketAddr),
@@ -238,7 +253,11 @@ impl Dispatcher {
         }
 
         let is_client = Node::behind(&stream).is_none();
-        // `permit` counts this connection among those that wait for their first bytes. If too many connections are already waiting for the node, keep the permit, so that the port stops accepting and further connections stay in the kernel's backlog. That blocks HTTP connections too. So if the node is not running or is disconnected from this client, and the wait could be long, close the connection instead.
+        // `permit` counts this connection among those that wait for their first bytes. If too many
+        // connections are already waiting for the node, keep the permit, so that the port stops accepting and
+        // further connections stay in the kernel's backlog. That blocks HTTP connections too. So if the node
+        // is not running or is disconnected from this client, and the wait could be long, close the
+        // connection instead.
         let waiting = held.waiting.try_acquire();
         let retained_permit = waiting.is_err().then_some(permit);
         if is_client {
@@ -260,7 +279,9 @@ impl Dispatcher {
             backlog_permit = reserved => backlog_permit,
         };
 
-        // During a reset, the node is down so briefly that the wait above may miss it, and the connection would reach the restarted node. If the peer has already closed the connection, drop it, so that the restarted node gets no stale requests from the old nodes or from a disconnected client.
+        // During a reset, the node is down so briefly that the wait above may miss it, and the connection
+        // would reach the restarted node. If the peer has already closed the connection, drop it, so that the
+        // restarted node gets no stale requests from the old nodes or from a disconnected client.
         let is_new_run = was_starting || *self.state.borrow() == NodeState::Starting;
         if !(is_new_run && peeked.is_ok() && stream.ready(Interest::READABLE).await?.is_read_closed()) {
             backlog_permit.send((stream.into_std()?, peer));

@@ -249,8 +249,9 @@ impl Cluster {
             Ok(added)
         })?;
 
-        // A rule for inter-broker requests is a fault that may be meant to cause a failover, so the cluster stops
-        // waiting for slow nodes. For a rule on client requests, complete the parked fetches, which would bypass it.
+        // A rule for inter-broker requests is a fault that may be meant to cause a failover, so the cluster
+        // stops waiting for slow nodes. For a rule on client requests, complete the parked fetches, which
+        // would bypass it.
         let view = added.view();
         if added.rule.between {
             self.links.network.record_fault();
@@ -295,8 +296,8 @@ impl Cluster {
     async fn hurry_fetches(&self, selector: &Selector) {
         let running: Vec<i32> = self.brokers().map(|(slot, _)| slot.id()).collect();
 
-        // Leave a fetch parked if an earlier rule has reserved it in order to act on its response. The earlier rule
-        // takes precedence over the new one.
+        // Leave a fetch parked if an earlier rule has reserved it in order to act on its response. The
+        // earlier rule takes precedence over the new one.
         let rules = self.rules.all();
         let spared: Vec<u64> =
             rules.iter().filter(|rule| rule.is_at_response()).map(|rule| rule.number).collect();

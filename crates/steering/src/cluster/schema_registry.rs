@@ -88,7 +88,8 @@ impl Topic for OwnTopic {
                 .find(|config| &*config.name == "cleanup.policy")
                 .and_then(|config| config.value);
             let policy = policy.map(|policy| policy.to_string()).unwrap_or_default();
-            // Report 0 as the start offset. That is safe, because a read from offset 0 begins at the log start offset.
+            // Report 0 as the start offset. That is safe, because a read from offset 0 begins at the log
+            // start offset.
             Ok(Some(TopicDescription::new(topic.id, topic.partitions.len(), policy, 0)))
         };
         describe.boxed()

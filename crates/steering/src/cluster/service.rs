@@ -28,8 +28,8 @@ pub(super) struct FaultInjectingConnection {
     broker: ConnectionState,
     /// The addresses of the peer and of the listener.
     ends: (SocketAddr, SocketAddr),
-    /// Who opened the connection: `Some(Some(id))` for a node, and `Some(None)` for a client. It is `None` until it is
-    /// looked up at the first request.
+    /// Who opened the connection: `Some(Some(id))` for a node, and `Some(None)` for a client. It is `None`
+    /// until it is looked up at the first request.
     from: Option<Option<i32>>,
     /// Applies the rules and writes the request log. It is created at the first request.
     requester: Option<Requester>,
@@ -44,8 +44,8 @@ impl FaultInjectingConnection {
 }
 
 impl FaultInjectingService {
-    /// Warns once if the listener advertises `localhost` to a client on another machine. The client's own error would
-    /// show only a refused connection, without the cause.
+    /// Warns once if the listener advertises `localhost` to a client on another machine. The client's own
+    /// error would show only a refused connection, without the cause.
     fn explain_localhost(&self, info: &ConnectionInfo) {
         let peer = info.peer.ip().to_canonical();
         if let Some(host) = self.broker.configured_host(&info.listener)
@@ -103,7 +103,8 @@ impl Service for FaultInjectingService {
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
-        // If the cluster offers only the API versions of an older release, that applies to clients but not to nodes.
+        // If the cluster offers only the API versions of an older release, that applies to clients but not to
+        // nodes.
         let release = self.cluster.setup.apis.filter(|_| connection.from().is_none());
         connection.broker.offer_apis_of(release);
 

@@ -41,8 +41,8 @@ pub struct Running {
 pub(super) struct RunState {
     pub(super) process: Option<Arc<Process>>,
     pub(super) stop: CancellationToken,
-    /// Whether the node reacts to `stop`. This is false while the node waits for ZooKeeper at startup, so it can then
-    /// only be killed.
+    /// Whether the node reacts to `stop`. This is false while the node waits for ZooKeeper at startup, so it
+    /// can then only be killed.
     pub(super) watches_stop: bool,
     pub(super) running: Option<Running>,
     /// Why the node has failed.
@@ -95,16 +95,17 @@ impl Slot {
         (self.state() == NodeState::Running).then(|| self.life.lock().running.clone()).flatten()
     }
 
-    /// Returns the token that is cancelled to request a graceful shutdown. Once the node has called this, the cluster
-    /// relies on it to react to the token.
+    /// Returns the token that is cancelled to request a graceful shutdown. Once the node has called this, the
+    /// cluster relies on it to react to the token.
     pub fn stop_signal(&self) -> CancellationToken {
         let mut life = self.life.lock();
         life.watches_stop = true;
         life.stop.clone()
     }
 
-    /// Returns the listener with this name or port, and binds its port on the first call. The port stays bound across
-    /// restarts, so even with port 0 the node keeps its port number. With `for_clients`, the port also serves HTTP.
+    /// Returns the listener with this name or port, and binds its port on the first call. The port stays
+    /// bound across restarts, so even with port 0 the node keeps its port number. With `for_clients`, the
+    /// port also serves HTTP.
     ///
     /// # Errors
     ///

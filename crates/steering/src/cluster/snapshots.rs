@@ -268,8 +268,9 @@ impl Cluster {
         let znodes = self.znodes().await.map_err(|problem| CaptureError::Fatal(problem.detail))?;
         let is_empty = brokers.values().all(|broker| broker.image().topics.is_empty());
 
-        // The snapshot needs the newest metadata. In ZooKeeper mode, the metadata offsets of different brokers cannot
-        // be compared, so only the broker on the active controller's node is known to be up to date.
+        // The snapshot needs the newest metadata. In ZooKeeper mode, the metadata offsets of different
+        // brokers cannot be compared, so only the broker on the active controller's node is known to be up to
+        // date.
         if self.setup.has_zookeeper && !is_empty && self.controller().is_none() {
             return Err(CaptureError::Retriable(
                 "there is no active controller. Start its node, or wait for an election".to_owned(),

@@ -1,5 +1,5 @@
-//! Implements [`Source`] for the cluster. The views that the control API shares with the dashboard get their data
-//! through that trait.
+//! Implements [`Source`] for the cluster. The views that the control API shares with the dashboard get their
+//! data through that trait.
 
 mod changes;
 mod survey;

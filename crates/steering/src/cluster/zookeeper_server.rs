@@ -155,8 +155,8 @@ impl Cluster {
             self.known_to_controller().is_some_and(|(_, now)| has_ended(&now))
         })
         .await;
-        // If the node was the controller, do not wait for partition changes. The node may register again before the
-        // next controller takes over, and then no partition changes.
+        // If the node was the controller, do not wait for partition changes. The node may register again
+        // before the next controller takes over, and then no partition changes.
         if node != controller {
             let reachable = self.brokers().filter(|(slot, _)| self.links.are_up(controller, slot.id()));
             join_all(reachable.map(|(_, broker)| broker.wait_for_image(|now| has_left(node, before, now))))

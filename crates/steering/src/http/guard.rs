@@ -20,8 +20,8 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name).map(|value| value.to_str().unwrap_or_default())
 }
 
-/// Validates the Host header. If the request target is an absolute URL, its host replaces the header (RFC 9112,
-/// section 3.2).
+/// Validates the Host header. If the request target is an absolute URL, its host replaces the header (RFC
+/// 9112, section 3.2).
 pub(super) fn normalize_host(head: &mut Parts) -> Result<(), Problem> {
     // The check is lenient, because some clients omit the brackets of an IPv6 address.
     let is_host = |host: &[u8]| host.iter().all(|byte| byte.is_ascii_graphic() && !b"@/".contains(byte));
@@ -84,8 +84,8 @@ pub(super) fn check_registry_access(setup: &Setup, is_local: bool) -> Result<(),
 /// Checks whether a client without read permission may use the dashboard anyway. The dashboard then reads the
 /// cluster through a Kafka client without credentials.
 ///
-/// This is allowed only for local clients. The dashboard's Kafka client connects from this machine, so ACLs may
-/// allow it more than a remote client, and it can reach listeners that other machines cannot.
+/// This is allowed only for local clients. The dashboard's Kafka client connects from this machine, so ACLs
+/// may allow it more than a remote client, and it can reach listeners that other machines cannot.
 pub(super) fn check_client_view(is_local: bool) -> Result<(), Problem> {
     let why =
         "the cluster uses TLS, SASL or an authorizer, so access from another machine requires --steer all";

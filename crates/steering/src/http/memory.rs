@@ -15,7 +15,8 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Sleep, sleep};
 
-/// A body of up to this size is not counted against a budget. The connection limit bounds the total of such bodies.
+/// A body of up to this size is not counted against a budget. The connection limit bounds the total of such
+/// bodies.
 const UNCOUNTED_BYTES: usize = 64 * 1024;
 /// How often the progress of a transfer is checked.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -78,7 +79,8 @@ impl Budget {
         Lease(self.free.clone().acquire_many_owned(cost).await.ok())
     }
 
-    /// Exchanges `lease` for a lease of `bytes` bytes. Returns `None`, and releases `lease`, if that would have to wait.
+    /// Exchanges `lease` for a lease of `bytes` bytes. Returns `None`, and releases `lease`, if that would
+    /// have to wait.
     pub(super) fn try_resize(&self, lease: Lease, bytes: usize) -> Option<Lease> {
         let Some(cost) = self.cost(bytes) else { return Some(Lease(None)) };
         let part = lease.0.and_then(|mut permit| permit.split(cost as usize));
@@ -90,8 +92,8 @@ impl Budget {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Completes when the holder should give up `lease`, because another request is waiting for this budget. This is
-    /// checked after each `PROGRESS_INTERVAL`. Never completes for an empty lease.
+    /// Completes when the holder should give up `lease`, because another request is waiting for this budget.
+    /// This is checked after each `PROGRESS_INTERVAL`. Never completes for an empty lease.
     pub(super) async fn reclaim(&self, lease: &Lease) {
         while lease.0.is_some() {
             sleep(PROGRESS_INTERVAL).await;

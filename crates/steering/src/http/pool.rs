@@ -1,8 +1,8 @@
 //! Limits HTTP connections and concurrent requests, so that one client cannot lock out the others.
 //!
-//! Invariants: if the pool is full, an idle connection is evicted to make room for a new one. The requests of one
-//! route never occupy all connections. A request counts toward its route's limit until its work is done, even if
-//! its client has disconnected.
+//! Invariants: if the pool is full, an idle connection is evicted to make room for a new one. The requests of
+//! one route never occupy all connections. A request counts toward its route's limit until its work is done,
+//! even if its client has disconnected.
 //!
 //! A client that has disconnected looks the same as one that has only closed its sending side and still
 //! expects a response. Such half-closed connections are served, but are evicted when a limit is reached.
@@ -89,8 +89,8 @@ impl PoolEntry {
         &self.pool.memory
     }
 
-    /// Returns when the connection was opened or last got a response, if it may be evicted. Returns `None` if it has
-    /// a request in progress, unless the client has closed its side.
+    /// Returns when the connection was opened or last got a response, if it may be evicted. Returns `None` if
+    /// it has a request in progress, unless the client has closed its side.
     fn idle_since(&self) -> Option<Instant> {
         let (since, route) = *self.activity.lock();
         (route.is_none() || self.connection.lock().has_peer_closed()).then_some(since)

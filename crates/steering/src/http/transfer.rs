@@ -40,8 +40,8 @@ pub(super) async fn read_body(
             pace.bytes += data.len();
             bytes.extend_from_slice(&data);
         }
-        // Enforce the minimum rate only if the last read emptied the socket. While the socket has unread bytes, the
-        // server is the slow side, not the client.
+        // Enforce the minimum rate only if the last read emptied the socket. While the socket has unread
+        // bytes, the server is the slow side, not the client.
         ready!(pace.poll_timeout(cx, budget.is_contended() && entry.is_drained.load(Ordering::Relaxed)));
         Poll::Ready(Err(Problem::new(408, "the request body was sent too slowly")))
     })

@@ -1,10 +1,10 @@
 //! Lets the image's `server.properties` work with the quick starts of both Kafka 3 and Kafka 4.
 //!
-//! Kafka 3 ships that file for ZooKeeper mode, and Kafka 4 for a dynamic quorum. The image's file has a static
-//! quorum with one placeholder voter, so that `storage format` needs no quorum option. This module drops the
-//! placeholder if the user's commands call for a dynamic quorum or for ZooKeeper mode. It does so for the
-//! image's file and for copies of it. A file that the user has mounted, or that lists other voters, is used
-//! unchanged.
+//! Kafka 3 ships that file for ZooKeeper mode, and Kafka 4 for a dynamic quorum. The image's file has a
+//! static quorum with one placeholder voter, so that `storage format` needs no quorum option. This module
+//! drops the placeholder if the user's commands call for a dynamic quorum or for ZooKeeper mode. It does so
+//! for the image's file and for copies of it. A file that the user has mounted, or that lists other voters,
+//! is used unchanged.
 
 use std::path::Path;
 

@@ -9,9 +9,10 @@ use zookeeper::{Config, Service};
 /// The maximum session timeout. It exceeds the timeout that a broker requests with Kafka's defaults.
 const MAX_SESSION_MS: &str = "60000";
 
-/// Defaults for the brokers. A short session timeout makes a hung or disconnected broker lose its roles quickly.
-/// A pause of the whole process does not have that effect, because the server then extends all sessions. The
-/// connection timeout would follow the session timeout, so it is set to Kafka's usual 18 seconds.
+/// Defaults for the brokers. A short session timeout makes a hung or disconnected broker lose its roles
+/// quickly. A pause of the whole process does not have that effect, because the server then extends all
+/// sessions. The connection timeout would follow the session timeout, so it is set to Kafka's usual 18
+/// seconds.
 pub(super) const BROKER_DEFAULTS: [(&str, &str); 2] =
     [("zookeeper.session.timeout.ms", "3000"), ("zookeeper.connection.timeout.ms", "18000")];
 
@@ -35,8 +36,9 @@ impl BuiltInZooKeeper {
         ]);
         properties.extend(data.map(|data| (text("dataDir"), data.display().to_string())));
 
-        // Discard the sessions that an earlier run has stored, because their brokers are gone. They ran in the same
-        // process as the earlier server, which must have ended if this server can lock the data directory.
+        // Discard the sessions that an earlier run has stored, because their brokers are gone. They ran in
+        // the same process as the earlier server, which must have ended if this server can lock the data
+        // directory.
         let config = Config::new(properties).map_err(|error| error.to_string())?.without_stored_sessions();
 
         let mut runtime = Builder::new_multi_thread();

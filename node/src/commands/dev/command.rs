@@ -48,8 +48,8 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
         logging::include_node_ids();
     }
 
-    // Reading standard input blocks, so it gets its own thread. When the input ends, the thread drops `closed`,
-    // which cancels the token.
+    // Reading standard input blocks, so it gets its own thread. When the input ends, the thread drops
+    // `closed`, which cancels the token.
     let stdin_closed = CancellationToken::new();
     if options.until_stdin_closes {
         let closed = stdin_closed.clone().drop_guard();
@@ -146,8 +146,8 @@ fn announce(cluster: &DevCluster, as_json: bool, has_dashboard: bool) {
         tracing::info!(target: "minikafka", "The data is temporary and is deleted on exit. Use --data DIR to keep it");
     }
 
-    // Log the other addresses before the bootstrap address, because scripts wait for that line and then expect
-    // them to be in the log.
+    // Log the other addresses before the bootstrap address, because scripts wait for that line and then
+    // expect them to be in the log.
     if let Some(address) = zookeeper {
         tracing::info!(target: "minikafka", "ZooKeeper address: {address}");
     }

@@ -79,9 +79,9 @@ impl TemporaryDir {
         Self { _unsynced: ThrowAway::at(&path), _in_use: in_use, path, sweeper: None, remover: None }
     }
 
-    /// Starts a shell that deletes the directory if this process exits without doing so, as a test does on Ctrl-C.
-    /// The shell detects the exit when its pipe from this process closes. It runs in its own process group, so that
-    /// Ctrl-C does not reach it. If no shell is available, the next run deletes the directory.
+    /// Starts a shell that deletes the directory if this process exits without doing so, as a test does on
+    /// Ctrl-C. The shell detects the exit when its pipe from this process closes. It runs in its own process
+    /// group, so that Ctrl-C does not reach it. If no shell is available, the next run deletes the directory.
     pub(crate) fn remove_after_a_kill(&mut self) {
         let mut shell = Command::new("sh");
         shell.args(["-c", r#"read -r line; rm -rf -- "$0""#]).arg(&self.path).process_group(0);

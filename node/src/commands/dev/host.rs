@@ -13,8 +13,8 @@ pub(super) fn checked(requested: &str) -> Result<String, String> {
     let addresses =
         net::addresses_to_bind(host, 0).map_err(|e| format!("cannot resolve the host name ({e})"))?;
 
-    // Try a bind now, so that an address of another machine is rejected before any directory is formatted. With
-    // port 0, a failure cannot be caused by a port that is in use.
+    // Try a bind now, so that an address of another machine is rejected before any directory is formatted.
+    // With port 0, a failure cannot be caused by a port that is in use.
     let bound = net::bind_first(&addresses, TcpListener::bind).and_then(|socket| socket.local_addr());
     let bound = bound.map_err(|e| format!("cannot listen on this address ({e})"))?.ip();
 
@@ -45,8 +45,8 @@ pub(super) fn advertised(listeners: &str) -> String {
 }
 
 /// Returns a startup notice if the cluster listens on all interfaces. The bootstrap address says `localhost`,
-/// which hides that other machines can connect. `listeners` is the value of that property, if the user has set
-/// it.
+/// which hides that other machines can connect. `listeners` is the value of that property, if the user has
+/// set it.
 pub(super) fn notice(host: &str, listeners: Option<&str>) -> Option<&'static str> {
     let is_on_all_interfaces = |listeners: &str| ALL_INTERFACES.iter().any(|host| listeners.contains(host));
     match listeners {

@@ -116,9 +116,9 @@ pub(super) fn is_only_voter(node: &Path) -> bool {
     voters.is_some_and(|voters| voters.len() == 1) || !had_several_voters(node)
 }
 
-/// Whether a node's quorum state, or the first epoch in its log, has several voters. If no migration is needed,
-/// [`migrate`] reads nothing beyond this check. Read errors are ignored, because the node reports them at
-/// startup.
+/// Whether a node's quorum state, or the first epoch in its log, has several voters. If no migration is
+/// needed, [`migrate`] reads nothing beyond this check. Read errors are ignored, because the node reports
+/// them at startup.
 fn had_several_voters(node: &Path) -> bool {
     let Ok(log) = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)) else { return false };
     let mut voters = None;
@@ -149,8 +149,8 @@ fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, Migratio
         controller::check_readable(dir.path(), false)?;
     }
 
-    // Choose the log to keep, and the offset to copy it up to. The candidates are the first node and the rival,
-    // another node with possibly committed records that the first node lacks.
+    // Choose the log to keep, and the offset to copy it up to. The candidates are the first node and the
+    // rival, another node with possibly committed records that the first node lacks.
     let (node, end) = match choice::rival(&histories) {
         Some(rival) if rival_wins(&rival, dirs, &logs[0])? => {
             // Stop before any records that the rival fetched from the first node and that contradict its own.
@@ -189,9 +189,9 @@ fn rival_wins(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool,
         return Ok(true);
     }
 
-    // The first node's log has client activity, so check whether the rival's has any too. Partition data from a
-    // newer leader epoch on another broker counts as such activity, unless other brokers have followed the first
-    // node. In that case, they may have just replicated the data from the first node.
+    // The first node's log has client activity, so check whether the rival's has any too. Partition data from
+    // a newer leader epoch on another broker counts as such activity, unless other brokers have followed the
+    // first node. In that case, they may have just replicated the data from the first node.
     if rival.has_changes || !alone.has_followers && has_newer_records(&dirs[1..], &common)? {
         let (first, other) = (dirs[0].path().to_owned(), dirs[rival.node].path().to_owned());
         return Err(MigrationError::Conflict { first, other });

@@ -107,8 +107,9 @@ pub(super) fn protect(
             ),
         ]);
         if properties.contains_key("authorizer.class.name") {
-            // Make `User:ANONYMOUS` a super user, because nodes do not authenticate on the controller listener. That is
-            // the only listener without authentication, and it is bound to the loopback interface.
+            // Make `User:ANONYMOUS` a super user, because nodes do not authenticate on the controller
+            // listener. That is the only listener without authentication, and it is bound to the loopback
+            // interface.
             let others =
                 properties.remove("super.users").map(|users| format!(";{users}")).unwrap_or_default();
             generated.push(("super.users", format!("User:{ADMIN};User:ANONYMOUS{others}")));

@@ -6,8 +6,8 @@ use metadata::scram::{ITERATIONS, ScramMechanism};
 use protocol::records::Record;
 
 /// Parses `SCRAM-SHA-256=[name=alice,password=secret]`, like Kafka's `ScramParser`. `iterations` and a base64
-/// `salt` are optional. Without a `salt`, `random_salt` is used. A base64 `saltedpassword` with its `salt` can
-/// replace the password.
+/// `salt` are optional. Without a `salt`, `random_salt` is used. A base64 `saltedpassword` with its `salt`
+/// can replace the password.
 ///
 /// # Errors
 ///

@@ -1,8 +1,8 @@
 //! A node's directories during the conversion between ZooKeeper mode and KRaft mode.
 //!
-//! The version of `meta.properties` determines the mode: 0 for ZooKeeper and 1 for KRaft. A node starts only if
-//! all its directories have the same version. An interrupted conversion can leave a mix of versions, and the
-//! node then cannot start in either mode until the command is run again.
+//! The version of `meta.properties` determines the mode: 0 for ZooKeeper and 1 for KRaft. A node starts only
+//! if all its directories have the same version. An interrupted conversion can leave a mix of versions, and
+//! the node then cannot start in either mode until the command is run again.
 
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,6 @@
-//! Checks and prepares a broker's replica directories for the migration. No in-sync replica's directory may be
-//! missing. Each directory also needs its topic id, because Apache Kafka in KRaft mode treats a log without one
-//! as a stray log, which belongs to no topic.
+//! Checks and prepares a broker's replica directories for the migration. No in-sync replica's directory may
+//! be missing. Each directory also needs its topic id, because Apache Kafka in KRaft mode treats a log
+//! without one as a stray log, which belongs to no topic.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -38,8 +38,8 @@ pub(super) fn missing<'a>(
     let mut missing = Vec::new();
     for topic in image.topics.iter() {
         for (id, partition) in &topic.partitions {
-            // At partition epoch 0, no controller has initialized the partition. It never had a leader, so a missing
-            // directory loses no records.
+            // At partition epoch 0, no controller has initialized the partition. It never had a leader, so a
+            // missing directory loses no records.
             let has_begun = partition.partition_epoch > 0;
             let name = TopicPartition::new(&topic.name, *id);
             if has_begun && partition.isr.contains(&broker) && !found.contains(&name) {

@@ -95,8 +95,8 @@ pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
         }
     }
 
-    // An entry may name a module by its old name. Apply such entries to the renamed modules first, so that an entry
-    // with a module's current name overrides them.
+    // An entry may name a module by its old name. Apply such entries to the renamed modules first, so that an
+    // entry with a module's current name overrides them.
     let mut levels = Targets::new().with_default(default);
     for (target, level) in &own {
         levels = levels.with_targets(successors(target).map(|successor| (successor, *level)));

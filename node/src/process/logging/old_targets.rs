@@ -46,8 +46,8 @@ const MOVED: &[(&str, &str, &str)] = &[
     ("minikafka", "zookeeper", "commands::zookeeper"),
 ];
 
-/// Returns the current names of the modules that the filter entry `target` matched before they were renamed, but
-/// would miss now. An entry matches by prefix.
+/// Returns the current names of the modules that the filter entry `target` matched before they were renamed,
+/// but would miss now. An entry matches by prefix.
 pub(super) fn successors(target: &str) -> impl Iterator<Item = String> {
     MOVED.iter().filter_map(move |(krate, old, new)| {
         let module = target.strip_prefix(krate)?.strip_prefix("::")?;

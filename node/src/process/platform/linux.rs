@@ -49,8 +49,8 @@ pub(crate) fn memory_in_use() -> Option<(u64, u64)> {
     bytes.next().zip(bytes.next())
 }
 
-/// The memory that this process may use, in bytes: the machine's memory, or the control group's limit if that is
-/// lower.
+/// The memory that this process may use, in bytes: the machine's memory, or the control group's limit if that
+/// is lower.
 pub(crate) fn memory_limit() -> u64 {
     let info = rustix::system::sysinfo();
     #[expect(clippy::useless_conversion, reason = "32 bits on some machines")]
@@ -67,8 +67,8 @@ pub(crate) fn memory_limit() -> u64 {
 pub(crate) fn tune_heap() -> bool {
     #[cfg(target_env = "gnu")]
     {
-        // glibc returns blocks above this size to the system when they are freed. Requests and replica fetches stay
-        // below it, so their buffers are reused without page faults.
+        // glibc returns blocks above this size to the system when they are freed. Requests and replica
+        // fetches stay below it, so their buffers are reused without page faults.
         const LARGE_BYTES: i32 = 16 << 20;
         for (variable, parameter, value) in [
             ("MALLOC_ARENA_MAX", libc::M_ARENA_MAX, 1),

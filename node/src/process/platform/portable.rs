@@ -4,9 +4,9 @@ use std::fs;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// The open file limits to try, in order. On macOS, a process starts with a soft limit of 256 and no hard limit.
-/// The soft limit cannot simply be removed: some macOS versions reject an unlimited value, and older ones reject
-/// values far above `OPEN_MAX`, which is 10,240.
+/// The open file limits to try, in order. On macOS, a process starts with a soft limit of 256 and no hard
+/// limit. The soft limit cannot simply be removed: some macOS versions reject an unlimited value, and older
+/// ones reject values far above `OPEN_MAX`, which is 10,240.
 const OPEN_FILES: [u64; 2] = [1 << 20, 10_240];
 
 /// Raises the limit of open files as far as the system allows. Returns the limit, if there is one.

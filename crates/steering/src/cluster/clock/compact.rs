@@ -1,4 +1,5 @@
-//! Compacts a topic on request, without waiting until its active segments roll or its dirty ratio is high enough.
+//! Compacts a topic on request, without waiting until its active segments roll or its dirty ratio is high
+//! enough.
 
 use std::time::Duration;
 

@@ -8,7 +8,8 @@ pub(super) fn describe(
     changes: &[GroupChange<'_>],
     cause: ChangeCause<'_>,
 ) -> Vec<(&'static str, String)> {
-    // The cause alone is ambiguous. For example, `Join` covers both a new member and a rejoin. Whether `changes` contains a join or a leave tells such cases apart.
+    // The cause alone is ambiguous. For example, `Join` covers both a new member and a rejoin. Whether
+    // `changes` contains a join or a leave tells such cases apart.
     let has_joined = changes.iter().any(|change| matches!(change, GroupChange::Joined { .. }));
     let has_left = changes.iter().any(|change| matches!(change, GroupChange::Left { .. }));
     let reason_suffix = match cause {

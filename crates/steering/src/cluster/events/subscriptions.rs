@@ -23,7 +23,9 @@ struct Topics {
 }
 
 impl Subscriptions {
-    /// Records a change of a group's members. `current` lists the topics that the group subscribes to after the change. A join clears the topics remembered from departed members, because tests often reuse a group id for other topics.
+    /// Records a change of a group's members. `current` lists the topics that the group subscribes to after
+    /// the change. A join clears the topics remembered from departed members, because tests often reuse a
+    /// group id for other topics.
     pub(super) fn record(&mut self, group: &str, changes: &[GroupChange<'_>], current: Vec<String>) {
         self.changes += 1;
         let topics = self.groups.entry(group.to_owned()).or_default();
@@ -33,7 +35,9 @@ impl Subscriptions {
         if changes.iter().any(|change| matches!(change, GroupChange::Joined { .. })) {
             topics.former.clear();
         } else if changes.iter().any(|change| matches!(change, GroupChange::Left { .. })) {
-            // Remember all topics from before the leave, even those that are still in `current`. A static member stays subscribed after it leaves, so its topics are still in `current`, and this method is not called again when its session ends.
+            // Remember all topics from before the leave, even those that are still in `current`. A static
+            // member stays subscribed after it leaves, so its topics are still in `current`, and this method
+            // is not called again when its session ends.
             topics.former.extend(before);
         }
 

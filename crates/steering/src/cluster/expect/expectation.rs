@@ -1,4 +1,5 @@
-//! One expectation: its subject (the topic, group, node or other thing that it is about), and the comparison of the expected and actual values.
+//! One expectation: its subject (the topic, group, node or other thing that it is about), and the comparison
+//! of the expected and actual values.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -176,7 +177,9 @@ impl Expectation {
             }
         };
 
-        // Serialize the expectation to find out which fields are set, under their JSON names. Apart from the fields that name the subject, at least one must be set, and each must be valid for this kind of subject.
+        // Serialize the expectation to find out which fields are set, under their JSON names. Apart from the
+        // fields that name the subject, at least one must be set, and each must be valid for this kind of
+        // subject.
         let fields = json!(self);
         let set_fields = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
         let set_fields: Vec<&str> =

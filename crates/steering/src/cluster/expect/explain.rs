@@ -14,7 +14,8 @@ fn last<T>(all: &[T]) -> &[T] {
 }
 
 impl Cluster {
-    /// Returns three lists: the latest requests that match the subject (`requests`), the requests that most nearly match it (`nearest`), and the latest events (`events`).
+    /// Returns three lists: the latest requests that match the subject (`requests`), the requests that most
+    /// nearly match it (`nearest`), and the latest events (`events`).
     pub(super) fn explain(&self, subject: Subject<'_>) -> Value {
         let conditions = match subject {
             Subject::Topic(topic) => json!({"topic": topic}),

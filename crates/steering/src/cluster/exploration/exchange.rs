@@ -1,8 +1,11 @@
 //! The files through which `minikafka explore` and the clusters of one run communicate.
 //!
-//! The files are in one directory, which contains the [`Plan`] and one log of [`Entry`] lines for each cluster. A running cluster holds a file lock on its log.
+//! The files are in one directory, which contains the [`Plan`] and one log of [`Entry`] lines for each
+//! cluster. A running cluster holds a file lock on its log.
 //!
-//! The `explore` command and the clusters are from the same release, so these types are not a stable interface. The exception is [`Event::Failed`], because test kits write it too. If a test fails after its cluster has stopped, its kit writes that event to a separate log.
+//! The `explore` command and the clusters are from the same release, so these types are not a stable
+//! interface. The exception is [`Event::Failed`], because test kits write it too. If a test fails after its
+//! cluster has stopped, its kit writes that event to a separate log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +18,8 @@ use crate::cluster::rules::Rule;
 pub const VARIABLE: &str = "MINIKAFKA_EXPLORE";
 /// The file name of the plan.
 pub const PLAN_FILE: &str = "plan.json";
-/// The name of a marker file. If it exists, a shared cluster ignores the beginning and end of individual tests, and treats the whole test command as one test.
+/// The name of a marker file. If it exists, a shared cluster ignores the beginning and end of individual
+/// tests, and treats the whole test command as one test.
 pub const WHOLE_COMMAND_FILE: &str = "whole-command";
 /// The file extension of the logs.
 pub const LOG_EXTENSION: &str = "jsonl";
@@ -36,7 +40,9 @@ pub struct Injection {
     pub recovery: Duration,
     /// How much work the test does in a run without a fault.
     pub baseline: Progress,
-    /// What the consumers reach in a run without a fault: the commits of all groups, and the members of the groups that are still running when the test ends. `records` is 0, and so is everything else if no group is still running.
+    /// What the consumers reach in a run without a fault: the commits of all groups, and the members of the
+    /// groups that are still running when the test ends. `records` is 0, and so is everything else if no
+    /// group is still running.
     pub running: Progress,
 }
 
@@ -117,7 +123,8 @@ pub struct Consumed {
     pub committed: i64,
     /// The number of its members.
     pub members: i64,
-    /// Whether any member is still fetching: its client id has sent a fetch on a connection that is still open.
+    /// Whether any member is still fetching: its client id has sent a fetch on a connection that is still
+    /// open.
     pub is_running: bool,
     /// Its lag, if that is known.
     pub lag: Option<i64>,

@@ -41,7 +41,8 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// Merges in a later measurement. Topics and groups may have been deleted in between, which makes the later numbers too low, so the higher of the two numbers is kept.
+    /// Merges in a later measurement. Topics and groups may have been deleted in between, which makes the
+    /// later numbers too low, so the higher of the two numbers is kept.
     pub(super) fn update(&mut self, later: Self) {
         for (topic, written) in later.topics {
             if self.topics.get(&topic).is_none_or(|earlier| earlier.records <= written.records) {
@@ -49,7 +50,8 @@ impl Work {
             }
         }
 
-        // Reset the members of all groups first. A group that is missing from `later` has been deleted, and the loop overwrites the others.
+        // Reset the members of all groups first. A group that is missing from `later` has been deleted, and
+        // the loop overwrites the others.
         self.groups.values_mut().for_each(|group| (group.members, group.is_running) = (0, false));
         for (id, group) in later.groups {
             let earlier = self.groups.get(&id).map_or(group.committed, |earlier| earlier.committed);
@@ -101,7 +103,8 @@ impl Cluster {
         Work { topics: read_blocking(count).await.unwrap_or_default(), groups }
     }
 
-    /// Summarizes the test's activity since `origin`. `work` holds the counts that were taken just before topics or groups were deleted, so that their records and commits are included.
+    /// Summarizes the test's activity since `origin`. `work` holds the counts that were taken just before
+    /// topics or groups were deleted, so that their records and commits are included.
     pub(super) async fn observe_since(&self, origin: &Origin, mut work: Work) -> Observation {
         work.update(self.work_since(origin).await);
 
@@ -172,7 +175,8 @@ fn request(entry: &Entry, view: RequestView) -> Request {
         topics: topics.into_iter().map(|topic| (topic.topic, topic.offsets)).collect(),
         weak_acks: entry.weak_acks,
         reads_uncommitted: entry.reads_uncommitted,
-        // The connection's memory address serves as its id. The request log holds weak references to the connection, so no other connection can get the same address.
+        // The connection's memory address serves as its id. The request log holds weak references to the
+        // connection, so no other connection can get the same address.
         connection: entry.connection.as_ptr().addr(),
         time,
         node,

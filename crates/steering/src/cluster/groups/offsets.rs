@@ -87,7 +87,9 @@ impl Cluster {
                 ));
             }
             if new.remove_members {
-                // Block commits from the members that are about to be removed. After its removal, an aiokafka member commits its old positions without a member id, which would overwrite the new offsets.
+                // Block commits from the members that are about to be removed. After its removal, an aiokafka
+                // member commits its old positions without a member id, which would overwrite the new
+                // offsets.
                 self.refuse_stale_commits(id);
             }
 

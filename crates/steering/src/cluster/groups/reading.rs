@@ -1,8 +1,12 @@
-//! Decides whether a group is *reading*: its members know their positions, so the group cannot miss the next record even with `auto.offset.reset=latest`.
+//! Decides whether a group is *reading*: its members know their positions, so the group cannot miss the next
+//! record even with `auto.offset.reset=latest`.
 //!
-//! A stable group is not enough, because each member must still look up its positions after it gets its assignment. A successful fetch after the assignment proves that it has done so.
+//! A stable group is not enough, because each member must still look up its positions after it gets its
+//! assignment. A successful fetch after the assignment proves that it has done so.
 //!
-//! Fetch requests do not name a group, so they are matched to members by client id. Unrelated consumers often share a default client id. If N groups have assigned a partition to the same client id, the partition must therefore have been fetched on N open connections.
+//! Fetch requests do not name a group, so they are matched to members by client id. Unrelated consumers often
+//! share a default client id. If N groups have assigned a partition to the same client id, the partition must
+//! therefore have been fetched on N open connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +27,8 @@ pub(in crate::cluster) enum Reading {
     Yes,
     /// The group is not reading. The text explains why.
     No(String),
-    /// The group is not reading yet, but its coordinator will assign the partitions during the members' next heartbeats. The text explains what is still missing.
+    /// The group is not reading yet, but its coordinator will assign the partitions during the members' next
+    /// heartbeats. The text explains what is still missing.
     Assigning(String),
     /// The group is stable, but subscribes to no existing topic.
     NoTopics,
@@ -40,7 +45,9 @@ impl Cluster {
         partition: Option<i32>,
     ) -> Result<Reading, Problem> {
         let (coordinator, mut seen) = self.seen_group(id).await?;
-        // Decide whether an incomplete assignment is only temporary. That is certain only if the coordinator computes the assignment. In a classic group, a client's assignor may leave partitions unassigned permanently, and a streams group that is `NotReady` may lack its topics.
+        // Decide whether an incomplete assignment is only temporary. That is certain only if the coordinator
+        // computes the assignment. In a classic group, a client's assignor may leave partitions unassigned
+        // permanently, and a streams group that is `NotReady` may lack its topics.
         let will_assign = seen.kind != "classic" && seen.state != "NotReady";
         let unassigned = if will_assign { Reading::Assigning } else { Reading::No };
         if seen.state != "Stable" {
@@ -73,7 +80,8 @@ impl Cluster {
             return self.fetched_since(id, needed, seen.assigned_at).await;
         }
 
-        // The members of a share group do not look up positions, because the broker tracks them. The group is therefore reading once each partition has a start offset.
+        // The members of a share group do not look up positions, because the broker tracks them. The group is
+        // therefore reading once each partition has a start offset.
         let described = self.share_offsets(coordinator, id, &mut seen).await;
         described.ok_or_else(|| Problem::conflict("a share coordinator is unavailable"))?;
         let unset = needed
@@ -88,7 +96,8 @@ impl Cluster {
     /// Checks that the consumers in `needed` have fetched their partitions since the request with the
     /// sequence number `since`.
     async fn fetched_since(&self, id: &str, mut needed: Readers, since: u64) -> Result<Reading, Problem> {
-        // If another group has assigned the same partition to the same client id, its fetches look the same in the request log. Require one more fetching connection for each such group.
+        // If another group has assigned the same partition to the same client id, its fetches look the same
+        // in the request log. Require one more fetching connection for each such group.
         for other in self.group_ids().await.into_iter().filter(|other| other != id) {
             let seen = self.seen_group(&other).await.ok().filter(|(_, seen)| seen.kind != "share");
             for reader in seen.iter().flat_map(|(_, seen)| assigned(seen)) {

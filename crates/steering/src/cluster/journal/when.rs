@@ -85,7 +85,8 @@ impl When {
             partition: self.partition,
         };
 
-        // For each condition that is set, keep only the APIs whose requests contain that field. If no API is left, reject the condition, because no request could ever match.
+        // For each condition that is set, keep only the APIs whose requests contain that field. If no API is
+        // left, reject the condition, because no request could ever match.
         let mut require = |field, is_set: bool, has: fn(i16) -> bool| {
             if !is_set || narrow_apis(&mut selector, has) {
                 return Ok(());

@@ -1,6 +1,8 @@
 //! Waits until the partitions have working leaders again after a node has gone down or come back.
 //!
-//! A newly elected leader may not be working yet. After an unclean election, it first compares its log with those of the other replicas, and may pass the leadership to one of them. The leader of a coordinator's partition must first load that partition.
+//! A newly elected leader may not be working yet. After an unclean election, it first compares its log with
+//! those of the other replicas, and may pass the leadership to one of them. The leader of a coordinator's
+//! partition must first load that partition.
 
 use std::time::Duration;
 
@@ -19,7 +21,8 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const OBSTRUCTED_TIMEOUT: Duration = Duration::from_secs(7);
 
 impl Cluster {
-    /// Waits for the failover that started at `began`. If other faults prevent the failover, this returns a warning instead of an error, because the test may have intended that.
+    /// Waits for the failover that started at `began`. If other faults prevent the failover, this returns a
+    /// warning instead of an error, because the test may have intended that.
     pub(super) async fn wait_for_failover(&self, began: Instant) -> Result<Option<String>, Problem> {
         let mut changes = Changes::within(self, FAILOVER_TIMEOUT);
         while self.brokers().next().is_some() && !self.has_failed_over() {
@@ -49,7 +52,8 @@ impl Cluster {
             && brokers.iter().all(|(slot, _)| reflects(&decided, slot.id(), true))
             && all_agree()
             && brokers.iter().all(|(_, broker)| broker.serves_all_it_leads())
-            // Compare the leaders again. During the previous check, a leadership may have moved to a broker that had already passed it.
+            // Compare the leaders again. During the previous check, a leadership may have moved to a broker
+            // that had already passed it.
             && all_agree()
     }
 
@@ -63,7 +67,9 @@ impl Cluster {
     }
 }
 
-/// Whether the metadata shows `node` as up (if `is_up`) or down (otherwise), and the resulting leader elections have happened. The elections need their own check, because in ZooKeeper mode they can come in a later metadata change.
+/// Whether the metadata shows `node` as up (if `is_up`) or down (otherwise), and the resulting leader
+/// elections have happened. The elections need their own check, because in ZooKeeper mode they can come in a
+/// later metadata change.
 pub(super) fn reflects(image: &MetadataImage, node: i32, is_up: bool) -> bool {
     let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
     broker::is_in_metadata(image, node) == is_up

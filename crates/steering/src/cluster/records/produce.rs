@@ -200,8 +200,8 @@ impl Cluster {
     /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the error's `context`
     /// has the outcome of each record. An error without a `context` means that nothing was written.
     pub async fn produce(&self, topic: &str, records: &[NewRecord]) -> Result<Produced, Problem> {
-        // Keep rules from moving the topic's leaders during the write. `prevent` may have to wait for a move in
-        // progress, so read the metadata again after it returns.
+        // Keep rules from moving the topic's leaders during the write. `prevent` may have to wait for a move
+        // in progress, so read the metadata again after it returns.
         let topic_id = topic_in(&*self.newest_metadata()?, topic)?.id;
         let _no_moves = self.leader_moves.prevent([topic_id].into()).await;
         let configs = self.newest_broker()?.topic_configs(topic);

@@ -1,7 +1,8 @@
 //! Recognizes a request body that tries to restrict a destructive route to a part of its target.
 //!
-//! A route that takes no body ignores any body that it gets, and released clients rely on that. But a caller who
-//! sends `{"id":"r1"}` to `DELETE /v1/rules` means to delete one rule, and ignoring the body would delete them all.
+//! A route that takes no body ignores any body that it gets, and released clients rely on that. But a caller
+//! who sends `{"id":"r1"}` to `DELETE /v1/rules` means to delete one rule, and ignoring the body would delete
+//! them all.
 
 use serde_json::Value;
 
@@ -12,8 +13,8 @@ use crate::problem::Problem;
 pub(crate) struct Narrowing {
     /// The names of the fields that select a part, in lower case and in the singular.
     pub(crate) fields: &'static [&'static str],
-    /// Returns the names of the existing parts, such as rule ids. A body selects a part if any key or string in it
-    /// equals one of these names.
+    /// Returns the names of the existing parts, such as rule ids. A body selects a part if any key or string
+    /// in it equals one of these names.
     pub(crate) names: fn(&Cluster) -> Vec<String>,
     /// The end of the error message, which says what the route deletes and what to call instead.
     pub(crate) remedy: &'static str,

@@ -8,8 +8,8 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// Deserializes any JSON value, but fails if an object has two different values for one key. Only scalar values
-/// are compared, so a repeated key always fails if its value is an object or an array.
+/// Deserializes any JSON value, but fails if an object has two different values for one key. Only scalar
+/// values are compared, so a repeated key always fails if its value is an object or an array.
 pub(super) struct UniqueKeys(Option<Value>);
 
 impl<'de> Deserialize<'de> for UniqueKeys {

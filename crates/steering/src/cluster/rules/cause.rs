@@ -123,7 +123,8 @@ impl Cluster {
                 self.runtime.spawn(self.clone().thaw_later(node, rule_deleted.clone()));
                 Some(())
             }
-            // These causes do not change the cluster. The caller applies them to the request or its connection.
+            // These causes do not change the cluster. The caller applies them to the request or its
+            // connection.
             Cause::BootstrapOutage | Cause::FirstContactOutage | Cause::ShortFetch => Some(()),
             Cause::RegistryOutage => None,
         }

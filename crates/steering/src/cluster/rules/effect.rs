@@ -1,9 +1,10 @@
 //! Applies rules to the requests of one connection.
 //!
-//! A rule acts either at `arrival`, before the request is handled, or at `answer`, just before the response is
-//! sent. A request that is delayed at `arrival` stays in the connection's buffer ([`RequestOutcome::Early`]). If a
-//! rule may fire at `answer`, the request is handled and its response is parked ([`RequestOutcome::Exclusive`]).
-//! In both cases, later requests on the connection wait, which preserves their order.
+//! A rule acts either at `arrival`, before the request is handled, or at `answer`, just before the response
+//! is sent. A request that is delayed at `arrival` stays in the connection's buffer
+//! ([`RequestOutcome::Early`]). If a rule may fire at `answer`, the request is handled and its response is
+//! parked ([`RequestOutcome::Exclusive`]). In both cases, later requests on the connection wait, which
+//! preserves their order.
 //!
 //! Invariant: if the client disconnects while a rule blocks its request, the request is discarded. The
 //! exceptions are a rule with `serveAbandoned`, and a Produce with acks=0, whose sender expects no response.
@@ -62,14 +63,14 @@ impl Requester {
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
-        // Hold this lock until a client's fetch is completed or parked. A rule that is added in the meantime misses
-        // this fetch, so `hurry_fetches` waits for the lock and then completes the fetch.
+        // Hold this lock until a client's fetch is completed or parked. A rule that is added in the meantime
+        // misses this fetch, so `hurry_fetches` waits for the lock and then completes the fetch.
         let api = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
         let is_fetch = !self.is_node && matches!(api, Some(ApiKey::FETCH | ApiKey::SHARE_FETCH));
         let _arriving = is_fetch.then(|| self.cluster.rules.arriving_fetches.read());
 
-        // A delayed request is passed to this method again, but must be matched only once. Before matching a new
-        // request, wait if the rule that fired for the previous request has muted the connection.
+        // A delayed request is passed to this method again, but must be matched only once. Before matching a
+        // new request, wait if the rule that fired for the previous request has muted the connection.
         let has_rules = self.last.is_some() || self.cluster.rules.has_any.load(Ordering::Relaxed);
         if has_rules && !self.recorder.is_redispatch(frame) {
             if let Some(throttled) = self.last.as_ref().filter(|last| last.mutes()) {
@@ -101,8 +102,8 @@ impl Requester {
         self.recorder.turn_ended();
     }
 
-    /// Wraps the handle that completes a parked request early, so that the request's rule is notified when the peer
-    /// disconnects.
+    /// Wraps the handle that completes a parked request early, so that the request's rule is notified when
+    /// the peer disconnects.
     pub(in crate::cluster) fn retained(&self, retained: RetainedMemory) -> RetainedMemory {
         match &self.last {
             Some(last) if last.ends_with_peer => RetainedMemory {
@@ -118,8 +119,8 @@ impl Requester {
     fn intercept(&self, frame: &[u8]) -> Result<Option<Arc<Intercepted>>, RequestOutcome> {
         let Ok(header) = HeaderView::parse(frame) else { return Ok(None) };
         let (api, node, client) = (header.api_key, self.node, header.client_id(frame).unwrap_or_default());
-        // Skip a broker's fetch that only requests the high watermark. It replicates no records, so it would count
-        // toward a rule's `times` without having the effect that the test expects.
+        // Skip a broker's fetch that only requests the high watermark. It replicates no records, so it would
+        // count toward a rule's `times` without having the effect that the test expects.
         if self.is_node && client.ends_with(broker::HIGH_WATERMARK_CLIENT) {
             return Ok(None);
         }
@@ -138,8 +139,8 @@ impl Requester {
             return Ok(None);
         }
 
-        // The request is discarded if the peer disconnects, with three exceptions: all its rules only throttle, one
-        // of them has `serveAbandoned`, or the sender expects no response.
+        // The request is discarded if the peer disconnects, with three exceptions: all its rules only
+        // throttle, one of them has `serveAbandoned`, or the sender expects no response.
         let ends_with_peer = matches.rules().any(|rule| !matches!(rule.effect, Effect::Throttle(_)))
             && !matches.rules().any(|rule| rule.rule.serve_abandoned)
             && awaits_response(&header, frame);
@@ -200,8 +201,8 @@ impl Interceptor for Intercepted {
             return RequestOutcome::Close(LEFT.to_owned());
         }
 
-        // Apply the rule that acts at `arrival`, if any. An effect that delays the request starts only in the first
-        // call to `serve`. In the next call, the delay is over and the request goes on to the broker.
+        // Apply the rule that acts at `arrival`, if any. An effect that delays the request starts only in the
+        // first call to `serve`. In the next call, the delay is over and the request goes on to the broker.
         let is_first = !self.has_arrived.swap(true, Ordering::Relaxed);
         if let Some(taken) = &self.matches.at_arrival {
             match taken.rule.effect {
@@ -248,8 +249,8 @@ impl Interceptor for Intercepted {
             }
         }
 
-        // A rule may act on the response. Save now what it will need from the request, because the frame is gone by
-        // the time the response is ready.
+        // A rule may act on the response. Save now what it will need from the request, because the frame is
+        // gone by the time the response is ready.
         let may_fail = self.matches.rules().any(|rule| matches!(rule.effect, Effect::Error(_)));
         let error_response = may_fail.then(|| self.broker.deferred_error(connection, frame));
         let may_shorten = self.matches.rules().any(ActiveRule::shortens_fetches);
@@ -295,7 +296,8 @@ impl Intercepted {
             }
         }
 
-        // A throttle time is a field of the response, so a throttle rule is applied here even if it acts at `arrival`.
+        // A throttle time is a field of the response, so a throttle rule is applied here even if it acts at
+        // `arrival`.
         let throttle = self.matches.at_arrival.as_ref().filter(|taken| {
             matches!(taken.rule.effect, Effect::Throttle(_)) && !taken.rule.deleted.is_cancelled()
         });
@@ -339,8 +341,8 @@ impl Intercepted {
         }
     }
 
-    /// Causes an incident, such as a leader move, and delays the request until that is done. If the cluster's state
-    /// does not allow the incident, the rule does not count a hit.
+    /// Causes an incident, such as a leader move, and delays the request until that is done. If the cluster's
+    /// state does not allow the incident, the rule does not count a hit.
     fn cause(self: Arc<Self>, seq: u64, cause: Cause, taken: Arc<Match>, frame: &[u8]) -> RequestOutcome {
         let mut affected = Affected::default();
         let is_selected = |topic: &str, index| taken.has_partition(topic, index);
@@ -370,8 +372,8 @@ impl Intercepted {
         let _ = removal.await;
     }
 
-    /// Records that a rule has fired for this request, at most once per request. The first and the last hit of a
-    /// rule are also reported as events.
+    /// Records that a rule has fired for this request, at most once per request. The first and the last hit
+    /// of a rule are also reported as events.
     fn fire(&self, seq: u64, taken: &Match) {
         let rule = &taken.rule;
         if self.fired.set((rule.clone(), Instant::now())).is_err() {

@@ -1,11 +1,11 @@
 //! Decides which rule fires for a request.
 //!
-//! A rule *counts* a matching request toward its `after` limit. Once that limit is reached, it *takes* the request:
-//! it uses up one of the hits that `times` allows, and fires.
+//! A rule *counts* a matching request toward its `after` limit. Once that limit is reached, it *takes* the
+//! request: it uses up one of the hits that `times` allows, and fires.
 //!
 //! A rule at `arrival` does this immediately. A rule at `answer` is only a *candidate* until the response is
-//! known, because some rules ignore requests that fail. A candidate that expects to fire *reserves* the request,
-//! so that a rule at `arrival` that comes later in the list cannot take it.
+//! known, because some rules ignore requests that fail. A candidate that expects to fire *reserves* the
+//! request, so that a rule at `arrival` that comes later in the list cannot take it.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -33,8 +33,8 @@ pub(super) struct Arrival<'a> {
     pub(super) request: RequestInfo<'a>,
 }
 
-/// How a [`Match`] holds one of the hits that its rule's `times` allows: tentatively until the response is known
-/// (`Reserved`), or because the rule is about to fire (`Taken`).
+/// How a [`Match`] holds one of the hits that its rule's `times` allows: tentatively until the response is
+/// known (`Reserved`), or because the rule is about to fire (`Taken`).
 #[derive(Clone, Copy, PartialEq)]
 enum Claim {
     Reserved,
@@ -51,7 +51,8 @@ pub(super) struct Match {
     /// Whether the rule ignores a request that has failed. This applies only at `answer`.
     needs_success: bool,
     has_failed: AtomicBool,
-    /// Whether the request has succeeded for any selected partition or other part. If so, `has_failed` is ignored.
+    /// Whether the request has succeeded for any selected partition or other part. If so, `has_failed` is
+    /// ignored.
     has_succeeded: AtomicBool,
     claim: Mutex<Option<Claim>>,
 }
@@ -65,8 +66,8 @@ impl Match {
         };
         let needs_success = match rule.effect {
             Effect::Error(_) | Effect::Close | Effect::RemoveMember => true,
-            // Hold only the response to a successful write, because tests treat a held response as proof that the
-            // write has happened.
+            // Hold only the response to a successful write, because tests treat a held response as proof that
+            // the write has happened.
             Effect::Wait(None) => WRITES.contains(&request.request.api),
             Effect::Wait(Some(_)) | Effect::Throttle(_) | Effect::Cause(_) | Effect::HttpStatus(_) => false,
         };
@@ -103,8 +104,8 @@ impl Match {
     }
 
     fn acts_at_arrival(&self, api: i16) -> bool {
-        // These requests have no side effects, so an error at `answer` can be injected at `arrival` instead, with the
-        // same result. That also keeps a fetch session from seeing the request twice.
+        // These requests have no side effects, so an error at `answer` can be injected at `arrival` instead,
+        // with the same result. That also keeps a fetch session from seeing the request twice.
         let only_reads = match api {
             ApiKey::FETCH | ApiKey::LIST_OFFSETS => true,
             ApiKey::METADATA => self.names_partitions(),
@@ -173,8 +174,9 @@ pub(super) struct Matches {
 }
 
 impl Matches {
-    /// Finds the rules that may fire, among `rules`, whose selectors all match the request. `Err` means that the
-    /// request must wait until its records can be decompressed to read their keys, and then be matched again.
+    /// Finds the rules that may fire, among `rules`, whose selectors all match the request. `Err` means that
+    /// the request must wait until its records can be decompressed to read their keys, and then be matched
+    /// again.
     pub(super) fn new(rules: &[&Arc<ActiveRule>], request: &Arrival<'_>) -> Result<Self, RequestOutcome> {
         let mut all: Vec<_> = rules.iter().filter_map(|rule| Match::new(rule, request)).collect();
 
@@ -210,7 +212,8 @@ impl Matches {
         self.candidates.iter().chain(&self.at_arrival).map(|found| &*found.rule)
     }
 
-    /// Lets each candidate count the request now that its response is known. Returns the candidate that fires, if any.
+    /// Lets each candidate count the request now that its response is known. Returns the candidate that
+    /// fires, if any.
     pub(super) fn at_response(&self) -> Option<&Arc<Match>> {
         let mut taken = None;
         for found in &self.candidates {

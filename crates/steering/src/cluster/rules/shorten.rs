@@ -71,8 +71,8 @@ impl Positions {
     }
 }
 
-/// Finds the first record whose offset is at least `from`, and removes everything after it. That record gets a
-/// batch of its own. Earlier batches, such as transaction markers, are kept.
+/// Finds the first record whose offset is at least `from`, and removes everything after it. That record gets
+/// a batch of its own. Earlier batches, such as transaction markers, are kept.
 fn up_to_first_record(records: &[u8], from: i64) -> Option<Vec<u8>> {
     batches(records).map_while(Result::ok).find_map(|batch| {
         let single = first_record(&batch, from)?;

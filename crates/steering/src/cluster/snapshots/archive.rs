@@ -1,5 +1,5 @@
-//! A snapshot as a tar file. It contains the manifest and the state of the cluster's clock, followed by a Kafka
-//! log directory with one replica of each partition.
+//! A snapshot as a tar file. It contains the manifest and the state of the cluster's clock, followed by a
+//! Kafka log directory with one replica of each partition.
 //!
 //! ```text
 //!   minikafka-snapshot.json, clock
@@ -43,8 +43,8 @@ const ZNODES: &str = "zookeeper/version-2/snapshot.0";
 /// The maximum size of an archive in bytes: the limit for the logs, plus the same amount for the metadata and
 /// the tar headers.
 const ARCHIVE_MAX: u64 = 2 * BYTES_MAX;
-/// The maximum size in bytes of the manifest, and of the tar headers of one entry. Headers need a limit because
-/// the `tar` crate reads them into memory.
+/// The maximum size in bytes of the manifest, and of the tar headers of one entry. Headers need a limit
+/// because the `tar` crate reads them into memory.
 const HEADER_MAX: u64 = 1024 * 1024;
 
 type ArchiveError = Box<dyn Error>;
@@ -198,8 +198,8 @@ fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, ArchiveEr
             return Err(format!("the archive is truncated at {path}").into());
         }
 
-        // The first file is the manifest. Check its version before reading further, so that an archive in a newer
-        // format is not reported as damaged.
+        // The first file is the manifest. Check its version before reading further, so that an archive in a
+        // newer format is not reported as damaged.
         if files.is_empty() {
             check_version(&bytes)?;
         }

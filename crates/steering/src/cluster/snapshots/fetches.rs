@@ -1,8 +1,8 @@
 //! The last step of a reset: waits until the group members have rejoined and are fetching.
 //!
-//! A member that has its assignment must still look up its start offsets, and it may first back off because of
-//! errors that it got during the reset. A record that is produced in the meantime is delivered late, or missed
-//! with `auto.offset.reset=latest`. A Fetch request proves that the member is past these steps.
+//! A member that has its assignment must still look up its start offsets, and it may first back off because
+//! of errors that it got during the reset. A record that is produced in the meantime is delivered late, or
+//! missed with `auto.offset.reset=latest`. A Fetch request proves that the member is past these steps.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,8 +17,8 @@ use crate::problem::Problem;
 
 /// How long a coordinator may take to assign all partitions: three heartbeats at the default interval.
 const ASSIGN_TIMEOUT: Duration = Duration::from_secs(16);
-/// How long members may take to fetch after the assignment. The timeout is short because it always expires if a
-/// consumer has paused a partition, which it then never fetches.
+/// How long members may take to fetch after the assignment. The timeout is short because it always expires if
+/// a consumer has paused a partition, which it then never fetches.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Cluster {
@@ -56,8 +56,8 @@ impl Cluster {
                     Ok(Reading::No(_)) | Err(_) if assigned.elapsed() < FETCH_TIMEOUT => {}
                     _ => break,
                 }
-                // Complete the parked fetches. A client cannot start on a newly assigned partition until its current
-                // fetch has returned.
+                // Complete the parked fetches. A client cannot start on a newly assigned partition until its
+                // current fetch has returned.
                 self.journal.complete_parked_fetches(&selector, &nodes, &[]);
                 sleep(fetch_interval(began)).await;
             }
@@ -65,8 +65,8 @@ impl Cluster {
     }
 }
 
-/// Returns how long to wait before completing the parked fetches again. A client sends its next fetch at once,
-/// so the interval grows over time to limit the request rate.
+/// Returns how long to wait before completing the parked fetches again. A client sends its next fetch at
+/// once, so the interval grows over time to limit the request rate.
 fn fetch_interval(began: Instant) -> Duration {
     (began.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(200))
 }

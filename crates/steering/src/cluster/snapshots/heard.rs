@@ -20,8 +20,8 @@ const NAMES_MAX: usize = 100_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Highest {
     pub(super) leader_epoch: i32,
-    /// This and the next two fields are used only in KRaft mode. The metadata offset matters because broker epochs
-    /// are metadata offsets in that mode.
+    /// This and the next two fields are used only in KRaft mode. The metadata offset matters because broker
+    /// epochs are metadata offsets in that mode.
     pub(super) metadata_offset: i64,
     pub(super) controller_epoch: i32,
     pub(super) next_producer_id: i64,
@@ -57,8 +57,8 @@ impl SeenEpochs {
             }
         }
 
-        // Remember the ids of new topics. When a topic that a reset has removed is created again, it gets its old id
-        // from `reset_epochs`. That may happen only once, so remove the entry there.
+        // Remember the ids of new topics. When a topic that a reset has removed is created again, it gets its
+        // old id from `reset_epochs`. That may happen only once, so remove the entry there.
         for topic in delta.changes.topics_created.iter().filter_map(|id| image.topics.by_id(*id)) {
             if state.topic_ids.len() >= NAMES_MAX {
                 state.topic_ids.clear();
@@ -81,7 +81,8 @@ impl SeenEpochs {
         state.highest
     }
 
-    /// Records that all nodes have started, so that a node that restarts alone later does not wait for the others.
+    /// Records that all nodes have started, so that a node that restarts alone later does not wait for the
+    /// others.
     pub(super) fn all_started(&self) {
         self.0.lock().reset_epochs.together = None;
     }

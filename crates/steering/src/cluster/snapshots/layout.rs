@@ -1,7 +1,8 @@
 //! Writes the nodes' log directories from a snapshot, as if after a clean shutdown.
 //!
 //! The metadata contains no broker registrations, so that starting a node does not change any partition. Each
-//! partition has its leader from the snapshot, all replicas in sync, and a leader epoch above all earlier ones.
+//! partition has its leader from the snapshot, all replicas in sync, and a leader epoch above all earlier
+//! ones.
 //!
 //! A snapshot has no directory for an empty log. Each partition therefore gets partition epoch 0, like a new
 //! partition, so that a replica without a directory is not considered to have lost records.
@@ -66,8 +67,9 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Prepares the snapshot's `znodes` for a restore. The controller epoch and the producer id block must never
-    /// decrease, so they are copied from the current znodes, `now`. Each partition gets its state for after the reset.
+    /// Prepares the snapshot's `znodes` for a restore. The controller epoch and the producer id block must
+    /// never decrease, so they are copied from the current znodes, `now`. Each partition gets its state for
+    /// after the reset.
     pub(super) fn renew_znodes(&self, mut znodes: Znodes, now: &Znodes, highest: Highest) -> Znodes {
         for counter in [ControllerEpochZnode::PATH, ProducerIdBlockZnode::PATH] {
             znodes.take_from(now, counter);
@@ -135,7 +137,8 @@ impl Snapshot {
             fs::write(dir.join(kind.file_name()), checkpoint(kind, self.logs.iter().filter(is_here)))?;
         }
 
-        // Only KRaft mode has a metadata log. It also uses version 1 of `meta.properties`, with a directory id.
+        // Only KRaft mode has a metadata log. It also uses version 1 of `meta.properties`, with a directory
+        // id.
         if let Some((name, bytes)) = metadata {
             fs::create_dir(dir.join(CLUSTER_METADATA_DIR))?;
             fs::write(dir.join(CLUSTER_METADATA_DIR).join(name), bytes)?;
@@ -159,8 +162,9 @@ impl Snapshot {
 
     /// Returns the state of a partition after a reset.
     fn renewed(&self, old: &PartitionRegistration, highest: Highest) -> PartitionRegistration {
-        // Replicas that a reassignment is still adding stay out of the ISR. A reassignment is completed by the
-        // leader's request to add the last of them to the ISR, so it would not complete if they were already there.
+        // Replicas that a reassignment is still adding stay out of the ISR. A reassignment is completed by
+        // the leader's request to add the last of them to the ISR, so it would not complete if they were
+        // already there.
         let is_in_sync = |id: &i32| old.isr.contains(id) || !old.adding_replicas.contains(id);
         let isr: Vec<i32> = old
             .replicas

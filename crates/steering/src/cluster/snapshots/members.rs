@@ -5,12 +5,12 @@
 //! connected members have rejoined.
 //!
 //! The heartbeats and commits of a removed member are rejected with UNKNOWN_MEMBER_ID before they reach the
-//! broker, on any node. The broker cannot be relied on to return that error: it might not be the coordinator any
-//! more, or it might return GROUP_ID_NOT_FOUND, which is fatal for a consumer.
+//! broker, on any node. The broker cannot be relied on to return that error: it might not be the coordinator
+//! any more, or it might return GROUP_ID_NOT_FOUND, which is fatal for a consumer.
 //!
-//! After UNKNOWN_MEMBER_ID, aiokafka forgets its member id and commits its old positions without one, which an
-//! empty group would accept. Such a commit is rejected too. It is recognized by its connection, or by its client
-//! id if the consumer has reconnected.
+//! After UNKNOWN_MEMBER_ID, aiokafka forgets its member id and commits its old positions without one, which
+//! an empty group would accept. Such a commit is rejected too. It is recognized by its connection, or by its
+//! client id if the consumer has reconnected.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::SocketAddr;
@@ -61,7 +61,8 @@ struct State {
     /// The members that have got UNKNOWN_MEMBER_ID since the last reset. They are remembered because the Java
     /// client sends further heartbeats before it reads the first response.
     rejected: HashSet<Ids>,
-    /// The members that the last reset waits for, by group id and member id, each with its deadline to rejoin.
+    /// The members that the last reset waits for, by group id and member id, each with its deadline to
+    /// rejoin.
     awaited: HashMap<String, HashMap<String, Instant>>,
     /// The stale consumers by group and connection. An entry is removed when its consumer rejoins or leaves.
     stale: HashMap<(String, SocketAddr), Stale>,
@@ -104,9 +105,9 @@ impl Members {
         }
     }
 
-    /// Marks all members as removed by a reset. The reset will wait for those whose connection passes `is_open`.
-    /// `paused` is how long client requests were paused. It extends the members' deadlines, because no heartbeats
-    /// were handled in that time.
+    /// Marks all members as removed by a reset. The reset will wait for those whose connection passes
+    /// `is_open`. `paused` is how long client requests were paused. It extends the members' deadlines,
+    /// because no heartbeats were handled in that time.
     pub(super) fn remove_all(&self, is_open: impl Fn(SocketAddr) -> bool, paused: Duration) {
         let state = &mut *self.state.lock();
         if state.former.len() >= MEMBERS_MAX {
@@ -143,8 +144,8 @@ impl Members {
 }
 
 impl State {
-    /// Updates the state for a request. Returns whether the request must be rejected, because it is a heartbeat,
-    /// SyncGroup or commit from a member that has been removed.
+    /// Updates the state for a request. Returns whether the request must be rejected, because it is a
+    /// heartbeat, SyncGroup or commit from a member that has been removed.
     fn record(&mut self, ids: Ids, activity: Activity, seen: Seen) -> bool {
         if let Some(known) = self.current.get_mut(&ids).filter(|_| activity != Activity::Leaves) {
             // Some clients send commits and heartbeats on different connections. Track the connection of the
@@ -175,14 +176,14 @@ impl State {
             return ids.1.is_empty() && self.is_stale(&ids.0, &seen);
         }
 
-        // A consumer that has forgotten its member id may send one more heartbeat without it. Do not count that as
-        // rejoining.
+        // A consumer that has forgotten its member id may send one more heartbeat without it. Do not count
+        // that as rejoining.
         if activity == Activity::Stays && ids.1.is_empty() {
             return false;
         }
 
-        // The consumer has joined or left, so it is not stale any more. Other stale entries of the group with the same
-        // client id now match only by connection, so that they do not match this consumer.
+        // The consumer has joined or left, so it is not stale any more. Other stale entries of the group with
+        // the same client id now match only by connection, so that they do not match this consumer.
         self.stale.remove(&(ids.0.clone(), seen.peer));
         let same_client = self
             .stale

@@ -1,12 +1,13 @@
 //! Keeps a consumer that uses `assign()` from committing its old position after a reset.
 //!
-//! Such a consumer has no member id to reject, but its commit carries the leader epoch of the last record that
-//! it read. That epoch shows whether the record was written before the reset. If the reset has removed the
-//! record, the committed offset is lowered to the end of the snapshot's log, where the consumer resumes
+//! Such a consumer has no member id to reject, but its commit carries the leader epoch of the last record
+//! that it read. That epoch shows whether the record was written before the reset. If the reset has removed
+//! the record, the committed offset is lowered to the end of the snapshot's log, where the consumer resumes
 //! (KIP-320). Returning an error instead would also fail the commit's other partitions, on every retry.
 //!
 //! If a commit has no leader epoch, its client id is used instead. The offset is lowered if that client was
-//! reading beyond the end of the snapshot's log at the reset, and has not fetched the partition successfully since.
+//! reading beyond the end of the snapshot's log at the reset, and has not fetched the partition successfully
+//! since.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -57,8 +58,8 @@ pub(super) struct Restored {
     pub(super) peers: HashSet<SocketAddr>,
     /// Whether clients use TLS or SASL, and so had to reconnect.
     pub(super) has_closed_connections: bool,
-    /// The clients' fetch offsets before the reset. An entry is removed once the request log shows that its client
-    /// has fetched the partition again.
+    /// The clients' fetch offsets before the reset. An entry is removed once the request log shows that its
+    /// client has fetched the partition again.
     pub(super) fetched: Fetched,
 }
 
@@ -86,8 +87,8 @@ impl Positions {
 }
 
 impl Restored {
-    /// Returns the byte position in the frame of each offset to lower, and its new value. The request is parsed by
-    /// hand, because the decoder does not report byte positions.
+    /// Returns the byte position in the frame of each offset to lower, and its new value. The request is
+    /// parsed by hand, because the decoder does not report byte positions.
     fn removed_offsets(
         &mut self,
         header: &HeaderView,
@@ -124,9 +125,9 @@ impl Restored {
                 let (epoch, _metadata) =
                     (if version >= 6 { body.i32()? } else { -1 }, body.nullable_string(form)?);
 
-                // An epoch below `self.leader_epoch` shows that the offset is from before the reset. Without a
-                // reliable epoch, the offset counts as old unless it is beyond the client's last fetch offset before
-                // the reset.
+                // An epoch below `self.leader_epoch` shows that the offset is from before the reset. Without
+                // a reliable epoch, the offset counts as old unless it is beyond the client's last fetch
+                // offset before the reset.
                 let end = self.snapshot.logs.get(&TopicPartition::new(topic, index)).map_or(0, |log| log.end);
                 let is_old = if version >= FIRST_VERSION_WITH_RELIABLE_EPOCH && epoch >= 0 {
                     epoch < self.leader_epoch

@@ -1,7 +1,7 @@
 //! Replaces the nodes behind the listeners with new nodes that have the data of a snapshot.
 //!
-//! Invariants: no client is served from the start of the pause until every node is ready again. A directory is
-//! written only after all threads of its node have ended.
+//! Invariants: no client is served from the start of the pause until every node is ready again. A directory
+//! is written only after all threads of its node have ended.
 
 use std::collections::HashSet;
 use std::io;
@@ -115,8 +115,8 @@ impl Cluster {
 
         self.observe_test().await;
 
-        // Mute the events during the reset, so that the next test sees neither the events of the previous test nor
-        // the restart of the nodes.
+        // Mute the events during the reset, so that the next test sees neither the events of the previous
+        // test nor the restart of the nodes.
         self.mute_events(true);
         self.events.subscriptions.lock().clone_from(&snapshot.subscriptions);
 
@@ -126,7 +126,8 @@ impl Cluster {
         let was_frozen = self.thaw_nodes().await;
         let is_stuck = (had_rules || was_frozen) && !self.drain_requests().await;
 
-        // Pause the clients, and wait for their requests in flight. Skip that wait if the one above has timed out.
+        // Pause the clients, and wait for their requests in flight. Skip that wait if the one above has timed
+        // out.
         let registry = self.schemas.registry.suspend().await;
         let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
         if !is_stuck {
@@ -140,9 +141,9 @@ impl Cluster {
         let replaced = self.replace_nodes(&snapshot, connections).await;
         self.snapshots.heard.all_started();
 
-        // Remember the members and the fetch positions from before the reset, so that outdated heartbeats and commits
-        // can be recognized. Connections with TLS or SASL are closed by a reset, so there is no telling which of
-        // their clients are alive, and all are assumed to be.
+        // Remember the members and the fetch positions from before the reset, so that outdated heartbeats and
+        // commits can be recognized. Connections with TLS or SASL are closed by a reset, so there is no
+        // telling which of their clients are alive, and all are assumed to be.
         self.snapshots
             .members
             .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
@@ -176,14 +177,14 @@ impl Cluster {
         Ok(self.view())
     }
 
-    /// Thaws the frozen nodes, and gives them time to read the requests that have arrived and to notice closed
-    /// connections. Returns whether any node was frozen.
+    /// Thaws the frozen nodes, and gives them time to read the requests that have arrived and to notice
+    /// closed connections. Returns whether any node was frozen.
     async fn thaw_nodes(&self) -> bool {
         let frozen = self.slots.iter().filter(|slot| slot.state() == NodeState::Frozen);
         let caught_up = frozen.map(|slot| {
             thaw(slot);
-            // Sleep on the node's own runtime. It polls its sockets before it fires a timer, so the node has seen
-            // its pending input by the time the sleep ends.
+            // Sleep on the node's own runtime. It polls its sockets before it fires a timer, so the node has
+            // seen its pending input by the time the sleep ends.
             self.run_on_node(slot.id(), READY_TIMEOUT, |_| async { sleep(CATCH_UP_TIME).await })
         });
         !join_all(caught_up).await.is_empty()
@@ -213,9 +214,10 @@ impl Cluster {
             ports.filter(|port| port.http().is_some()).filter_map(|port| port.listener().backlog()).collect();
         let mut recall = pin!(join_all(backlogs.iter().map(|backlog| backlog.recall(RECALL_TIMEOUT))));
 
-        // `recall` completes parked fetches without an error. Making the leaders resign also completes them, but with
-        // NOT_LEADER_OR_FOLLOWER, so do that only if `recall` takes too long. After that error, kafkajs would join its
-        // group once for each broker, and the surplus members would block the group until their sessions expire.
+        // `recall` completes parked fetches without an error. Making the leaders resign also completes them,
+        // but with NOT_LEADER_OR_FOLLOWER, so do that only if `recall` takes too long. After that error,
+        // kafkajs would join its group once for each broker, and the surplus members would block the group
+        // until their sessions expire.
         let recalled = match timeout(RESIGN_AFTER, &mut recall).await {
             Ok(recalled) => recalled,
             Err(_) => tokio::join!(recall, self.resign(BrokerService::resign_as_leader)).0,
@@ -243,8 +245,8 @@ impl Cluster {
             slot.enter(NodeState::Starting);
         }
 
-        // Restore the data, and start the nodes. If a step fails, mark the remaining nodes as killed, so that they do
-        // not stay in the `starting` state.
+        // Restore the data, and start the nodes. If a step fails, mark the remaining nodes as killed, so that
+        // they do not stay in the `starting` state.
         let mut started = self.restore(snapshot).await;
         if started.is_ok() {
             connections.into_iter().for_each(|(backlog, recalled)| backlog.resume(recalled));

@@ -1,8 +1,8 @@
 //! The files of one log, in memory.
 //!
 //! Producer state is not saved. After a restore, it would make the broker reject running producers, whose
-//! sequence numbers have advanced since the snapshot. Without it, the broker treats them as unknown producers,
-//! and accepts whatever sequence number comes first.
+//! sequence numbers have advanced since the snapshot. Without it, the broker treats them as unknown
+//! producers, and accepts whatever sequence number comes first.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -49,8 +49,8 @@ pub struct Snapshot {
     pub(super) znodes: Option<Znodes>,
     pub(super) clock: Vec<u8>,
     pub(super) logs: BTreeMap<TopicPartition, SavedLog>,
-    /// The topics that each group's members had subscribed to, remembered even after the members have left. They
-    /// are not stored in the archive.
+    /// The topics that each group's members had subscribed to, remembered even after the members have left.
+    /// They are not stored in the archive.
     pub(super) subscriptions: Subscriptions,
     /// The archive, which is built at the first download and shared by all later ones.
     pub(super) tar: OnceLock<Result<Bytes, String>>,
@@ -87,8 +87,9 @@ impl Snapshot {
                 let name = TopicPartition::new(&topic.name, *index);
                 let copy = |log: &mut Log, leader_epoch| copy(&name, log, leader_epoch, room);
 
-                // If any broker knows a newer leader epoch, the leader in `image` has been replaced, and may lack the
-                // newest records. Treat the partition as having no leader, so that the caller retries.
+                // If any broker knows a newer leader epoch, the leader in `image` has been replaced, and may
+                // lack the newest records. Treat the partition as having no leader, so that the caller
+                // retries.
                 let mut states = known.iter().filter_map(|image| image.topics.partition(topic.id, *index));
                 let is_replaced = states.any(|state| state.leader_epoch > partition.leader_epoch);
                 let leader = brokers.get(&partition.leader).filter(|_| !is_replaced);
@@ -149,8 +150,8 @@ fn copy(
     if log.log_end_offset() == 0 {
         return Ok(None);
     }
-    // If the snapshot had an open transaction, its producer would never complete it after a reset, because the
-    // producer will have moved on to later transactions by then.
+    // If the snapshot had an open transaction, its producer would never complete it after a reset, because
+    // the producer will have moved on to later transactions by then.
     if log.producers().first_undecided_offset().is_some() {
         return Err(CaptureError::Retriable(format!(
             "{name} has an open transaction. Commit or abort it first"

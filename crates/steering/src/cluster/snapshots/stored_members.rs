@@ -10,7 +10,8 @@ use protocol::internal_topics::offsets::{GroupMetadataValue, OffsetsRecord};
 use super::saved_log::SavedLog;
 
 /// The records to append. Each entry maps a step number and a record key to a value, or to `None` for a
-/// tombstone. Sorting by step deletes the current assignments (0) and target assignments (1) before the members (2).
+/// tombstone. Sorting by step deletes the current assignments (0) and target assignments (1) before the
+/// members (2).
 type Leaves = BTreeMap<(u8, Vec<u8>), Option<Bytes>>;
 
 /// Appends the records that remove all members, with this leader epoch. Groups and their offsets are kept.

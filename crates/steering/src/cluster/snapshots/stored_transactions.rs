@@ -1,8 +1,8 @@
 //! Completes the unfinished transactions in a saved log of `__transaction_state`.
 //!
 //! A snapshot is taken only when no partition has an open transaction. So a transaction that is unfinished in
-//! this log has either written no records, or already has its markers. If it stayed unfinished, its coordinator
-//! would write the markers again after every reset.
+//! this log has either written no records, or already has its markers. If it stayed unfinished, its
+//! coordinator would write the markers again after every reset.
 
 use std::collections::BTreeMap;
 use std::error::Error;

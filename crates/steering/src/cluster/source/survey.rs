@@ -1,5 +1,5 @@
-//! Builds the input of the `cluster health` check from the metadata and the states of the nodes. That input is an
-//! `operations` snapshot, which is unrelated to the snapshots that a reset restores.
+//! Builds the input of the `cluster health` check from the metadata and the states of the nodes. That input
+//! is an `operations` snapshot, which is unrelated to the snapshots that a reset restores.
 
 use client::{Reassignment, TopicPartition};
 use metadata::image::TopicImage;

@@ -63,8 +63,8 @@ impl Cluster {
         let controller = self.controller().map(|slot| slot.id());
         let known = self.slots.iter().filter_map(|slot| {
             let broker = slot.life.lock().running.as_ref()?.broker.clone();
-            // In ZooKeeper mode, the metadata offsets of different brokers cannot be compared, so prefer the broker on
-            // the controller's node.
+            // In ZooKeeper mode, the metadata offsets of different brokers cannot be compared, so prefer the
+            // broker on the controller's node.
             let offset = if self.setup.has_zookeeper { 0 } else { broker.image().provenance.last_offset };
             Some(((slot.state() == NodeState::Running, offset, controller == Some(slot.id())), broker))
         });

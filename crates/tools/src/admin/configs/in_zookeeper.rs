@@ -200,7 +200,11 @@ async fn all(znodes: &Znodes, entities: &Entities) -> Thrown<Vec<ConfigEntity>> 
         for parent in std::mem::take(&mut paths) {
             let kind_path = format!("{parent}/{}", kind.plural());
             paths.extend(
-                znodes.children(&format!("/config{kind_path}")).await?.iter().map(|name| format!("{kind_path}/{name}")),
+                znodes
+                    .children(&format!("/config{kind_path}"))
+                    .await?
+                    .iter()
+                    .map(|name| format!("{kind_path}/{name}")),
             );
         }
     }

@@ -91,8 +91,8 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Creates a node's history. `snapshot` is its latest snapshot. If the snapshot ends after the last batch, a
-    /// single entry for the snapshot replaces `entries`.
+    /// Creates a node's history. `snapshot` is its latest snapshot. If the snapshot ends after the last
+    /// batch, a single entry for the snapshot replaces `entries`.
     pub(super) fn new(
         entries: Vec<Entry>,
         snapshot: Option<OffsetAndEpoch>,
@@ -138,8 +138,8 @@ pub(super) fn is_converged(histories: &[History]) -> bool {
     })
 }
 
-/// A node whose log competes with the first node's: it has records that the first node lacks, and that may have
-/// been committed.
+/// A node whose log competes with the first node's: it has records that the first node lacks, and that may
+/// have been committed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Rival {
     /// The node's index among the nodes.

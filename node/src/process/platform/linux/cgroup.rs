@@ -75,8 +75,8 @@ fn has_memory(list: &str) -> bool {
 fn limit_in(dir: &Path, is_v1: bool) -> Option<u64> {
     let read = |file: &str| fs::read_to_string(dir.join(file)).ok();
     let limits = if is_v1 {
-        // `memory.stat` also reflects the limits of parent groups that a container cannot see, such as the limit of
-        // the enclosing task on Amazon ECS.
+        // `memory.stat` also reflects the limits of parent groups that a container cannot see, such as the
+        // limit of the enclosing task on Amazon ECS.
         let inherited = read("memory.stat").and_then(|stat| {
             stat.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit ")).map(str::to_owned)
         });
