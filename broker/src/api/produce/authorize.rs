@@ -82,10 +82,15 @@ pub(super) fn permits(codes: Vec<ErrorCode>) -> Option<Permits> {
         return None;
     }
 
-    let each = codes.into_iter().map(|code| match code {
-        ErrorCode::NONE => Permit::Append(None),
-        DISCARDED => Permit::Forbidden(ErrorCode::NONE),
-        code => Permit::Forbidden(code),
-    });
+    let each = codes.into_iter().map(|code| forbidden(code).unwrap_or(Permit::Append(None)));
     Some(Permits { each: each.collect(), pending: None })
+}
+
+/// The permit for a partition with this code from [`decide`]. `None` if the partition may be written.
+pub(super) fn forbidden(code: ErrorCode) -> Option<Permit> {
+    match code {
+        ErrorCode::NONE => None,
+        DISCARDED => Some(Permit::Forbidden(ErrorCode::NONE)),
+        code => Some(Permit::Forbidden(code)),
+    }
 }

@@ -47,9 +47,9 @@ pub(super) fn check(
         Verification { ctx, protocol, transactional_id, transaction: None, unverified: Vec::new() };
     let mut each = Vec::new();
     for (topic, data) in request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.topic, p))) {
-        each.push(match codes.get(each.len()) {
-            Some(code) if *code != ErrorCode::NONE => Permit::Forbidden(*code),
-            _ => {
+        each.push(match codes.get(each.len()).copied().and_then(super::authorize::forbidden) {
+            Some(forbidden) => forbidden,
+            None => {
                 let permit = verification.permit(topic, data, frame, each.len());
                 permit.unwrap_or_else(|error| Permit::Rejected(error, None))
             }
