@@ -144,8 +144,8 @@ fn a_port_that_a_waiting_broker_has_reserved_cannot_be_bound_again() {
     cluster.node(2).set("listeners", Some(&listeners));
     cluster.format();
     cluster.node_mut(1).spawn();
-    let controller = ("127.0.0.1", cluster.node(1).controller_port());
-    wait_for("the controller's port", || TcpStream::connect(controller).is_ok());
+    // The broker logs this after it has reserved its ports. The controller's port opens before that.
+    wait_for_line(cluster.node(1), 0, "MiB of memory");
 
     let (_, output) = cluster.node_mut(2).try_start().expect_err("the port is taken");
 

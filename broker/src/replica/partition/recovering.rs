@@ -357,6 +357,7 @@ mod tests {
             batch.push_pair(0, Some(b"key"), Some(b"value"));
             state.log.append_as_follower(&batch.build(), 0).unwrap();
         }
+        partition.log_end_offset.store(5, std::sync::atomic::Ordering::Release);
         (state.role, state.loss) = (Role::None, Loss::Hole(lost_from));
         drop(state);
         partition.apply(&registration(&[2, 1], &[2], 1)).unwrap();
