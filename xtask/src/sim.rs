@@ -69,6 +69,13 @@ pub(crate) fn edited_files(root: &Path) -> Result<Files, Failed> {
         edit_file(&format!("{package}/Cargo.toml"), &add).map_err(Failed)?;
     }
 
+    // An edited expression is in parentheses, whether it needs them or not.
+    let lints = "[workspace.lints.rust]\n";
+    edit_file("Cargo.toml", &|text| {
+        Ok(text.replacen(lints, &format!("{lints}unused_parens = \"allow\"\n"), 1))
+    })
+    .map_err(Failed)?;
+
     // As a child module, a search can use the private helpers of its test file.
     for (tests, search) in planted::SEARCHES {
         let path = root.join("tests/sim/planted/searches").join(search);
