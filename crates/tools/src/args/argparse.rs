@@ -359,7 +359,7 @@ mod tests {
             Err("tool: error: argument --id/-i is required".into())
         );
         assert_eq!(read("remove --id").unwrap_err(), "tool: error: argument --id/-i: expected one argument");
-        assert!(read("remove -h").unwrap_err().starts_with("Answer(\"usage: tool remove --id ID [OPTIONS]"));
+        assert!(read("remove -h").unwrap_err().starts_with("Output(\"usage: tool remove --id ID [OPTIONS]"));
     }
 
     /// The next option is not taken as the value, but a negative number is. A value for a flag is also
@@ -390,6 +390,6 @@ mod tests {
     fn option_can_be_abbreviated_to_a_unique_prefix() {
         let parsed = read("--conf a remove --dry").unwrap();
         assert!(parsed.has("--dry-run") && parsed.has("--config"));
-        assert!(read("remove --he").unwrap_err().starts_with("Answer("));
+        assert!(read("remove --he").unwrap_err().starts_with("Output("));
     }
 }
