@@ -16,15 +16,21 @@
 //! kernel discards the unsent bytes. Otherwise the kernel would retransmit them for minutes, and a stale
 //! request could undo a newer one that was sent on another connection.
 
+#[cfg(feature = "oauth")]
 mod assertion;
 mod backoff;
 mod connector;
+#[cfg(not(feature = "server"))]
+mod direct;
+#[cfg(feature = "oauth")]
+mod endpoint;
 mod issued;
 mod login;
 mod outage;
 mod outgoing;
 mod progress;
 mod setup;
+mod token_settings;
 mod traffic;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -41,7 +47,7 @@ use protocol::messages::ApiVersionsRequest;
 use protocol::request::parse_response_header;
 use protocol::versions::ApiKey;
 use protocol::{Encodable, ErrorCode, Request, StrBytes};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::tcp::ReadHalf as SocketReadHalf;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -49,15 +55,22 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::backoff::Backoff;
 pub use self::connector::Connector;
+#[cfg(not(feature = "server"))]
+use self::direct::Link;
+pub use self::issued::{SuppliedToken, TokenCallback};
 use self::login::SessionEnd;
-pub use self::login::{ClientSecurity, Login};
+pub use self::login::{ClientSecurity, Login, Supplied};
 use self::outgoing::Frame;
 pub use self::outgoing::Outgoing;
 use self::progress::Progress;
 pub use self::traffic::{MessageCounts, Traffic};
+#[cfg(feature = "server")]
 use crate::ProcessMemory;
+#[cfg(feature = "server")]
 use crate::links::Link;
-use crate::transport::{TlsStream, Transport};
+#[cfg(feature = "tls")]
+use crate::transport::TlsStream;
+use crate::transport::Transport;
 
 /// The capacity of the send queue. Further calls wait until it has room.
 pub const MAX_QUEUED_REQUESTS: usize = 64;
@@ -66,6 +79,7 @@ pub const MAX_QUEUED_REQUESTS: usize = 64;
 const READ_BUFFER_BYTES: usize = 64 * 1024;
 /// This much of a large response is read before its memory is checked. It covers the fields of 25,000
 /// partitions.
+#[cfg(feature = "server")]
 const BEGINNING_BYTES: usize = 1024 * 1024;
 /// The maximum initial size of a read buffer. A new buffer is twice as large as the previous response,
 /// because growing it later requires a copy.
@@ -94,6 +108,7 @@ pub struct ClientLimits {
     /// The size of the largest response that is accepted.
     pub response_bytes: usize,
     /// A large response waits until it fits in what is free of this memory.
+    #[cfg(feature = "server")]
     pub memory: ProcessMemory,
     /// The TLS and SASL configuration.
     pub security: ClientSecurity,
@@ -109,6 +124,7 @@ impl Default for ClientLimits {
             waits_while_receiving: false,
             honors_throttle: false,
             response_bytes: 100 * 1024 * 1024,
+            #[cfg(feature = "server")]
             memory: ProcessMemory::default(),
             security: ClientSecurity::default(),
         }
@@ -539,6 +555,7 @@ async fn drive(mut stream: Transport, link: Option<Link>, mut work: Work, closed
                 let (reader, writer) = socket.split();
                 exchange(reader, writer, link.as_ref(), &mut work, &in_flight).await
             }
+            #[cfg(feature = "tls")]
             Transport::Tls(stream) => {
                 let (reader, writer) = tokio::io::split(stream);
                 exchange(reader, writer, link.as_ref(), &mut work, &in_flight).await
@@ -594,7 +611,8 @@ impl Incoming for SocketReadHalf<'_> {
     }
 }
 
-impl Incoming for ReadHalf<&mut Box<TlsStream>> {
+#[cfg(feature = "tls")]
+impl Incoming for tokio::io::ReadHalf<&mut Box<TlsStream>> {
     /// Returns at once, because a TLS read half cannot wait without a buffer. The OS does not commit the
     /// buffer's pages until bytes arrive.
     async fn readable(&self) -> io::Result<()> {
@@ -696,7 +714,7 @@ async fn read_responses(
     mut reader: impl Incoming,
     in_flight: &InFlight,
     progress: Progress,
-    &ClientLimits { response_bytes, memory, honors_throttle, .. }: &ClientLimits,
+    limits @ &ClientLimits { response_bytes, honors_throttle, .. }: &ClientLimits,
 ) -> io::Result<()> {
     let invalid = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
     let (mut buffer, mut expected) = (BytesMut::new(), READ_BUFFER_BYTES);
@@ -733,9 +751,10 @@ async fn read_responses(
             reader.readable().await?;
         }
         if buffer.capacity() == buffer.len() {
-            match protocol::frame::frame_size(&buffer, response_bytes) {
-                Ok(Some(size)) if memory.is_large(size) && buffer.len() >= BEGINNING_BYTES => {
-                    grow_large(&mut buffer, 4 + size, memory).await?
+            match protocol::frame::frame_size(&buffer, limits.response_bytes) {
+                #[cfg(feature = "server")]
+                Ok(Some(size)) if limits.memory.is_large(size) && buffer.len() >= BEGINNING_BYTES => {
+                    grow_large(&mut buffer, 4 + size, limits.memory).await?
                 }
                 _ => buffer.reserve(buffer.len().max(expected)),
             }
@@ -754,6 +773,7 @@ struct Oversized(Bytes);
 
 /// Grows the buffer to the size of a large frame. Waits only briefly for the memory, because later responses
 /// wait too.
+#[cfg(feature = "server")]
 async fn grow_large(buffer: &mut BytesMut, frame: usize, memory: ProcessMemory) -> io::Result<()> {
     const RETRY_BACKOFF: Duration = Duration::from_millis(20);
     const MEMORY_WAIT: Duration = Duration::from_millis(500);

@@ -1,8 +1,11 @@
 //! Resolves host names as a JVM does, preferring IPv4 to IPv6, and finds this machine's canonical host name.
 
 use std::io;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
+#[cfg(feature = "server")]
+use std::net::{IpAddr, Ipv6Addr, ToSocketAddrs};
 
+#[cfg(feature = "server")]
 use crate::platform;
 
 /// Looks up the addresses of a host, IPv4 first. So `localhost` is always 127.0.0.1.
@@ -16,6 +19,7 @@ pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>
 /// # Errors
 ///
 /// The host name is unknown.
+#[cfg(feature = "server")]
 pub fn addresses_to_bind(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if host.is_empty() {
         return Ok(vec![(Ipv6Addr::UNSPECIFIED, port).into(), ([0, 0, 0, 0], port).into()]);
@@ -29,6 +33,7 @@ pub fn addresses_to_bind(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 /// # Errors
 ///
 /// The error of the last attempt.
+#[cfg(feature = "server")]
 pub fn bind_first<T>(addresses: &[SocketAddr], bind: impl Fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "Unresolved address");
     for address in addresses {
@@ -48,6 +53,7 @@ fn ipv4_first(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
 
 /// Returns this machine's fully qualified name, such as `kafka-0.kafka.default.svc.cluster.local`. The lookup
 /// may block.
+#[cfg(feature = "server")]
 pub fn canonical_host_name() -> String {
     let name = dns_lookup::get_hostname().unwrap_or_default();
     let addresses_of = |name: &str| {
@@ -61,6 +67,7 @@ pub fn canonical_host_name() -> String {
 
 /// Returns the gateway of the default route, if known. In a container, connections from the host come from
 /// this address.
+#[cfg(feature = "server")]
 pub fn default_gateway() -> Option<IpAddr> {
     platform::default_gateway()
 }
@@ -68,6 +75,7 @@ pub fn default_gateway() -> Option<IpAddr> {
 /// Does a reverse lookup of the first address of `name`. If the resulting host name does not resolve back to
 /// that address, returns the address instead, as a JVM does. If `name` cannot be resolved, returns it
 /// unchanged, whereas a JVM fails.
+#[cfg(feature = "server")]
 fn canonical(
     name: &str,
     addresses_of: impl Fn(&str) -> Vec<IpAddr>,

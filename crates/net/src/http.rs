@@ -5,6 +5,7 @@
 //! `http:` is never followed.
 
 mod location;
+#[cfg(feature = "server")]
 pub(crate) mod site;
 mod write_first;
 

@@ -4,50 +4,91 @@
 //! response into an [`Outbox`]. This crate keeps the responses in request order, sends many of them with one
 //! write, and sends file ranges with `sendfile`. [`client`] has the connections that this node opens itself.
 //! The workspace crates that this one depends on do not use tokio.
+//!
+//! The client library builds this crate without the feature `server`, and so gets only the outgoing
+//! connections.
 
+#[cfg(feature = "server")]
 mod backlog;
+#[cfg(feature = "server")]
 mod budget;
+#[cfg(feature = "server")]
 mod cancellation;
 pub mod client;
 mod clock;
+#[cfg(feature = "server")]
 mod connection;
 mod dns;
+#[cfg(feature = "oauth")]
 pub mod http;
+#[cfg(feature = "server")]
 mod leniency;
+#[cfg(feature = "server")]
 pub mod links;
+#[cfg(feature = "server")]
 mod listener;
 pub mod logging;
+#[cfg(feature = "server")]
 mod login;
+#[cfg(feature = "server")]
 mod network;
+mod nonce;
+#[cfg(feature = "server")]
 mod outbox;
+#[cfg(feature = "server")]
 mod platform;
+#[cfg(feature = "tls")]
 mod pool;
+#[cfg(feature = "server")]
 pub mod process;
+#[cfg(feature = "server")]
 mod quotas;
+#[cfg(feature = "server")]
 pub mod reach;
+#[cfg(feature = "server")]
 mod read_buffer;
+#[cfg(feature = "server")]
 mod service;
+#[cfg(feature = "server")]
 mod spare_workers;
 pub mod tasks;
+#[cfg(feature = "tls")]
 pub mod tls;
 mod transport;
 
+#[cfg(feature = "server")]
 pub use backlog::{Accepted, Backlog, Recalled};
+#[cfg(feature = "server")]
 pub use budget::process_memory::{MemoryClaim, ProcessMemory};
+#[cfg(feature = "server")]
 pub use budget::{MemoryBudget, Reservation};
 pub use clock::{monotonic_ms, wall_ms};
+#[cfg(feature = "server")]
 pub use connection::{Bounds, ConnectionLimits};
+#[cfg(feature = "server")]
 pub use dns::{addresses_to_bind, bind_first, canonical_host_name, default_gateway};
+#[cfg(feature = "server")]
 pub use http::site::{HttpConnection, HttpHandler, HttpPeer, is_http};
+#[cfg(feature = "server")]
 pub use leniency::{Leniency, Waits};
+#[cfg(feature = "server")]
 pub use listener::{BindError, Listener, Reserved, accept, bind, listen};
 pub use logging::pause::LogPause;
+#[cfg(feature = "server")]
 pub use login::{Protection, SaslListener};
+#[cfg(feature = "server")]
 pub use outbox::{FileRange, FileSource, FrameMark, Outbox, SENDFILE_MIN_BYTES};
+#[cfg(feature = "server")]
 pub use quotas::{ConnectionQuotas, ListenerQuota, QuotaSettings};
+#[cfg(feature = "server")]
 pub use security::sasl::server::Credentials;
+#[cfg(feature = "server")]
 pub use service::{
     ConnectionInfo, ConnectionSetup, EarlyResponse, PendingResponse, RequestOutcome, RetainedMemory, Service,
 };
+#[cfg(feature = "server")]
 pub use spare_workers::SpareWorkers;
 pub use transport::tcp;
+
+/// Looks up a property, such as `ssl.keystore.location`.
+pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;

@@ -1,4 +1,5 @@
 //! Logging helpers: dynamic log levels and rate limiting.
 
+#[cfg(feature = "server")]
 pub mod levels;
 pub(crate) mod pause;

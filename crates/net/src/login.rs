@@ -14,8 +14,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use protocol::Principal;
@@ -28,6 +26,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 use crate::logging::pause::LogPause;
+use crate::nonce::nonce;
 use crate::outbox::Outbox;
 use crate::service::{ConnectionInfo, ConnectionSetup, RequestOutcome, RetainedMemory, Service};
 use crate::tls::TlsListener;
@@ -119,13 +118,6 @@ impl From<io::Error> for Rejected {
     fn from(error: io::Error) -> Self {
         Self::Lost(error)
     }
-}
-
-/// Generates a random, printable nonce.
-pub(crate) fn nonce() -> io::Result<String> {
-    let mut bytes = [0; 18];
-    getrandom::fill(&mut bytes).map_err(|error| io::Error::other(error.to_string()))?;
-    Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 
 /// A client that has not authenticated yet. One deadline covers both TLS and SASL.

@@ -3,7 +3,9 @@
 //! The functions here erase the type of the future or closure before they pass it to tokio. Otherwise each
 //! caller would get its own copy of tokio's task machinery, which lengthens the build considerably.
 
+#[cfg(feature = "server")]
 pub mod changes;
+#[cfg(feature = "server")]
 pub mod lock;
 
 use std::any::Any;

@@ -19,6 +19,7 @@ mod lz4;
 mod pieces;
 mod snappy;
 mod spares;
+#[cfg(feature = "zstd")]
 mod zstandard;
 
 use bytes::BytesMut;
@@ -28,6 +29,9 @@ pub use decompressor::Decompressor;
 pub(crate) use lz4::{set_old_lz4_checksum, with_right_lz4_checksum};
 pub use pieces::Pieces;
 use spares::Spares;
+
+/// The default of `compression.zstd.level`.
+const ZSTD_DEFAULT_LEVEL: i32 = 3;
 
 /// Every batch may decompress to this many bytes, however small it is.
 pub const ALWAYS_ALLOWED: usize = 16 * 1024 * 1024;
@@ -77,6 +81,15 @@ impl Codec {
         }
     }
 
+    /// Whether the codec can be used. `lz4` and `zstd` are cargo features.
+    pub const fn is_available(self) -> bool {
+        match self {
+            Codec::None | Codec::Gzip | Codec::Snappy => true,
+            Codec::Lz4 => cfg!(feature = "lz4"),
+            Codec::Zstd => cfg!(feature = "zstd"),
+        }
+    }
+
     /// The codec with this number.
     pub fn from_id(id: u8) -> Option<Codec> {
         Codec::ALL.get(usize::from(id)).copied()
@@ -122,9 +135,16 @@ pub enum DecompressError {
     /// The codec would have to hold more than this many bytes at once. See [`Pieces::within_memory`].
     #[error("the decompression needs more than the {0} bytes of memory that are free")]
     NoMemory(usize),
-    /// There is no codec with this number.
-    #[error("unknown compression type id {0}")]
+    /// There is no codec with this number, or it is not [available](Codec::is_available).
+    #[error("{}", unsupported(*.0))]
     Unsupported(i16),
+}
+
+fn unsupported(id: i16) -> String {
+    match u8::try_from(id).ok().and_then(Codec::from_id).filter(|codec| !codec.is_available()) {
+        Some(codec) => format!("reading {0} needs the cargo feature `{0}` of minikafka-client", codec.name()),
+        None => format!("unknown compression type id {id}"),
+    }
 }
 
 static DECOMPRESSORS: Spares<Decompressor> = Spares::new();
@@ -180,7 +200,7 @@ pub fn is_slow_level(codec: Codec, level: i32) -> bool {
         Codec::None | Codec::Snappy => false,
         Codec::Gzip => level > gzip::DEFAULT_LEVEL,
         Codec::Lz4 => level != lz4::DEFAULT_LEVEL,
-        Codec::Zstd => level > zstandard::DEFAULT_LEVEL,
+        Codec::Zstd => level > ZSTD_DEFAULT_LEVEL,
     }
 }
 
@@ -191,7 +211,10 @@ pub fn compress_into(codec: Codec, level: Option<i32>, input: &[u8], out: &mut B
         Codec::Gzip => gzip::compress(level, input, out),
         Codec::Snappy => snappy::compress(input, out),
         Codec::Lz4 => lz4::compress(level, input, out),
+        #[cfg(feature = "zstd")]
         Codec::Zstd => zstandard::compress(level, input, out),
+        #[cfg(not(feature = "zstd"))]
+        Codec::Zstd => unreachable!("a producer checks that its codec is available"),
     }
 }
 

@@ -12,22 +12,27 @@ mod schema;
 mod generated;
 
 pub mod acl;
+#[cfg(feature = "server")]
 pub mod api_versions;
 pub mod batch;
 pub mod compress;
+#[cfg(feature = "server")]
 pub mod diagnosis;
 pub mod error_code;
+#[cfg(feature = "server")]
 pub mod features;
 pub mod frame;
 pub mod guard;
 pub mod id;
 pub mod internal_topics;
+#[cfg(feature = "server")]
 pub mod java;
 pub mod messages;
 pub mod old_versions;
 pub mod principal;
 pub mod records;
 pub mod request;
+#[cfg(feature = "server")]
 pub mod response_parts;
 pub mod scram;
 pub mod throttle;

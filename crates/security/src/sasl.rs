@@ -3,17 +3,23 @@
 //! Every exchange is a state machine. It receives the peer's message and the current time, and returns the
 //! message to send. The caller does the IO.
 
+#[cfg(feature = "oauth")]
 pub mod assertion;
 mod bearer;
 pub mod client;
+#[cfg(feature = "server")]
 pub mod digest_md5;
+#[cfg(feature = "server")]
 mod plain;
 mod scram;
+#[cfg(feature = "server")]
 pub mod server;
 
 use std::fmt;
 
+#[cfg(feature = "server")]
 pub use bearer::{BearerRules, KeySet, KeySetError, KeySource, SignedTokens};
+#[cfg(feature = "server")]
 pub use plain::PlainUsers;
 use protocol::scram::ScramMechanism;
 
@@ -65,6 +71,7 @@ impl fmt::Display for Mechanism {
 
 /// The server's response to one message of a client.
 #[derive(Debug)]
+#[cfg(feature = "server")]
 enum Reply {
     /// The exchange continues after this response.
     More(Vec<u8>),
@@ -74,6 +81,7 @@ enum Reply {
 
 /// The identity of an authenticated client.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg(feature = "server")]
 struct Proof {
     user: String,
     /// Whether the client authenticated with a delegation token.
@@ -82,6 +90,7 @@ struct Proof {
     expires_ms: Option<i64>,
 }
 
+#[cfg(feature = "server")]
 impl Proof {
     fn of(user: impl Into<String>) -> Self {
         Self { user: user.into(), is_token: false, expires_ms: None }
@@ -90,6 +99,7 @@ impl Proof {
 
 /// Why authentication failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg(feature = "server")]
 enum AuthFailure {
     /// The reason is sent to the client.
     Public(String),
@@ -98,6 +108,7 @@ enum AuthFailure {
 }
 
 /// The error for an authorization id that differs from the user name.
+#[cfg(feature = "server")]
 fn other_authorization_id() -> AuthFailure {
     let reason =
         "Authentication failed: Client requested an authorization id that is different from username";

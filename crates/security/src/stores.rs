@@ -6,15 +6,18 @@
 //! As in Java, a truststore's certificate entries are all trusted. If it also has a private key with a
 //! certificate chain, the key's own certificate is trusted, but the rest of that chain is not.
 
+#[cfg(feature = "keystores")]
 mod des_keys;
+#[cfg(feature = "keystores")]
 mod jks;
 #[cfg(test)]
 mod origins;
 pub(crate) mod pem;
+#[cfg(feature = "keystores")]
 mod pkcs12;
 
+use rustls_pki_types::pem::Error as PemError;
 pub use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use rustls_pki_types::{PrivatePkcs8KeyDer, pem::Error as PemError};
 use text::Text;
 
 use crate::der::{SEQUENCE, inside};
@@ -89,10 +92,18 @@ struct Content {
     certificates: Vec<CertificateDer<'static>>,
 }
 
+#[cfg_attr(
+    not(feature = "keystores"),
+    expect(unused_variables, reason = "only binary stores have passwords")
+)]
 fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
     match kind_of(bytes) {
+        #[cfg(feature = "keystores")]
         Kind::Jks => jks::read(bytes, passwords),
+        #[cfg(feature = "keystores")]
         Kind::Pkcs12 => pkcs12::read(bytes, passwords),
+        #[cfg(not(feature = "keystores"))]
+        Kind::Jks | Kind::Pkcs12 => Err(needs_keystores("JKS and PKCS12")),
         Kind::Der => Err(single_der()),
         Kind::Other if Text::decode(bytes).is_ok_and(|text| text.content.contains("-----BEGIN")) => {
             Err(StoreError::IsPem)
@@ -122,6 +133,11 @@ fn kind_of(bytes: &[u8]) -> Kind {
         [SEQUENCE, 0x80..=0x84, ..] | [SEQUENCE, _, 2, 1, 3, ..] => Kind::Pkcs12,
         _ => Kind::Other,
     }
+}
+
+#[cfg(not(feature = "keystores"))]
+fn needs_keystores(what: &str) -> StoreError {
+    StoreError::Malformed(format!("{what} files need the cargo feature `keystores` of minikafka-client"))
 }
 
 fn single_der() -> StoreError {
@@ -173,8 +189,9 @@ pub fn certificates_of_pem(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, 
     pem::certificates(text)
 }
 
+#[cfg(feature = "keystores")]
 fn pkcs8(key: Vec<u8>) -> PrivateKeyDer<'static> {
-    PrivatePkcs8KeyDer::from(key).into()
+    rustls_pki_types::PrivatePkcs8KeyDer::from(key).into()
 }
 
 #[cfg(test)]

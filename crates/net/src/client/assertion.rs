@@ -2,9 +2,9 @@
 
 use security::sasl::assertion::Assertion;
 
-use crate::login::nonce;
-use crate::tls::{Lookup, read_small_file};
-use crate::wall_ms;
+use crate::nonce::nonce;
+use crate::tls::read_small_file;
+use crate::{Lookup, wall_ms};
 
 const PREFIX: &str = "sasl.oauthbearer.assertion.";
 

@@ -1,5 +1,4 @@
-//! Retrieves OAUTHBEARER tokens from a file, or from a token endpoint with the client credentials grant (RFC
-//! 6749, section 4.4) or the JWT bearer grant (RFC 7523).
+//! Caches the OAUTHBEARER tokens of a token endpoint, of a file, or of the application's callback.
 //!
 //! A token is fetched on demand and shared by all connections for most of its lifetime. If the refresh fails,
 //! the old token is used until it expires.
@@ -11,27 +10,18 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use security::jaas::JaasEntry;
-use security::sasl::client::{ClientLogin, parse_token_response, token_end_ms};
+use security::sasl::client::ClientLogin;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::assertion::{AssertionSource, read_text};
-use super::backoff::Backoff;
-use crate::http::Endpoint;
-use crate::tls::{Lookup, TlsSettings};
-use crate::wall_ms;
+#[cfg(feature = "oauth")]
+use super::endpoint::TokenUrl;
+use super::token_settings::{DEFAULT_REQUEST_TIMEOUT, URL, number};
+use crate::{Lookup, wall_ms};
 
-/// The property with the URL of the token endpoint.
-const URL: &str = "sasl.oauthbearer.token.endpoint.url";
-/// The property that enables URL encoding of the client id and secret (RFC 6749, section 2.3.1).
-const URLENCODE: &str = "sasl.oauthbearer.header.urlencode";
-const JWT_BEARER: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
-/// The request timeout if none is configured.
-const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long authentication waits for a new token while the old one is still valid. This is short because
 /// heartbeats and votes may be waiting for the connection.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(300);
@@ -56,19 +46,30 @@ struct TokenCache {
 type PendingToken = watch::Receiver<Option<Result<Token, String>>>;
 
 enum Source {
-    File(String),
-    Server { endpoint: Endpoint, grant: Grant, scope: Option<String>, backoff: Backoff },
+    #[cfg(feature = "oauth")]
+    Url(TokenUrl),
+    Callback(TokenCallback),
 }
 
-/// The OAuth grant with which this client authenticates to the token endpoint.
-enum Grant {
-    ClientCredentials { authorization: String },
-    JwtBearer(Arc<AssertionSource>),
+/// The application's function that returns a token, or the reason why it cannot.
+pub type TokenCallback = Arc<dyn Fn() -> BoxFuture<'static, Result<SuppliedToken, String>> + Send + Sync>;
+
+/// The result of a [`TokenCallback`].
+#[derive(Clone)]
+pub struct SuppliedToken {
+    /// The token.
+    pub text: String,
+    /// When it expires, in milliseconds since 1970.
+    pub ends_ms: i64,
+    /// The SASL extensions to send with it.
+    pub extensions: Vec<(String, String)>,
 }
 
 #[derive(Clone)]
 struct Token {
     text: String,
+    /// The SASL extensions that belong to this token, in addition to the configured ones.
+    extensions: Vec<(String, String)>,
     /// When the token is due for a refresh.
     renewed_ms: i64,
     ends_ms: i64,
@@ -77,8 +78,9 @@ struct Token {
 impl fmt::Debug for TokenIssuer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.cache.source {
-            Source::File(path) => write!(f, "tokens in {path}"),
-            Source::Server { endpoint, .. } => write!(f, "tokens of {endpoint:?}"),
+            #[cfg(feature = "oauth")]
+            Source::Url(url) => url.fmt(f),
+            Source::Callback(_) => f.write_str("tokens of a callback"),
         }
     }
 }
@@ -104,15 +106,6 @@ impl Renewal {
     }
 }
 
-fn number<T: std::str::FromStr>(get: Lookup<'_>, key: &str, default: T) -> Result<T, String> {
-    let text = get(key).filter(|text| !text.trim().is_empty());
-    text.map_or(Ok(default), |text| text.trim().parse().map_err(|_| format!("{key}: {text} is not a number")))
-}
-
-fn millis(get: Lookup<'_>, key: &str, default: u64) -> Result<Duration, String> {
-    number(get, key, default).map(Duration::from_millis)
-}
-
 impl TokenIssuer {
     /// Reads the `sasl.oauthbearer.*` and `sasl.login.*` properties. The login module's `clientId`,
     /// `clientSecret` and `scope` options are fallbacks for the matching properties, and its `ssl.*` options
@@ -129,56 +122,22 @@ impl TokenIssuer {
             .options
             .iter()
             .filter_map(|(name, value)| Some((name.strip_prefix("extension_")?.to_owned(), value.clone())));
+        Self::new(Source::of_url(&url, entry, get)?, extensions.collect(), get).map(Some)
+    }
+
+    /// Takes tokens from the application, and refreshes them as the `sasl.login.refresh.*` properties say.
+    pub(super) fn with_callback(callback: TokenCallback, get: Lookup<'_>) -> Result<Self, String> {
+        Self::new(Source::Callback(callback), Vec::new(), get)
+    }
+
+    fn new(source: Source, extensions: Vec<(String, String)>, get: Lookup<'_>) -> Result<Self, String> {
         let renewal = Renewal {
             factor: number(get, "sasl.login.refresh.window.factor", 0.8)?,
             least_ms: 1000 * number::<i64>(get, "sasl.login.refresh.min.period.seconds", 60)?,
             buffer_ms: 1000 * number::<i64>(get, "sasl.login.refresh.buffer.seconds", 300)?,
         };
-        let source = match url.strip_prefix("file:") {
-            Some(path) => Source::File(format!("/{}", path.trim_start_matches('/'))),
-            None => Self::server(&url, entry, get)?,
-        };
-
         let cache = TokenCache { source, renewal, current: Mutex::default(), newest: Mutex::default() };
-        Ok(Some(Self { cache: Arc::new(cache), extensions: extensions.collect() }))
-    }
-
-    fn server(url: &str, entry: &JaasEntry, get: Lookup<'_>) -> Result<Source, String> {
-        let either = |key: &str, option: &str| {
-            let text = get(key).or_else(|| entry.option(option).map(str::to_owned));
-            text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
-        };
-        let needed = |key: &str, option: &str| {
-            either(key, option)
-                .ok_or_else(|| format!("{URL} needs {key}, or the option {option} of the login module"))
-        };
-
-        let grant = if let Some(assertions) = AssertionSource::read(get)? {
-            Grant::JwtBearer(Arc::new(assertions))
-        } else {
-            let id = needed("sasl.oauthbearer.client.credentials.client.id", "clientId")?;
-            let secret = needed("sasl.oauthbearer.client.credentials.client.secret", "clientSecret")?;
-            let login = match get(URLENCODE).unwrap_or_default().trim().to_lowercase().as_str() {
-                "true" => format!("{}:{}", encoded(&id), encoded(&secret)),
-                "false" | "" => format!("{id}:{secret}"),
-                other => return Err(format!("{URLENCODE}: {other} is neither true nor false")),
-            };
-            Grant::ClientCredentials { authorization: format!("Basic {}", STANDARD.encode(login)) }
-        };
-
-        let tls = TlsSettings::read(&|key| entry.option(key).map(str::to_owned))?;
-        let timeout =
-            millis(get, "sasl.login.connect.timeout.ms", 0)? + millis(get, "sasl.login.read.timeout.ms", 0)?;
-        let timeout = if timeout.is_zero() { DEFAULT_REQUEST_TIMEOUT } else { timeout };
-        Ok(Source::Server {
-            endpoint: Endpoint::new(url, &tls, timeout).map_err(|error| format!("{URL}: {error}"))?,
-            grant,
-            scope: either("sasl.oauthbearer.scope", "scope"),
-            backoff: Backoff::new(
-                millis(get, "sasl.login.retry.backoff.ms", 100)?,
-                millis(get, "sasl.login.retry.backoff.max.ms", 10_000)?,
-            ),
-        })
+        Ok(Self { cache: Arc::new(cache), extensions })
     }
 
     /// Returns SASL credentials with a valid token, fetching one if necessary. Concurrent callers share a
@@ -199,7 +158,7 @@ impl TokenIssuer {
             }
             None => wait_for_token(self.cache.start_refresh()).await?,
         };
-        Ok(ClientLogin::with_token(token.text, self.extensions.clone()))
+        Ok(ClientLogin::with_token(token.text, [self.extensions.clone(), token.extensions].concat()))
     }
 }
 
@@ -252,75 +211,56 @@ impl TokenCache {
     }
 
     async fn fetch(&self) -> Result<Token, String> {
-        let (text, lifetime_ms) = match &self.source {
-            Source::File(path) => {
-                let path = path.clone();
-                (blocking(move || read_text(&path)).await.map_err(|error| format!("{URL}: {error}"))?, None)
-            }
-            Source::Server { .. } => self.request_token().await?,
-        };
-
-        let now_ms = wall_ms();
-        let ends_ms = token_end_ms(&text).or_else(|| Some(now_ms.saturating_add(lifetime_ms?)));
-        // A token without a known expiry is used only once.
-        let ends_ms = ends_ms.unwrap_or(now_ms);
-        Ok(Token { text, renewed_ms: self.renewal.of(now_ms, ends_ms), ends_ms })
-    }
-
-    /// Requests a token, retrying retriable errors until the total time would reach
-    /// `sasl.login.retry.backoff.max.ms`. Returns the token, and its lifetime in milliseconds if the response
-    /// has one.
-    async fn request_token(&self) -> Result<(String, Option<i64>), String> {
-        let Source::Server { endpoint, grant, scope, backoff } = &self.source else {
-            return Err("no token endpoint is configured".to_owned());
-        };
-
-        let (authorization, mut form) = match grant {
-            Grant::ClientCredentials { authorization } => {
-                (Some(authorization.as_str()), "grant_type=client_credentials".to_owned())
-            }
-            Grant::JwtBearer(source) => {
-                let source = source.clone();
-                let assertion = blocking(move || source.create())
-                    .await
-                    .map_err(|error| format!("cannot create an assertion: {error}"))?;
-                (None, format!("grant_type={}&assertion={}", encoded(JWT_BEARER), encoded(&assertion)))
-            }
-        };
-        form.extend(scope.iter().map(|scope| format!("&scope={}", encoded(scope))));
-
-        let begun = Instant::now();
-        let mut backoff = backoff.clone();
-        let response = loop {
-            match endpoint.post(authorization, &form).await {
-                Ok(response) => break response,
-                Err(error) => {
-                    let pause = backoff.pause_without_jitter();
-                    if !error.is_retriable || begun.elapsed() + pause >= backoff.max() {
-                        return Err(format!("cannot get a token: {error}"));
-                    }
-                    tokio::time::sleep(pause).await;
-                }
-            }
-        };
-
-        parse_token_response(&response)
-            .ok_or_else(|| format!("the response from {endpoint:?} has no access_token or id_token"))
+        let SuppliedToken { text, ends_ms, extensions } = self.source.fetch().await?;
+        Ok(Token { text, extensions, renewed_ms: self.renewal.of(wall_ms(), ends_ms), ends_ms })
     }
 }
 
-async fn blocking(work: impl FnOnce() -> Result<String, String> + Send + 'static) -> Result<String, String> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
+impl Source {
+    #[cfg(feature = "oauth")]
+    fn of_url(url: &str, entry: &JaasEntry, get: Lookup<'_>) -> Result<Self, String> {
+        TokenUrl::read(url, entry, get).map(Self::Url)
+    }
+
+    #[cfg(not(feature = "oauth"))]
+    fn of_url(_: &str, _: &JaasEntry, _: Lookup<'_>) -> Result<Self, String> {
+        Err(format!("{URL} needs the cargo feature `oauth` of minikafka-client"))
+    }
+
+    async fn fetch(&self) -> Result<SuppliedToken, String> {
+        match self {
+            #[cfg(feature = "oauth")]
+            Self::Url(url) => {
+                let (text, lifetime_ms) = url.fetch().await?;
+                // A token without a known expiry is used only once.
+                let by_lifetime = wall_ms().saturating_add(lifetime_ms.unwrap_or(0));
+                let ends_ms = security::sasl::client::token_end_ms(&text).unwrap_or(by_lifetime);
+                Ok(SuppliedToken { text, ends_ms, extensions: Vec::new() })
+            }
+            Self::Callback(callback) => {
+                // Without a limit, a callback that hangs would prevent every later refresh.
+                let supplied = tokio::time::timeout(DEFAULT_REQUEST_TIMEOUT, callback()).await;
+                let token = supplied.map_err(|_| "the token callback has timed out")?;
+                token.map_err(|error| format!("the token callback has failed: {error}"))?.validated()
+            }
+        }
+    }
 }
 
-/// Encodes `text` as `application/x-www-form-urlencoded`.
-fn encoded(text: &str) -> String {
-    let one = |byte: u8| match byte {
-        b' ' => "+".to_owned(),
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(one).collect()
+impl SuppliedToken {
+    /// Rejects the characters that separate the fields of the SASL message.
+    fn validated(self) -> Result<Self, String> {
+        if self.text.is_empty() || !self.text.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err("the callback's token is empty, or has a space or a control character".to_owned());
+        }
+
+        let is_name = |name: &str| name != "auth" && name.bytes().all(|byte| byte.is_ascii_alphabetic());
+        match self.extensions.iter().find(|(name, value)| !is_name(name) || value.contains(char::is_control))
+        {
+            Some((name, _)) => Err(format!("the SASL extension {name:?} has an invalid name or value")),
+            None => Ok(self),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -354,26 +294,6 @@ mod tests {
         assert!(issuer(url, "clientId=a").unwrap_err().contains("clientSecret"));
         let good = issuer(url, "clientId=a clientSecret=swordfish scope=\"a b&c\"").unwrap().unwrap();
         assert!(!format!("{good:?}").contains("swordfish"));
-        let Source::Server { scope: Some(scope), .. } = &good.cache.source else { panic!("no server") };
-        assert_eq!(encoded(scope), "a+b%26c");
-    }
-
-    #[test]
-    fn client_id_and_secret_are_url_encoded_if_configured() {
-        let entry =
-            security::jaas::parse_entry(r#"a.B required clientId="id:1" clientSecret="a+b é";"#).unwrap();
-        let login = |expected: &str| {
-            let source = TokenIssuer::server("http://127.0.0.1:1", &entry, &|key| {
-                (key == URLENCODE).then(|| expected.to_owned())
-            });
-            let Source::Server { grant: Grant::ClientCredentials { authorization }, .. } = source? else {
-                panic!("no server")
-            };
-            Ok::<_, String>(String::from_utf8(STANDARD.decode(&authorization[6..]).unwrap()).unwrap())
-        };
-        assert_eq!(login("True ").unwrap(), "id%3A1:a%2Bb+%C3%A9");
-        assert_eq!(login("false").unwrap(), "id:1:a+b é");
-        assert!(login("yes").unwrap_err().starts_with(URLENCODE));
     }
 
     #[tokio::test]
@@ -398,7 +318,7 @@ mod tests {
     async fn cached_token_is_used_while_the_token_endpoint_hangs() {
         let (issuer, _server) = silent().await;
         *issuer.cache.current.lock() =
-            Some(Token { text: "old".to_owned(), renewed_ms: 0, ends_ms: i64::MAX });
+            Some(Token { text: "old".to_owned(), extensions: Vec::new(), renewed_ms: 0, ends_ms: i64::MAX });
         assert!(timeout(Duration::ZERO, issuer.login()).await.is_err(), "a connection gives up");
         let login = timeout(DEFAULT_REQUEST_TIMEOUT / 2, issuer.login()).await.unwrap().unwrap();
         assert_eq!(login.begin("", 0).1, b"n,,\x01auth=Bearer old\x01\x01");
@@ -415,5 +335,37 @@ mod tests {
         let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         socket.write_all(response.as_bytes()).await.unwrap();
         assert_eq!(issuer.login().await.unwrap().begin("", 0).1, b"n,,\x01auth=Bearer late\x01\x01");
+    }
+
+    fn with_callback(tokens: Vec<Result<(&'static str, i64), &'static str>>) -> TokenIssuer {
+        let tokens = Mutex::new(tokens.into_iter());
+        let callback: TokenCallback = Arc::new(move || {
+            let token = tokens.lock().next().expect("too many calls").map_err(str::to_owned);
+            let extensions = vec![("cluster".to_owned(), "c1".to_owned())];
+            Box::pin(async move {
+                token.map(|(text, ends_ms)| SuppliedToken { text: text.to_owned(), ends_ms, extensions })
+            })
+        });
+        TokenIssuer::with_callback(callback, &|_| None).unwrap()
+    }
+
+    #[tokio::test]
+    async fn callback_is_called_again_only_after_a_failure_or_for_a_renewal() {
+        let issuer = with_callback(vec![Err("no role"), Ok(("first", 0)), Ok(("second", i64::MAX))]);
+        let message =
+            async || issuer.login().await.map(|login| String::from_utf8(login.begin("", 0).1).unwrap());
+
+        assert_eq!(message().await.unwrap_err(), "the token callback has failed: no role");
+        assert_eq!(message().await.unwrap(), "n,,\x01auth=Bearer first\x01cluster=c1\x01\x01");
+        for _ in 0..2 {
+            assert!(message().await.unwrap().contains("second"));
+        }
+    }
+
+    #[tokio::test]
+    async fn supplied_token_cannot_add_fields_to_the_sasl_message() {
+        let issuer = with_callback(vec![Ok(("token\x01admin=true", i64::MAX))]);
+
+        assert!(issuer.login().await.unwrap_err().contains("control character"));
     }
 }

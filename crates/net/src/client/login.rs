@@ -19,14 +19,15 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::issued::TokenIssuer;
+use super::issued::{TokenCallback, TokenIssuer};
 use super::outgoing::Frame;
 use super::{Awaited, ClientError, ClientLimits, Outgoing, Queued, RequestWriter, Waiting};
 use crate::logging::pause::LogPause;
-use crate::login::nonce;
-use crate::tls::{Lookup, TlsClient, TlsSettings};
+use crate::nonce::nonce;
+#[cfg(feature = "tls")]
+use crate::tls::{TlsClient, TlsSettings};
 use crate::transport::Transport;
-use crate::wall_ms;
+use crate::{Lookup, wall_ms};
 
 /// SaslHandshake v1 selects SaslAuthenticate requests, and SaslAuthenticate v1 returns the session lifetime.
 const HANDSHAKE_VERSION: i16 = 1;
@@ -38,6 +39,21 @@ const TLS_ALERT: [u8; 2] = [21, 3];
 /// The fraction of the session lifetime after which the connection re-authenticates. Java clients choose
 /// between 85 and 95 %.
 const RENEWAL: f64 = 0.85;
+
+/// Takes the place of the real type in a build without TLS. No value of it can exist.
+#[cfg(not(feature = "tls"))]
+#[derive(Debug)]
+pub enum TlsClient {}
+
+/// The security settings that an application supplies in code, because no property can hold them.
+#[derive(Clone, Default)]
+pub struct Supplied {
+    /// The source of OAUTHBEARER tokens.
+    pub token: Option<TokenCallback>,
+    /// The crypto provider for connections to brokers.
+    #[cfg(feature = "tls")]
+    pub crypto_provider: Option<Arc<rustls::crypto::CryptoProvider>>,
+}
 
 /// The TLS and SASL configuration of outgoing connections. `Debug` shows no secret.
 #[derive(Clone, Debug, Default)]
@@ -83,6 +99,15 @@ impl ClientSecurity {
     /// A property is missing or invalid, or a keystore or truststore is unusable. The message names the
     /// property and contains no secret.
     pub fn read(get: Lookup<'_>) -> Result<Self, String> {
+        Self::read_with(get, &Supplied::default())
+    }
+
+    /// Like [`ClientSecurity::read`], with settings from the application's code.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`ClientSecurity::read`].
+    pub fn read_with(get: Lookup<'_>, supplied: &Supplied) -> Result<Self, String> {
         let protocol = get("security.protocol").unwrap_or_default().trim().to_uppercase();
         let (has_tls, has_sasl) = match protocol.as_str() {
             "" | "PLAINTEXT" => (false, false),
@@ -91,8 +116,8 @@ impl ClientSecurity {
             "SASL_SSL" => (true, true),
             other => return Err(format!("security.protocol: {other} is unknown")),
         };
-        let tls = has_tls.then(|| TlsClient::new(&TlsSettings::read(get)?.allowing_pipes())).transpose()?;
-        let sasl = has_sasl.then(|| read_login(get)).transpose()?;
+        let tls = has_tls.then(|| read_tls(get, supplied)).transpose()?;
+        let sasl = has_sasl.then(|| read_login(get, supplied)).transpose()?;
         Ok(Self::new(tls, sasl.map(Ok)))
     }
 }
@@ -141,7 +166,24 @@ impl Login {
     }
 }
 
-fn read_login(get: Lookup<'_>) -> Result<Login, String> {
+#[cfg(feature = "tls")]
+fn read_tls(get: Lookup<'_>, supplied: &Supplied) -> Result<TlsClient, String> {
+    TlsClient::new(&TlsSettings::read(get)?.allowing_pipes().with_provider(supplied.crypto_provider.clone()))
+}
+
+#[cfg(not(feature = "tls"))]
+fn read_tls(_: Lookup<'_>, _: &Supplied) -> Result<TlsClient, String> {
+    Err("security.protocol: SSL and SASL_SSL need the cargo feature `tls` of minikafka-client".to_owned())
+}
+
+fn read_login(get: Lookup<'_>, supplied: &Supplied) -> Result<Login, String> {
+    if let Some(callback) = &supplied.token {
+        return match get("sasl.mechanism").filter(|name| name.trim() != Mechanism::OauthBearer.name()) {
+            Some(name) => Err(format!("sasl.mechanism: a token callback needs OAUTHBEARER, not {name}")),
+            None => Ok(Login::Issued(Box::new(TokenIssuer::with_callback(callback.clone(), get)?))),
+        };
+    }
+
     let name = get("sasl.mechanism").unwrap_or_else(|| "GSSAPI".to_owned());
     let mechanism = Mechanism::from_name(name.trim()).ok_or_else(|| {
         format!(
@@ -149,9 +191,35 @@ fn read_login(get: Lookup<'_>) -> Result<Login, String> {
              SCRAM-SHA-512 and OAUTHBEARER"
         )
     })?;
-    let text = get("sasl.jaas.config").ok_or("sasl.jaas.config is needed for SASL")?;
+
+    let Some(text) = get("sasl.jaas.config") else { return login_without_jaas(mechanism, get) };
+    if get("sasl.username").is_some() {
+        return Err("sasl.jaas.config and sasl.username are both set".to_owned());
+    }
     let entry = jaas::parse_entry(&text).map_err(|error| format!("sasl.jaas.config: {error}"))?;
     Login::read(mechanism, &entry, get).map_err(|error| format!("sasl.jaas.config: {error}"))
+}
+
+/// Reads the credentials as librdkafka takes them: a user name and a password, or a token endpoint.
+fn login_without_jaas(mechanism: Mechanism, get: Lookup<'_>) -> Result<Login, String> {
+    let mut entry = JaasEntry {
+        module: mechanism.login_module().to_owned(),
+        flag: "required",
+        options: Default::default(),
+    };
+    let missing = || "sasl.jaas.config is needed for SASL".to_owned();
+    if mechanism == Mechanism::OauthBearer {
+        return Ok(Login::Issued(Box::new(TokenIssuer::read(&entry, get)?.ok_or_else(missing)?)));
+    }
+
+    let set = |key| get(key).filter(|value| !value.is_empty());
+    let (user, password) = match (set("sasl.username"), set("sasl.password")) {
+        (Some(user), Some(password)) => (user, password),
+        (None, None) => return Err(missing()),
+        _ => return Err("sasl.username and sasl.password must be set together".to_owned()),
+    };
+    entry.options.extend([("username".to_owned(), user), ("password".to_owned(), password)]);
+    Login::read(mechanism, &entry, get)
 }
 
 /// When to re-authenticate, or `None` if the session does not expire.
@@ -172,12 +240,16 @@ impl SessionEnd {
 /// Runs the TLS handshake and SASL authentication on a new connection, as configured.
 pub(super) async fn secure(
     socket: TcpStream,
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "only TLS checks the name"))]
     host: &str,
     limits: &ClientLimits,
 ) -> Result<(Transport, SessionEnd), ClientError> {
     let ClientSecurity { tls, sasl, .. } = &limits.security;
     let mut transport = match tls {
         None => Transport::Plain(socket),
+        #[cfg(not(feature = "tls"))]
+        Some(tls) => match **tls {},
+        #[cfg(feature = "tls")]
         Some(tls) => {
             let handshake = async { tls.handshake(host, socket).await.map_err(|error| lost(&error)) };
             Transport::Tls(Box::new(within(limits.connect_timeout, handshake).await?))
@@ -202,9 +274,11 @@ pub(super) async fn within<T>(
 /// Classifies the error that ended a connection. With TLS 1.3, a client learns only after the handshake that
 /// the server has rejected it.
 pub(super) fn lost(error: &io::Error) -> ClientError {
-    match error.get_ref().filter(|inner| inner.is::<rustls::Error>() || inner.is::<ListenerHasTls>()) {
-        Some(tls_error) => ClientError::Tls(tls_error.to_string()),
-        None => ClientError::Disconnected,
+    match error.get_ref() {
+        #[cfg(feature = "tls")]
+        Some(inner) if inner.is::<rustls::Error>() => ClientError::Tls(inner.to_string()),
+        Some(inner) if inner.is::<ListenerHasTls>() => ClientError::Tls(inner.to_string()),
+        _ => ClientError::Disconnected,
     }
 }
 

@@ -10,9 +10,8 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 
 use super::login::{self, within};
-use super::{ClientError, ClientLimits, Connection};
+use super::{ClientError, ClientLimits, Connection, Link};
 use crate::dns;
-use crate::links::{self, Link};
 use crate::transport::tcp;
 
 impl Connection {
@@ -104,7 +103,8 @@ async fn connect(
         Ok(addresses)
     };
 
-    links::may_connect(port).await?;
+    #[cfg(feature = "server")]
+    crate::links::may_connect(port).await?;
     tcp::connect_to_any(addresses, resolve_again).await
 }
 

@@ -3,24 +3,16 @@
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::WebPkiClientVerifier;
-use rustls::server::danger::ClientCertVerifier;
+use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{
-    ClientConfig, ClientConnection, Connection, Error, InconsistentKeys, RootCertStore, ServerConfig,
-    ServerConnection, SupportedProtocolVersion,
-};
+use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, SupportedProtocolVersion};
 use security::old_certificate::{OldCertificate, is_authority};
 use security::stores::{self, KeyEntry, Passwords, StoreError};
 
-use super::Identity;
 use super::small_file::read_store;
-use super::trust::{ClientTrust, ServerTrust, Trusted};
-
-/// Looks up a property, such as `ssl.keystore.location`.
-pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
+use super::trust::{ServerTrust, Trusted};
+use crate::Lookup;
 
 /// Whether clients must present a certificate (`ssl.client.auth`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -44,11 +36,14 @@ pub struct TlsSettings {
     checks_name: bool,
     accepts_any_server: bool,
     allows_pipes: bool,
+    crypto_provider: Option<Arc<CryptoProvider>>,
     /// `ssl.client.auth`.
     pub client_auth: ClientAuth,
     /// `ssl.allow.dn.changes`.
+    #[cfg(feature = "server")]
     pub(super) allows_other_subject: bool,
     /// `ssl.allow.san.changes`.
+    #[cfg(feature = "server")]
     pub(super) allows_other_names: bool,
 }
 
@@ -84,6 +79,7 @@ impl TlsSettings {
         // Kafka trims every value, including passwords.
         let trimmed = |key: &str| get(key).map(|value| value.trim().to_owned());
         let value = |key: &str| trimmed(key).filter(|value| !value.is_empty());
+        #[cfg(feature = "server")]
         let is_true = |key: &str| value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let list = |key: &str| {
             let text = value(key).unwrap_or_default();
@@ -112,9 +108,12 @@ impl TlsSettings {
             checks_name: get("ssl.endpoint.identification.algorithm")
                 .is_none_or(|name| !name.trim().is_empty()),
             client_auth,
+            #[cfg(feature = "server")]
             allows_other_subject: is_true("ssl.allow.dn.changes"),
+            #[cfg(feature = "server")]
             allows_other_names: is_true("ssl.allow.san.changes"),
             allows_pipes: false,
+            crypto_provider: None,
             accepts_any_server: false,
         })
     }
@@ -137,12 +136,29 @@ impl TlsSettings {
     }
 
     /// Returns the same settings without the keystore, so that no client certificate is presented.
+    #[cfg(feature = "oauth")]
     pub(crate) fn anonymous(&self) -> Self {
         Self { key_store: None, ..self.clone() }
     }
 
+    /// Returns the same settings without host name verification.
+    #[cfg(feature = "server")]
+    pub(super) fn without_name_check(&self) -> Self {
+        Self { checks_name: false, ..self.clone() }
+    }
+
+    /// Uses the application's crypto provider, if it has chosen one.
+    pub(crate) fn with_provider(self, crypto_provider: Option<Arc<CryptoProvider>>) -> Self {
+        Self { crypto_provider, ..self }
+    }
+
+    /// Loads this side's private key and certificates, if there is a keystore.
+    pub(super) fn open_key_store(&self) -> Result<Option<KeyEntry>, String> {
+        self.key_store.as_ref().map(|store| store.open(self.allows_pipes)).transpose()
+    }
+
     /// Returns the enabled TLS versions.
-    fn versions(&self) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+    pub(super) fn versions(&self) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
         let known = |name: &String| match name.as_str() {
             "TLSv1.2" => Some(&TLS12),
             "TLSv1.3" => Some(&TLS13),
@@ -167,8 +183,12 @@ impl TlsSettings {
     }
 
     /// Returns the crypto provider, restricted to the enabled cipher suites.
-    fn provider(&self) -> Result<Arc<CryptoProvider>, String> {
-        let mut provider = rustls::crypto::aws_lc_rs::default_provider();
+    pub(super) fn provider(&self) -> Result<Arc<CryptoProvider>, String> {
+        let chosen = self.crypto_provider.as_deref().cloned();
+        let mut provider = chosen.or_else(default_provider).ok_or(
+            "TLS needs a crypto provider. Enable the cargo feature `aws-lc` of minikafka-client, or call \
+             ClientBuilder::crypto_provider",
+        )?;
         if !self.ciphers.is_empty() {
             // rustls uses the prefix TLS13_ where the IANA names have TLS_.
             let name = |suite: &rustls::SupportedCipherSuite| {
@@ -194,7 +214,7 @@ impl TlsSettings {
 
     /// Loads the trusted certificates from the truststore, or the default CAs if there is none. `checks_name`
     /// says whether the peer's certificate must also match a host name.
-    fn trusted(&self, checks_name: bool) -> Result<Trusted, String> {
+    pub(super) fn trusted(&self, checks_name: bool) -> Result<Trusted, String> {
         let certificates = match &self.trust_store {
             Some(store) => store.open(self.allows_pipes)?,
             None => default_authorities(checks_name)?,
@@ -213,6 +233,16 @@ impl TlsSettings {
         let algorithms = self.provider()?.signature_verification_algorithms;
         Ok(Trusted { algorithms, roots: Arc::new(roots), certificates: certificates.into() })
     }
+}
+
+#[cfg(feature = "aws-lc")]
+fn default_provider() -> Option<CryptoProvider> {
+    Some(rustls::crypto::aws_lc_rs::default_provider())
+}
+
+#[cfg(not(feature = "aws-lc"))]
+fn default_provider() -> Option<CryptoProvider> {
+    CryptoProvider::get_default().map(|provider| CryptoProvider::clone(provider))
 }
 
 /// Loads the CAs to trust if no truststore is configured. These come from the JVM's truststore option and
@@ -365,35 +395,6 @@ impl TrustStore {
     }
 }
 
-/// Builds the configuration of a listener. Also returns the names in its certificate.
-pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Identity), String> {
-    let provider = settings.provider()?;
-    let key_store = settings.key_store.as_ref();
-    let missing = "a listener with TLS needs a certificate: set ssl.keystore.location";
-    let entry = key_store.ok_or(missing)?.open(false)?;
-    let identity = Identity::of(entry.chain.first().ok_or(missing)?);
-    let own = certified(entry, &provider)?;
-
-    let clients: Arc<dyn ClientCertVerifier> = match settings.client_auth {
-        ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
-        client_auth => {
-            let trusted = settings.trusted(false)?;
-            let usual = WebPkiClientVerifier::builder_with_provider(trusted.roots.clone(), provider.clone());
-            let mut all = RootCertStore::empty();
-            all.add_parsable_certificates(trusted.certificates.iter().cloned());
-            let is_required = client_auth == ClientAuth::Required;
-            Arc::new(ClientTrust { trusted, is_required, hints: all.subjects(), usual: usual.build().ok() })
-        }
-    };
-
-    let config = ServerConfig::builder_with_provider(provider)
-        .with_protocol_versions(&settings.versions()?)
-        .map_err(|error| format!("ssl.cipher.suites: {error}"))?
-        .with_client_cert_verifier(clients)
-        .with_cert_resolver(own);
-    Ok((Arc::new(config), identity))
-}
-
 /// Builds the configuration for outgoing connections.
 pub(super) fn client(settings: &TlsSettings) -> Result<Arc<ClientConfig>, String> {
     let provider = settings.provider()?;
@@ -411,49 +412,15 @@ pub(super) fn client(settings: &TlsSettings) -> Result<Arc<ClientConfig>, String
         .map_err(|error| format!("ssl.cipher.suites: {error}"))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(trust));
-    let config = match &settings.key_store {
+    let config = match settings.open_key_store()? {
         None => config.with_no_client_auth(),
-        Some(store) => {
-            config.with_client_cert_resolver(certified(store.open(settings.allows_pipes)?, &provider)?)
-        }
+        Some(entry) => config.with_client_cert_resolver(certified(entry, &provider)?),
     };
     Ok(Arc::new(config))
 }
 
-/// Checks that a node with the settings `from` could connect to one with the settings `to`, by running a
-/// handshake in memory. Host names are not verified.
-///
-/// # Errors
-///
-/// A keystore or truststore is unusable, or one side rejects the other.
-pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
-    let (from, (to, _)) = (client(&TlsSettings { checks_name: false, ..from.clone() })?, server(to)?);
-
-    let shake = || -> Result<(), Box<dyn std::error::Error>> {
-        let mut sender = Connection::from(ClientConnection::new(from, ServerName::try_from("localhost")?)?);
-        let mut receiver = Connection::from(ServerConnection::new(to)?);
-        while sender.wants_write() {
-            let mut bytes: Vec<u8> = Vec::new();
-            while sender.wants_write() {
-                sender.write_tls(&mut bytes)?;
-            }
-
-            let mut rest = bytes.as_slice();
-            while !rest.is_empty() && receiver.read_tls(&mut rest)? > 0 {
-                receiver.process_new_packets()?;
-            }
-            std::mem::swap(&mut sender, &mut receiver);
-        }
-        Ok(())
-    };
-
-    shake().map_err(|error| {
-        format!("brokers could not connect to each other with this keystore and truststore: {error}")
-    })
-}
-
 /// Loads a private key, and checks that it matches the certificate.
-fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
+pub(super) fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
     let unusable = |error: Error| format!("the keystore's private key cannot be used: {error}");
     let unknown = "the keystore's private key cannot be used: it must be RSA with 2048 to 8192 bits (not RSASSA-PSS), \
          EC with the curve P-256, P-384 or P-521, or Ed25519";

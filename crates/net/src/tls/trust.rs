@@ -19,11 +19,9 @@ use rustls::crypto::{
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+#[cfg(feature = "server")]
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
-    SignatureScheme,
-};
+use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
 use security::key_usage::{Chain, Purpose, check_purpose, may_sign_certificates};
 use security::old_certificate::{OldCertificate, has_common_name, limits_names, validity};
 
@@ -208,21 +206,23 @@ impl ServerCertVerifier for ServerTrust {
 
 /// Validates client certificates.
 #[derive(Debug)]
+#[cfg(feature = "server")]
 pub(super) struct ClientTrust {
     pub(super) trusted: Trusted,
     pub(super) is_required: bool,
     /// The subjects of all certificates in the truststore. Clients use them to choose a certificate.
-    pub(super) hints: Vec<DistinguishedName>,
+    pub(super) hints: Vec<rustls::DistinguishedName>,
     /// The standard verifier of rustls, or `None` if the truststore has no CA.
     pub(super) usual: Option<Arc<dyn ClientCertVerifier>>,
 }
 
+#[cfg(feature = "server")]
 impl ClientCertVerifier for ClientTrust {
     fn client_auth_mandatory(&self) -> bool {
         self.is_required
     }
 
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+    fn root_hint_subjects(&self) -> &[rustls::DistinguishedName] {
         &self.hints
     }
 

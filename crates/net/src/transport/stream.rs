@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+#[cfg(feature = "server")]
 use rustls::pki_types::CertificateDer;
 use rustls::{Connection, ProtocolVersion};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -26,6 +27,7 @@ const HANDSHAKE_BYTES: usize = 40 * 1024;
 /// requesting a key update after every record, which makes rustls close the connection.
 const KEY_BYTES: u64 = 1 << 36;
 /// The maximum number of encrypted bytes that rustls buffers for sending.
+#[cfg(feature = "server")]
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
 
 pub(crate) struct TlsStream {
@@ -68,6 +70,7 @@ impl TlsStream {
         self.key_bytes = self.key_bytes.saturating_sub(bytes as u64);
     }
 
+    #[cfg(feature = "server")]
     pub(crate) fn unsent_memory(&self) -> usize {
         if self.tls.wants_write() { SEND_BUFFER_BYTES } else { 0 }
     }
@@ -77,6 +80,7 @@ impl TlsStream {
     }
 
     /// Returns the certificate of the peer.
+    #[cfg(feature = "server")]
     pub(crate) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
         self.tls.peer_certificates()?.first()
     }
@@ -157,6 +161,7 @@ impl TlsStream {
     }
 
     /// Returns a mostly consumed buffer to the pool, and keeps a copy of the unread bytes.
+    #[cfg(feature = "server")]
     pub(crate) fn shrink(&mut self) {
         if self.received.len() > 2 * self.unread.len() {
             let unread = self.received[self.unread.clone()].to_vec();

@@ -184,7 +184,7 @@ impl BatchBuilder {
     pub fn build(mut self) -> BytesMut {
         if self.codec != Codec::None {
             let mut compressed = self.compressed();
-            if looks_like_a_bomb(self.bytes.len(), &compressed) {
+            if looks_like_a_bomb(self.bytes.len(), &compressed) && Codec::Lz4.is_available() {
                 (self.codec, self.level) = (Codec::Lz4, None);
                 compressed = self.compressed();
             }

@@ -6,16 +6,20 @@ use bytes::buf::Writer;
 use bytes::{BufMut, BytesMut};
 use flate2::write::GzEncoder;
 
-use super::{Codec, gzip, lz4, snappy, zstandard};
+#[cfg(feature = "zstd")]
+use super::zstandard;
+use super::{Codec, gzip, lz4, snappy};
 
 const IN_MEMORY: &str = "writing to memory cannot fail";
 
 /// A compression in progress. It appends one gzip member, or one frame, to its buffer.
+#[allow(clippy::large_enum_variant, reason = "there is one for each copy of a batch, on the stack")]
 pub(crate) enum Compressor {
     Plain(BytesMut),
     Gzip(GzEncoder<Writer<BytesMut>>),
     Snappy(BytesMut),
     Lz4(BytesMut, Option<i32>),
+    #[cfg(feature = "zstd")]
     Zstd(zstandard::StreamEncoder),
 }
 
@@ -33,7 +37,10 @@ impl Compressor {
                 lz4::put_header(&mut out);
                 Self::Lz4(out, level)
             }
+            #[cfg(feature = "zstd")]
             Codec::Zstd => Self::Zstd(zstandard::StreamEncoder::new(level, out)),
+            #[cfg(not(feature = "zstd"))]
+            Codec::Zstd => unreachable!("a producer checks that its codec is available"),
         }
     }
 
@@ -43,6 +50,7 @@ impl Compressor {
             Self::Gzip(encoder) => encoder.write_all(input).expect(IN_MEMORY),
             Self::Snappy(out) => snappy::put_blocks(input, out),
             Self::Lz4(out, level) => lz4::put_blocks(*level, input, out),
+            #[cfg(feature = "zstd")]
             Self::Zstd(encoder) => encoder.write(input).expect(IN_MEMORY),
         }
     }
@@ -52,6 +60,7 @@ impl Compressor {
         match self {
             Self::Plain(out) | Self::Snappy(out) | Self::Lz4(out, _) => out.len(),
             Self::Gzip(encoder) => encoder.get_ref().get_ref().len(),
+            #[cfg(feature = "zstd")]
             Self::Zstd(encoder) => encoder.size(),
         }
     }
@@ -64,6 +73,7 @@ impl Compressor {
                 lz4::put_end(&mut out);
                 out
             }
+            #[cfg(feature = "zstd")]
             Self::Zstd(encoder) => encoder.finish().expect(IN_MEMORY),
         }
     }

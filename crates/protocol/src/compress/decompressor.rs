@@ -9,6 +9,7 @@ pub struct Decompressor {
     /// The current piece.
     pub(super) buffer: Vec<u8>,
     pub(super) inflate: Option<Box<flate2::Decompress>>,
+    #[cfg(feature = "zstd")]
     pub(super) zstd: Option<zstd::zstd_safe::DCtx<'static>>,
 }
 

@@ -4,7 +4,6 @@
 //! those consumers reject.
 
 use bytes::{BufMut, BytesMut};
-use lz4::block::{self, CompressionMode};
 use twox_hash::XxHash32;
 
 use super::decompressor::Decompressor;
@@ -129,7 +128,7 @@ fn take_block(
         return Ok(len);
     }
     let room = tools.room(frame.max_block.min(len * MAX_RATIO + 64));
-    block::decompress_to_buffer(block, Some(room.len() as i32), room).map_err(|_| corrupt("invalid block"))
+    blocks::decompress(block, room)
 }
 
 fn descriptor_checksum(descriptor: &[u8]) -> u8 {
@@ -176,11 +175,10 @@ pub(super) fn put_header(out: &mut BytesMut) {
 
 pub(super) fn put_blocks(level: Option<i32>, input: &[u8], out: &mut BytesMut) {
     let level = level.filter(|level| *level != DEFAULT_LEVEL);
-    let mode = level.map(|level| CompressionMode::HIGHCOMPRESSION(level.clamp(1, 17)));
-    let mut packed = vec![0; block::compress_bound(input.len().min(BLOCK)).unwrap_or(0)];
+    let mut packed = Vec::new();
     for chunk in input.chunks(BLOCK) {
-        match block::compress_to_buffer(chunk, mode, false, &mut packed) {
-            Ok(len) if len < chunk.len() => {
+        match blocks::compress(level, chunk, &mut packed) {
+            Some(len) if len < chunk.len() => {
                 out.put_u32_le(len as u32);
                 out.extend_from_slice(&packed[..len]);
             }
@@ -194,6 +192,40 @@ pub(super) fn put_blocks(level: Option<i32>, input: &[u8], out: &mut BytesMut) {
 
 pub(super) fn put_end(out: &mut BytesMut) {
     out.put_u32_le(0);
+}
+
+/// The compression of a single block, which is the only part that needs the C library.
+#[cfg(feature = "lz4")]
+mod blocks {
+    use lz4::block::{self, CompressionMode};
+
+    use super::{DecompressError, corrupt};
+
+    /// Compresses into `packed`, which grows as needed. Returns the compressed size.
+    pub(super) fn compress(level: Option<i32>, input: &[u8], packed: &mut Vec<u8>) -> Option<usize> {
+        let mode = level.map(|level| CompressionMode::HIGHCOMPRESSION(level.clamp(1, 17)));
+        packed.resize(block::compress_bound(input.len()).ok()?.max(packed.len()), 0);
+        block::compress_to_buffer(input, mode, false, packed).ok()
+    }
+
+    pub(super) fn decompress(block: &[u8], room: &mut [u8]) -> Result<usize, DecompressError> {
+        block::decompress_to_buffer(block, Some(room.len() as i32), room)
+            .map_err(|_| corrupt("invalid block"))
+    }
+}
+
+/// Without the library, blocks are stored uncompressed, which is a valid frame too.
+#[cfg(not(feature = "lz4"))]
+mod blocks {
+    use super::{Codec, DecompressError};
+
+    pub(super) fn compress(_: Option<i32>, _: &[u8], _: &mut Vec<u8>) -> Option<usize> {
+        None
+    }
+
+    pub(super) fn decompress(_: &[u8], _: &mut [u8]) -> Result<usize, DecompressError> {
+        Err(DecompressError::Unsupported(Codec::Lz4.id().into()))
+    }
 }
 
 const _: () = assert!(WRITTEN[0] & (CONTENT_CHECKSUM | CONTENT_SIZE | BLOCK_CHECKSUM) == 0);

@@ -1,7 +1,9 @@
 //! Decompresses piece by piece through one buffer.
 
 use super::decompressor::Decompressor;
-use super::{Codec, DecompressError, gzip, lz4, snappy, zstandard};
+#[cfg(feature = "zstd")]
+use super::zstandard;
+use super::{Codec, DecompressError, gzip, lz4, snappy};
 
 /// A buffer larger than this is freed after use.
 const KEEP: usize = 4 * 1024 * 1024;
@@ -14,7 +16,10 @@ impl Decompressor {
             Codec::Gzip => Format::Gzip(gzip::Reader::default()),
             Codec::Snappy => Format::Snappy(snappy::Reader::default()),
             Codec::Lz4 => Format::Lz4(lz4::Reader::default()),
+            #[cfg(feature = "zstd")]
             Codec::Zstd => Format::Zstd(zstandard::Reader::default()),
+            #[cfg(not(feature = "zstd"))]
+            Codec::Zstd => Format::Unavailable(codec),
         };
         Pieces { tools: self, format, input, limit, left: limit, memory_bytes: usize::MAX, start: 0, end: 0 }
     }
@@ -42,7 +47,10 @@ enum Format {
     Gzip(gzip::Reader),
     Snappy(snappy::Reader),
     Lz4(lz4::Reader),
+    #[cfg(feature = "zstd")]
     Zstd(zstandard::Reader),
+    #[cfg(not(feature = "zstd"))]
+    Unavailable(Codec),
 }
 
 impl Pieces<'_> {
@@ -93,6 +101,7 @@ impl Pieces<'_> {
                 result => result?,
             },
             Format::Lz4(reader) => reader.fill(input, tools)?,
+            #[cfg(feature = "zstd")]
             Format::Zstd(reader) => {
                 // A window takes memory only as far as it has been filled.
                 let filled = reader.fill(input, tools)?;
@@ -102,6 +111,8 @@ impl Pieces<'_> {
                 }
                 filled
             }
+            #[cfg(not(feature = "zstd"))]
+            Format::Unavailable(codec) => return Err(DecompressError::Unsupported(codec.id().into())),
         };
 
         self.left = self.left.checked_sub(filled).ok_or(DecompressError::TooLarge(self.limit))?;
@@ -115,6 +126,7 @@ impl Drop for Pieces<'_> {
         if self.tools.buffer.len() > KEEP {
             self.tools.buffer = Vec::new();
         }
+        #[cfg(feature = "zstd")]
         if self.tools.zstd.as_ref().is_some_and(|context| context.sizeof() > 2 * KEEP) {
             self.tools.zstd = None;
         }

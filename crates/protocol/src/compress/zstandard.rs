@@ -7,10 +7,8 @@ use bytes::{BufMut, BytesMut};
 use zstd::zstd_safe::{self, CCtx, CParameter, DCtx, InBuffer, OutBuffer};
 
 use super::decompressor::{Decompressor, PIECE};
-use super::{Codec, DecompressError, Spares};
+use super::{Codec, DecompressError, Spares, ZSTD_DEFAULT_LEVEL};
 
-/// Kafka's default level.
-pub(super) const DEFAULT_LEVEL: i32 = 3;
 /// A larger compression context is freed after use. The default level needs 1.3 MB.
 const MAX_CACHED_BYTES: usize = 4 * 1024 * 1024;
 /// Without a known input size, the levels above this one would allocate tables of up to 650 MB.
@@ -81,7 +79,7 @@ fn error(code: zstd_safe::ErrorCode) -> DecompressError {
 
 /// Kafka's levels are -131072 to 22.
 fn valid_level(level: Option<i32>) -> i32 {
-    level.unwrap_or(DEFAULT_LEVEL).clamp(zstd_safe::min_c_level(), zstd_safe::max_c_level())
+    level.unwrap_or(ZSTD_DEFAULT_LEVEL).clamp(zstd_safe::min_c_level(), zstd_safe::max_c_level())
 }
 
 /// Writes one frame piece by piece, and puts the content size into its header at the end. Some clients cannot

@@ -7,18 +7,23 @@
 //! A token is either signed or unsecured, with the same claims in both cases. Anyone can create an unsecured
 //! token, so those are only suitable for tests.
 
+#[cfg(feature = "server")]
 mod signed;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 
+#[cfg(feature = "server")]
 pub use self::signed::{KeySet, KeySetError, KeySource, SignedTokens};
+#[cfg(feature = "server")]
 use super::{AuthFailure, Proof, Reply};
+#[cfg(feature = "server")]
 use crate::jaas::{JaasEntry, JaasError};
 
 /// A listener's requirements for tokens.
 #[derive(Clone, Debug)]
+#[cfg(feature = "server")]
 pub struct BearerRules {
     /// The name of the claim that contains the user name.
     pub user_claim: String,
@@ -32,6 +37,7 @@ pub struct BearerRules {
     pub signed: Option<SignedTokens>,
 }
 
+#[cfg(feature = "server")]
 impl BearerRules {
     /// The rules for unsecured tokens, from the options of the login module.
     ///
@@ -53,6 +59,7 @@ impl BearerRules {
     }
 }
 
+#[cfg(feature = "server")]
 fn split_scope(text: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
@@ -60,6 +67,7 @@ fn split_scope(text: &str) -> Vec<String> {
 /// A rejected token. The client first receives `status` as a challenge, and must acknowledge it with one byte
 /// before the exchange fails.
 #[derive(Debug)]
+#[cfg(feature = "server")]
 pub(super) struct BadToken {
     /// The JSON error for the client.
     pub(super) status: String,
@@ -69,6 +77,7 @@ pub(super) struct BadToken {
 
 /// Validates the client's message. An [`AuthFailure`] ends the exchange at once. A [`BadToken`] ends it only
 /// after one more round trip, in which the client receives the error status.
+#[cfg(feature = "server")]
 pub(super) fn check(
     rules: &BearerRules,
     message: &[u8],
@@ -101,6 +110,7 @@ pub(super) fn check(
 }
 
 /// Extracts the authorization id and the token from the client's message.
+#[cfg(feature = "server")]
 fn parse(message: &[u8]) -> Option<(&str, &str)> {
     let (header, rest) = str::from_utf8(message).ok()?.strip_prefix("n,")?.split_once(",\u{1}")?;
     let authorization_id = if header.is_empty() { header } else { header.strip_prefix("a=")? };
@@ -113,6 +123,7 @@ fn parse(message: &[u8]) -> Option<(&str, &str)> {
 
 /// Validates a token, and returns its user name, scope and expiry time. The error says why the token is
 /// invalid.
+#[cfg(feature = "server")]
 fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<String>, i64), String> {
     // A JWT has the form `header.claims.signature`. An unsecured one has an empty signature.
     let mut parts = token.split('.');
@@ -146,6 +157,7 @@ fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<St
 
 /// Checks that `now_ms` is within the token's validity period, allowing for clock skew, and returns the
 /// expiry time.
+#[cfg(feature = "server")]
 fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64, String> {
     let time = |claim: &str| {
         time_ms(claims, claim).ok_or_else(|| format!("its claim {claim} does not contain a timestamp"))

@@ -12,10 +12,13 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+#[cfg(feature = "server")]
 use protocol::records::UserScramCredentialRecord;
 use protocol::scram::{ITERATIONS, ScramMechanism};
+#[cfg(feature = "server")]
 use subtle::ConstantTimeEq;
 
+#[cfg(feature = "server")]
 use super::{AuthFailure, Proof, Reply, other_authorization_id};
 
 /// The highest iteration count that the client accepts from a server. Higher counts are never needed, and
@@ -24,12 +27,14 @@ const MAX_ITERATIONS: i32 = 1_000_000;
 
 /// The maximum size of a client's first message. It limits the memory that an unauthenticated client can
 /// occupy, because the server keeps several copies of the message's parts.
+#[cfg(feature = "server")]
 const MAX_CLIENT_FIRST_BYTES: usize = 1024;
 
 /// The extension that marks a login with a delegation token.
 const TOKEN: &str = "tokenauth";
 
 /// The client's first message.
+#[cfg(feature = "server")]
 struct ClientFirst<'a> {
     authorization_id: String,
     user: String,
@@ -40,6 +45,7 @@ struct ClientFirst<'a> {
     bare: &'a str,
 }
 
+#[cfg(feature = "server")]
 impl<'a> ClientFirst<'a> {
     fn parse(message: &'a str) -> Option<Self> {
         let (header, bare) = message.strip_prefix("n,")?.split_once(',')?;
@@ -61,10 +67,12 @@ impl<'a> ClientFirst<'a> {
     }
 }
 
+#[cfg(feature = "server")]
 fn is_printable(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
+#[cfg(feature = "server")]
 fn extension(part: &str) -> Option<(&str, &str)> {
     let (name, value) = part.split_once('=')?;
     let is_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphabetic());
@@ -73,6 +81,7 @@ fn extension(part: &str) -> Option<(&str, &str)> {
 
 /// Decodes a user name, in which `=2C` stands for a comma and `=3D` for an equals sign. The name must be
 /// ASCII and not empty.
+#[cfg(feature = "server")]
 fn unescaped(name: &str) -> Option<String> {
     let mut parts = name.split('=');
     let mut text = parts.next()?.to_owned();
@@ -93,6 +102,7 @@ fn escaped(name: &str) -> String {
 }
 
 /// The server's state after the first round trip.
+#[cfg(feature = "server")]
 pub(super) struct ServerExchange {
     mechanism: ScramMechanism,
     /// The identity that the client gets if it proves that it knows the password.
@@ -108,12 +118,14 @@ pub(super) struct ServerExchange {
 }
 
 /// Omits the keys, so that they cannot appear in a log.
+#[cfg(feature = "server")]
 impl std::fmt::Debug for ServerExchange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ServerExchange").field("mechanism", &self.mechanism).finish_non_exhaustive()
     }
 }
 
+#[cfg(feature = "server")]
 impl ServerExchange {
     /// Responds to the client's first message. `find` is called with the user name, and whether that name is
     /// the id of a delegation token. It returns the stored credential, and the identity that the client gets

@@ -4,7 +4,7 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use text::Text;
 
-use super::{Kind, StoreError, kind_of, pkcs8, pkcs12, single_der};
+use super::{Kind, StoreError, kind_of, single_der};
 use crate::der::DerReader;
 
 pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, StoreError> {
@@ -31,7 +31,7 @@ pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
 pub(crate) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, StoreError> {
     let text = normalize(text)?;
     if let Some(encrypted) = encrypted_key(&text)? {
-        return pkcs12::decrypted_key(&encrypted, password.ok_or(StoreError::NoPassword)?).map(pkcs8);
+        return decrypt(&encrypted, password.ok_or(StoreError::NoPassword)?);
     }
     if text.contains("Proc-Type:4,ENCRYPTED") {
         let why = "the key is encrypted in OpenSSL's legacy format, which Java does not read either. Convert it \
@@ -39,6 +39,16 @@ pub(crate) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'
         return Err(StoreError::Malformed(why.to_owned()));
     }
     PrivateKeyDer::pem_slice_iter(text.as_bytes()).next().ok_or(StoreError::NoKey)?.map_err(StoreError::from)
+}
+
+#[cfg(feature = "keystores")]
+fn decrypt(key: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, StoreError> {
+    super::pkcs12::decrypted_key(key, password).map(super::pkcs8)
+}
+
+#[cfg(not(feature = "keystores"))]
+fn decrypt(_: &[u8], _: &str) -> Result<PrivateKeyDer<'static>, StoreError> {
+    Err(super::needs_keystores("encrypted key"))
 }
 
 /// Puts each BEGIN and END marker on a line of its own, as the PEM library requires.

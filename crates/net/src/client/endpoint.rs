@@ -1,0 +1,199 @@
+//! Retrieves OAUTHBEARER tokens from a file, or from a token endpoint with the client credentials grant (RFC
+//! 6749, section 4.4) or the JWT bearer grant (RFC 7523).
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use security::jaas::JaasEntry;
+use security::sasl::client::parse_token_response;
+use tokio::time::Instant;
+
+use super::assertion::{AssertionSource, read_text};
+use super::backoff::Backoff;
+use super::token_settings::{DEFAULT_REQUEST_TIMEOUT, URL, number};
+use crate::Lookup;
+use crate::http::Endpoint;
+use crate::tls::TlsSettings;
+
+/// The property that enables URL encoding of the client id and secret (RFC 6749, section 2.3.1).
+const URLENCODE: &str = "sasl.oauthbearer.header.urlencode";
+const JWT_BEARER: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
+
+/// What the URL in `sasl.oauthbearer.token.endpoint.url` names.
+pub(super) enum TokenUrl {
+    File(String),
+    Server(Box<Server>),
+}
+
+pub(super) struct Server {
+    endpoint: Endpoint,
+    grant: Grant,
+    scope: Option<String>,
+    backoff: Backoff,
+}
+
+/// The OAuth grant with which this client authenticates to the token endpoint.
+enum Grant {
+    ClientCredentials { authorization: String },
+    JwtBearer(Arc<AssertionSource>),
+}
+
+impl fmt::Debug for TokenUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "tokens in {path}"),
+            Self::Server(server) => write!(f, "tokens of {:?}", server.endpoint),
+        }
+    }
+}
+
+impl TokenUrl {
+    pub(super) fn read(url: &str, entry: &JaasEntry, get: Lookup<'_>) -> Result<Self, String> {
+        Ok(match url.strip_prefix("file:") {
+            Some(path) => Self::File(format!("/{}", path.trim_start_matches('/'))),
+            None => Self::Server(Box::new(Server::read(url, entry, get)?)),
+        })
+    }
+
+    /// Returns a token, and its lifetime in milliseconds if that is given beside it.
+    pub(super) async fn fetch(&self) -> Result<(String, Option<i64>), String> {
+        match self {
+            Self::File(path) => {
+                let path = path.clone();
+                Ok((
+                    blocking(move || read_text(&path)).await.map_err(|error| format!("{URL}: {error}"))?,
+                    None,
+                ))
+            }
+            Self::Server(server) => server.request_token().await,
+        }
+    }
+}
+
+impl Server {
+    fn read(url: &str, entry: &JaasEntry, get: Lookup<'_>) -> Result<Self, String> {
+        let either = |key: &str, option: &str| {
+            let text = get(key).or_else(|| entry.option(option).map(str::to_owned));
+            text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
+        };
+        let needed = |key: &str, option: &str| {
+            either(key, option)
+                .ok_or_else(|| format!("{URL} needs {key}, or the option {option} of the login module"))
+        };
+
+        let grant = if let Some(assertions) = AssertionSource::read(get)? {
+            Grant::JwtBearer(Arc::new(assertions))
+        } else {
+            let id = needed("sasl.oauthbearer.client.credentials.client.id", "clientId")?;
+            let secret = needed("sasl.oauthbearer.client.credentials.client.secret", "clientSecret")?;
+            let login = match get(URLENCODE).unwrap_or_default().trim().to_lowercase().as_str() {
+                "true" => format!("{}:{}", encoded(&id), encoded(&secret)),
+                "false" | "" => format!("{id}:{secret}"),
+                other => return Err(format!("{URLENCODE}: {other} is neither true nor false")),
+            };
+            Grant::ClientCredentials { authorization: format!("Basic {}", STANDARD.encode(login)) }
+        };
+
+        let tls = TlsSettings::read(&|key| entry.option(key).map(str::to_owned))?;
+        let timeout =
+            millis(get, "sasl.login.connect.timeout.ms", 0)? + millis(get, "sasl.login.read.timeout.ms", 0)?;
+        let timeout = if timeout.is_zero() { DEFAULT_REQUEST_TIMEOUT } else { timeout };
+        Ok(Self {
+            endpoint: Endpoint::new(url, &tls, timeout).map_err(|error| format!("{URL}: {error}"))?,
+            grant,
+            scope: either("sasl.oauthbearer.scope", "scope"),
+            backoff: Backoff::new(
+                millis(get, "sasl.login.retry.backoff.ms", 100)?,
+                millis(get, "sasl.login.retry.backoff.max.ms", 10_000)?,
+            ),
+        })
+    }
+
+    /// Requests a token, retrying retriable errors until the total time would reach
+    /// `sasl.login.retry.backoff.max.ms`. Returns the token, and its lifetime in milliseconds if the response
+    /// has one.
+    async fn request_token(&self) -> Result<(String, Option<i64>), String> {
+        let Self { endpoint, grant, scope, backoff } = self;
+
+        let (authorization, mut form) = match grant {
+            Grant::ClientCredentials { authorization } => {
+                (Some(authorization.as_str()), "grant_type=client_credentials".to_owned())
+            }
+            Grant::JwtBearer(source) => {
+                let source = source.clone();
+                let assertion = blocking(move || source.create())
+                    .await
+                    .map_err(|error| format!("cannot create an assertion: {error}"))?;
+                (None, format!("grant_type={}&assertion={}", encoded(JWT_BEARER), encoded(&assertion)))
+            }
+        };
+        form.extend(scope.iter().map(|scope| format!("&scope={}", encoded(scope))));
+
+        let begun = Instant::now();
+        let mut backoff = backoff.clone();
+        let response = loop {
+            match endpoint.post(authorization, &form).await {
+                Ok(response) => break response,
+                Err(error) => {
+                    let pause = backoff.pause_without_jitter();
+                    if !error.is_retriable || begun.elapsed() + pause >= backoff.max() {
+                        return Err(format!("cannot get a token: {error}"));
+                    }
+                    tokio::time::sleep(pause).await;
+                }
+            }
+        };
+
+        parse_token_response(&response)
+            .ok_or_else(|| format!("the response from {endpoint:?} has no access_token or id_token"))
+    }
+}
+
+fn millis(get: Lookup<'_>, key: &str, default: u64) -> Result<Duration, String> {
+    number(get, key, default).map(Duration::from_millis)
+}
+
+async fn blocking(work: impl FnOnce() -> Result<String, String> + Send + 'static) -> Result<String, String> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
+}
+
+/// Encodes `text` as `application/x-www-form-urlencoded`.
+fn encoded(text: &str) -> String {
+    let one = |byte: u8| match byte {
+        b' ' => "+".to_owned(),
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_' => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(one).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_id_and_secret_are_url_encoded_if_configured() {
+        let entry =
+            security::jaas::parse_entry(r#"a.B required clientId="id:1" clientSecret="a+b é";"#).unwrap();
+        let login = |expected: &str| {
+            let source = Server::read("http://127.0.0.1:1", &entry, &|key| {
+                (key == URLENCODE).then(|| expected.to_owned())
+            });
+            let Server { grant: Grant::ClientCredentials { authorization }, .. } = source? else {
+                panic!("no server")
+            };
+            Ok::<_, String>(String::from_utf8(STANDARD.decode(&authorization[6..]).unwrap()).unwrap())
+        };
+        assert_eq!(login("True ").unwrap(), "id%3A1:a%2Bb+%C3%A9");
+        assert_eq!(login("false").unwrap(), "id:1:a+b é");
+        assert!(login("yes").unwrap_err().starts_with(URLENCODE));
+    }
+
+    #[test]
+    fn form_values_are_url_encoded() {
+        assert_eq!(encoded("a b&c"), "a+b%26c");
+    }
+}

@@ -1,0 +1,206 @@
+//! TLS on a listener.
+
+use std::fmt;
+use std::io;
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use rustls::pki_types::ServerName;
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{ClientConnection, Connection, RootCertStore, ServerConfig, ServerConnection};
+use security::certificate_name;
+use security::principal_rules::PrincipalRules;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+use super::settings::{ClientAuth, TlsSettings, certified, client};
+use super::trust::ClientTrust;
+use crate::transport::{TlsStream, wait_for_close};
+
+/// TLS on a listener. Its certificates can be replaced while it runs: connections that are open keep the old
+/// ones.
+pub struct TlsListener {
+    current: RwLock<Current>,
+    rules: PrincipalRules,
+}
+
+struct Current {
+    config: Arc<ServerConfig>,
+    identity: Identity,
+}
+
+/// The subject and subject alternative names of a certificate. A replacement certificate must keep them,
+/// unless the configuration allows changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Identity {
+    subject: Option<String>,
+    alternative_names: Vec<Vec<u8>>,
+}
+
+impl Identity {
+    fn of(certificate: &[u8]) -> Self {
+        Self {
+            subject: certificate_name::subject(certificate),
+            alternative_names: certificate_name::alternative_names(certificate),
+        }
+    }
+}
+
+impl fmt::Debug for TlsListener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "TLS as {:?}", self.current.read().identity.subject)
+    }
+}
+
+impl TlsListener {
+    /// Loads the keystore and truststore. `rules` map certificate subjects to principal names.
+    ///
+    /// # Errors
+    ///
+    /// The keystore or truststore is unusable, or no supported protocol or cipher suite is enabled.
+    pub fn new(settings: &TlsSettings, rules: PrincipalRules) -> Result<Self, String> {
+        let (config, identity) = server(settings)?;
+        Ok(Self { current: RwLock::new(Current { config, identity }), rules })
+    }
+
+    /// Reloads the certificates. They must cover the same names, unless `ssl.allow.dn.changes` or
+    /// `ssl.allow.san.changes` allows otherwise.
+    ///
+    /// # Errors
+    ///
+    /// The keystore or truststore is unusable, or the names have changed. The old certificates stay in use.
+    pub fn replace(&self, settings: &TlsSettings) -> Result<(), String> {
+        let new = self.load_replacement(settings)?;
+        *self.current.write() = new;
+        Ok(())
+    }
+
+    /// Checks that [`TlsListener::replace`] would accept these certificates.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`TlsListener::replace`].
+    pub fn check(&self, settings: &TlsSettings) -> Result<(), String> {
+        self.load_replacement(settings).map(drop)
+    }
+
+    fn load_replacement(&self, settings: &TlsSettings) -> Result<Current, String> {
+        let (config, identity) = server(settings)?;
+        let current = self.current.read();
+        let old = &current.identity;
+        if identity.subject != old.subject && !settings.allows_other_subject {
+            let (old, new) = (old.subject.as_deref(), identity.subject.as_deref());
+            let [old, new] = [old, new].map(Option::unwrap_or_default);
+            return Err(format!("Keystore DistinguishedName does not match: existing={old}, new={new}"));
+        }
+
+        let has_all = old.alternative_names.iter().all(|name| identity.alternative_names.contains(name));
+        if !has_all && !settings.allows_other_names {
+            return Err(
+                "Keystore SubjectAltNames do not match: the new certificate is missing names that the old one has".to_owned()
+            );
+        }
+        Ok(Current { config, identity })
+    }
+
+    /// Runs the server side of the TLS handshake, for protocols other than Kafka's.
+    ///
+    /// # Errors
+    ///
+    /// The connection ends, or one side rejects the other.
+    pub async fn secure(
+        &self,
+        socket: TcpStream,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
+        Ok(self.accept(socket).await?.0)
+    }
+
+    /// Runs the server side of the handshake. Also returns the client's principal name if it presented a
+    /// certificate.
+    pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(TlsStream, Option<String>)> {
+        let config = self.current.read().config.clone();
+        let tls = ServerConnection::new(config).map_err(io::Error::other)?;
+        let mut stream = TlsStream::new(socket, tls.into());
+        if let Err(error) = stream.handshake().await {
+            if error.kind() == io::ErrorKind::InvalidData {
+                // Give the client time to read the alert, which has the reason.
+                wait_for_close(stream.socket()).await;
+            }
+            return Err(error);
+        }
+
+        let subject =
+            stream.peer_certificate().and_then(|certificate| certificate_name::subject(certificate));
+        let name = match subject {
+            None => None,
+            Some(subject) => {
+                let no_rule_applies = || {
+                    io::Error::other(format!("no rule of ssl.principal.mapping.rules applies to {subject}"))
+                };
+                Some(self.rules.name(&subject).ok_or_else(no_rule_applies)?)
+            }
+        };
+        Ok((stream, name))
+    }
+}
+
+/// Builds the configuration of a listener. Also returns the names in its certificate.
+pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Identity), String> {
+    let provider = settings.provider()?;
+    let missing = "a listener with TLS needs a certificate: set ssl.keystore.location";
+    let entry = settings.open_key_store()?.ok_or(missing)?;
+    let identity = Identity::of(entry.chain.first().ok_or(missing)?);
+    let own = certified(entry, &provider)?;
+
+    let clients: Arc<dyn ClientCertVerifier> = match settings.client_auth {
+        ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
+        client_auth => {
+            let trusted = settings.trusted(false)?;
+            let usual = WebPkiClientVerifier::builder_with_provider(trusted.roots.clone(), provider.clone());
+            let mut all = RootCertStore::empty();
+            all.add_parsable_certificates(trusted.certificates.iter().cloned());
+            let is_required = client_auth == ClientAuth::Required;
+            Arc::new(ClientTrust { trusted, is_required, hints: all.subjects(), usual: usual.build().ok() })
+        }
+    };
+
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_protocol_versions(&settings.versions()?)
+        .map_err(|error| format!("ssl.cipher.suites: {error}"))?
+        .with_client_cert_verifier(clients)
+        .with_cert_resolver(own);
+    Ok((Arc::new(config), identity))
+}
+
+/// Checks that a node with the settings `from` could connect to one with the settings `to`, by running a
+/// handshake in memory. Host names are not verified.
+///
+/// # Errors
+///
+/// A keystore or truststore is unusable, or one side rejects the other.
+pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
+    let (from, (to, _)) = (client(&from.without_name_check())?, server(to)?);
+
+    let shake = || -> Result<(), Box<dyn std::error::Error>> {
+        let mut sender = Connection::from(ClientConnection::new(from, ServerName::try_from("localhost")?)?);
+        let mut receiver = Connection::from(ServerConnection::new(to)?);
+        while sender.wants_write() {
+            let mut bytes: Vec<u8> = Vec::new();
+            while sender.wants_write() {
+                sender.write_tls(&mut bytes)?;
+            }
+
+            let mut rest = bytes.as_slice();
+            while !rest.is_empty() && receiver.read_tls(&mut rest)? > 0 {
+                receiver.process_new_packets()?;
+            }
+            std::mem::swap(&mut sender, &mut receiver);
+        }
+        Ok(())
+    };
+
+    shake().map_err(|error| {
+        format!("brokers could not connect to each other with this keystore and truststore: {error}")
+    })
+}
