@@ -4,11 +4,7 @@
 //! Run `cargo run --release` in the root of the repository to start a broker, and then
 //! `cargo run -p minikafka-client --example transfer`.
 
-use std::time::Duration;
-
-use minikafka_client::{
-    Client, Consumer, IsolationLevel, NewTopic, OffsetReset, Producer, Received, Record, Result,
-};
+use minikafka_client::{Client, NewTopic, OffsetReset, Producer, Received, Record, Result};
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -16,8 +12,6 @@ async fn main() -> Result<()> {
     let client = Client::builder()
         .bootstrap_servers(servers)
         .group_id("bank")
-        .enable_auto_commit(false)
-        .isolation_level(IsolationLevel::ReadCommitted)
         .auto_offset_reset(OffsetReset::Earliest)
         .transactional_id("bank-1")
         .build()?;
@@ -35,25 +29,16 @@ async fn main() -> Result<()> {
     }
     producer.commit().await?;
 
-    let mut consumer = client.consumer()?;
-    consumer.subscribe(["payments"])?;
+    let mut processor = client.processor(["payments"])?;
     let mut booked = 0;
     while booked < 3 {
-        let payments = consumer.poll(Duration::from_secs(5)).await?;
-        producer.begin()?;
-        if let Err(error) = book(&producer, &consumer, &payments).await {
-            eprintln!("trying again: {error}");
-            producer.abort().await?;
-            rewind(&mut consumer, &payments);
-            continue;
-        }
-        booked += payments.len();
+        booked += processor.process(book).await?;
         println!("{booked} payments are booked");
     }
-    consumer.close().await
+    processor.close().await
 }
 
-async fn book(producer: &Producer, consumer: &Consumer, payments: &[Received]) -> Result<()> {
+async fn book(payments: &[Received], producer: &Producer) -> Result<()> {
     for payment in payments {
         let text = String::from_utf8_lossy(payment.value.as_deref().unwrap_or_default()).into_owned();
         let mut words = text.split(' ');
@@ -62,15 +47,5 @@ async fn book(producer: &Producer, consumer: &Consumer, payments: &[Received]) -
         drop(producer.send(Record::to("debits").key(from).value(euros)).await?);
         drop(producer.send(Record::to("credits").key(to).value(euros)).await?);
     }
-    let offsets = payments.iter().map(|payment| ((&*payment.topic, payment.partition), payment.offset + 1));
-    producer.send_offsets(offsets, &consumer.credentials()).await?;
-    producer.commit().await
-}
-
-/// Goes back to the first payment of each partition.
-fn rewind(consumer: &mut Consumer, payments: &[Received]) {
-    for payment in payments.iter().rev() {
-        // This fails for a partition that another member has taken over, which then books its payments.
-        let _ = consumer.seek((&*payment.topic, payment.partition), payment.offset);
-    }
+    Ok(())
 }

@@ -155,6 +155,15 @@ impl Client {
     /// There is no valid bootstrap address, the TLS or SASL configuration is invalid, or [`Config::set_all`]
     /// deferred an error that affects every connection.
     pub fn new(config: Config) -> Result<Client> {
+        Self::with_security(config, None)
+    }
+
+    /// Creates a client with other settings than this one, but with the same keystores and tokens.
+    pub(crate) fn reconfigured(&self, config: Config) -> Result<Client> {
+        Self::with_security(config, Some(self.shared.security.clone()))
+    }
+
+    fn with_security(config: Config, security: Option<ClientSecurity>) -> Result<Client> {
         let (endpoint, key, list) = match (&*config.bootstrap_servers, &*config.bootstrap_controllers) {
             (servers, "") => (Endpoint::Brokers, "bootstrap.servers", servers),
             ("", controllers) => (Endpoint::Controllers, "bootstrap.controllers", controllers),
@@ -168,7 +177,7 @@ impl Client {
         let addresses = config::addresses(key, list)?.into_iter();
         let node = |(host, port)| Arc::new(Node { id: -1, host, port, rack: None });
         config.check_connections()?;
-        let security = config.security.read().map_err(ConfigError::Security)?;
+        let security = security.map_or_else(|| config.security.read(), Ok).map_err(ConfigError::Security)?;
 
         let health = Arc::<Health>::default();
         let connections = Arc::new(Connections::new(&config, security.clone()).reporting_to(health.clone()));

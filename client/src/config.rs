@@ -7,8 +7,11 @@
 pub(crate) mod error;
 pub(crate) mod java_keys;
 pub(crate) mod later_keys;
+mod librdkafka_keys;
 pub(crate) mod security;
+pub(crate) mod token;
 
+use std::path::Path;
 use std::time::Duration;
 
 use protocol::compress::Codec;
@@ -18,7 +21,7 @@ use self::java_keys::Scope;
 use self::later_keys::LaterKeys;
 use self::security::SecurityConfig;
 use crate::assignor::{Assignor, Strategies};
-use crate::partitioner::Partitioner;
+use crate::partitioner::{KeyHash, Partitioner};
 
 /// Collects the configuration of a [`Client`](crate::Client).
 ///
@@ -34,7 +37,8 @@ pub struct ClientBuilder {
 }
 
 impl ClientBuilder {
-    /// Sets a property by its Kafka name, such as `request.timeout.ms`.
+    /// Sets a property by its name in the Java client, such as `request.timeout.ms`, or by one of
+    /// [librdkafka's names](crate#coming-from-librdkafka).
     ///
     /// # Errors
     ///
@@ -42,6 +46,46 @@ impl ClientBuilder {
     pub fn set(mut self, key: &str, value: &str) -> Result<Self, ConfigError> {
         self.config.set(key, value)?;
         Ok(self)
+    }
+
+    /// Sets all properties of a file, as [`ClientBuilder::set`] does. The file has Java's properties format,
+    /// in which a backslash must be doubled. For a file that has other programs' properties too, use
+    /// [`Config::set_all`].
+    ///
+    /// ```no_run
+    /// let client = minikafka_client::Client::builder().properties_file("client.properties")?.build()?;
+    /// # Ok::<(), minikafka_client::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, a property is unknown, or a value is invalid.
+    pub fn properties_file(self, path: impl AsRef<Path>) -> Result<Self, ConfigError> {
+        let path = path.as_ref();
+        let unreadable =
+            |reason| ConfigError::Value { key: "file", value: path.display().to_string(), reason };
+        let file =
+            std::fs::File::open(path).and_then(::text::Text::read).map_err(|e| unreadable(e.to_string()))?;
+        let (pairs, warnings) = ::text::properties::parse(&file).map_err(|e| unreadable(e.to_string()))?;
+
+        warnings.iter().for_each(|warning| tracing::warn!("{}", warning.in_file(path.display())));
+        pairs.iter().try_fold(self, |builder, (key, value)| builder.set(key, value))
+    }
+
+    /// Chooses how the default partitioner hashes keys. The default is the Java client's hash.
+    #[must_use]
+    pub fn key_hash(mut self, hash: KeyHash) -> Self {
+        self.config.security.later.key_hash = hash;
+        self
+    }
+
+    /// Uses this provider for the TLS connections to brokers. The default is aws-lc, or without the cargo
+    /// feature `aws-lc` the provider that the application has installed for its process.
+    #[cfg(feature = "tls")]
+    #[must_use]
+    pub fn crypto_provider(mut self, provider: std::sync::Arc<rustls::crypto::CryptoProvider>) -> Self {
+        self.config.security.supplied.crypto_provider = Some(provider);
+        self
     }
 }
 
@@ -257,7 +301,7 @@ macro_rules! keys {
             /// copy them from another configuration with [`Config::set_security`].
             ///
             /// **Assigning to this field also replaces `retries`, `partitioner.ignore.keys`,
-            /// `allow.auto.create.topics` and `exclude.internal.topics`**, and the errors that
+            /// `allow.auto.create.topics` and `exclude.internal.topics`**, the [`KeyHash`], and the errors that
             /// [`Config::set_all`] deferred, because they are stored here too. A producer that was configured
             /// with `retries=0` could then retry, and write duplicates if it is not idempotent.
             pub security: SecurityConfig,
@@ -281,12 +325,16 @@ macro_rules! keys {
             /// The name and description of each TLS and SASL property.
             pub const SECURITY_KEYS: &[(&str, &str)] = security::KEYS;
 
-            /// Sets a property by its Kafka name.
+            /// Sets a property by its name in the Java client or [in librdkafka](crate#coming-from-librdkafka).
             ///
             /// # Errors
             ///
             /// The property is unknown, or the value is invalid.
             pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+                librdkafka_keys::set(self, key, value).unwrap_or_else(|| self.set_java(key, value))
+            }
+
+            fn set_java(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
                 match key {
                     $($key => self.$name = read($key, value)?,)+
                     $($later_key => self.security.later.$later = read($later_key, value)?,)+
@@ -467,7 +515,7 @@ impl Config {
     }
 
     /// Applies a properties file, which may be shared with other programs, including Java clients. Returns a
-    /// warning for each unknown or ignored property.
+    /// warning for each unknown or ignored property. Like Java, it does not know librdkafka's names.
     ///
     /// The error for an invalid value is deferred until the value is needed.
     /// [`Client::producer`](crate::Client::producer) reports producer properties,
@@ -485,7 +533,7 @@ impl Config {
         let pairs: Vec<(&str, &str)> = pairs.into_iter().collect();
         let mut left_out = Vec::new();
         for (key, value) in &pairs {
-            let Err(error) = self.set(key, value) else { continue };
+            let Err(error) = self.set_java(key, value) else { continue };
             match Self::scope_of(key) {
                 Some(scope) => self.security.later.deferred_errors.add(scope, error),
                 None => left_out.extend(self.security.later.deferred_errors.sort_out(key, value, error)),
@@ -510,7 +558,7 @@ impl Config {
         left_out
     }
 
-    /// All property names that [`Config::set`] recognizes, including those that only Java implements.
+    /// All property names that [`Config::set_all`] recognizes, including those that only Java implements.
     ///
     /// ```
     /// assert!(minikafka_client::Config::names().any(|key| key == "interceptor.classes"));

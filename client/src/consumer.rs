@@ -7,13 +7,15 @@
 //! ```
 //! [`state`] has the rules, and [`shared`] carries out their effects. The application takes one chunk at a
 //! time out of the state, and reads its records without a lock. It sends no request itself, which makes
-//! [`Consumer::recv`] cancellation safe.
+//! [`Consumer::recv`] cancellation safe. The consumers in [`concurrent`] take single records instead.
 
 mod buffer;
 mod commit;
+mod concurrent;
 mod epoch_membership;
 mod fetcher;
 mod group;
+mod handle;
 mod ledger;
 mod listener;
 mod membership;
@@ -23,8 +25,10 @@ mod pulse;
 mod session;
 mod shared;
 mod state;
+mod statistics;
 mod subscription;
 mod task;
+mod window;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -37,10 +41,13 @@ use tokio_util::sync::DropGuard;
 use self::buffer::Buffered;
 pub use self::commit::GroupCredentials;
 pub(crate) use self::commit::Member;
+pub use self::concurrent::{ConcurrentConsumer, PartitionStream, PartitionedConsumer, PendingRecord};
+pub use self::handle::ConsumerHandle;
 use self::listener::{Listener, ListenerSlot};
 pub use self::listener::{Rebalance, RebalanceListener};
 use self::shared::Shared;
 use self::state::State;
+pub use self::statistics::{ConsumerStatistics, PartitionStatistics};
 use self::subscription::{Pattern, Subscription};
 use crate::admin::OffsetAt;
 use crate::client::Client;
@@ -68,7 +75,8 @@ use crate::retry::closing_time;
 ///
 /// A record is considered processed when you ask for the next one. With `enable.auto.commit`, the default,
 /// the offsets of processed records are committed periodically and before a partition is revoked. This gives
-/// at-least-once delivery: after a crash, records may be repeated, but none is skipped.
+/// at-least-once delivery: after a crash, records may be repeated, but none is skipped. To process
+/// records in other tasks, use [`Consumer::concurrent`] or [`Consumer::by_partition`].
 ///
 /// A subscribed consumer must call [`Consumer::recv`] or [`Consumer::poll`] at least every
 /// `max.poll.interval.ms`, or it leaves the group and loses its partitions.
@@ -253,10 +261,11 @@ impl Consumer {
     /// assigned or its offset has not been looked up yet.
     pub fn position(&self, partition: impl Into<TopicPartition>) -> Option<i64> {
         let partition = partition.into();
-        match self.chunk.as_ref().filter(|buffered| *buffered.requested.partition == partition) {
+        let chunk = self.chunk.as_ref().filter(|buffered| *buffered.requested.partition == partition);
+        self.shared.update(|state| match chunk.filter(|buffered| state.is_current(buffered)) {
             Some(buffered) => Some(buffered.chunk.position()),
-            None => self.shared.update(|state| state.position(&partition)),
-        }
+            None => state.position(&partition),
+        })
     }
 
     /// Sets the offset of the next record to read from a partition, and discards its prefetched records.
@@ -399,11 +408,10 @@ impl Consumer {
     }
 
     /// Returns a stream of the results of [`Consumer::recv`]. It goes on after an error, and ends only after
-    /// a
-    /// [fatal](crate#errors) one.
+    /// a [fatal](crate#errors) one.
     ///
     /// Asking the stream for a record marks the earlier ones as processed. If you process several at once, as
-    /// with `buffer_unordered`, auto-commit can therefore skip records. Use [`Consumer::commit_offsets`]
+    /// with `buffer_unordered`, auto-commit can therefore skip records. Use [`Consumer::concurrent`]
     /// instead.
     ///
     /// ```no_run
@@ -491,7 +499,7 @@ impl Consumer {
 
     /// Gives the chunk back, so that the state has the exact position, and then changes the state.
     fn update<T>(&mut self, change: impl FnOnce(&mut State) -> T) -> T {
-        self.shared.update(|state| {
+        self.shared.update_with_progress(|state| {
             if let Some(buffered) = self.chunk.take() {
                 state.put_back(buffered);
             }
@@ -529,10 +537,11 @@ impl Consumer {
     }
 
     fn try_next(&mut self) -> Result<Option<Received>> {
-        if !self.shared.needs_attention()
-            && let Some(record) = self.chunk.as_mut().and_then(Buffered::next)
-        {
-            return Ok(Some(record));
+        if let Some(buffered) = self.chunk.as_mut().filter(|_| !self.shared.needs_attention()) {
+            self.shared.processed_up_to(buffered.chunk.position());
+            if let Some(record) = buffered.next() {
+                return Ok(Some(record));
+            }
         }
 
         loop {

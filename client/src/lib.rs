@@ -1,5 +1,5 @@
-//! An async client for Apache Kafka and minikafka, built on tokio. It does not use librdkafka, but needs a C
-//! compiler to build aws-lc, lz4 and zstd.
+//! An async client for Apache Kafka and minikafka, built on tokio. It does not use librdkafka, and without
+//! its default [features](#cargo-features) it needs no C compiler.
 //!
 //! A [`Client`] holds the configuration and metadata for one cluster. Use it to create a [`Producer`], a
 //! [`Consumer`], a [`ShareConsumer`] or an [`Admin`] client. Keys and values are bytes.
@@ -30,6 +30,18 @@
 //! }
 //! ```
 //!
+//! # Which consumer to use
+//!
+//! | To process records | Use | A record counts as processed |
+//! |---|---|---|
+//! | one after the other | [`Consumer`] | when you ask for the next one |
+//! | concurrently, in any order | [`ConcurrentConsumer`] | when you mark it |
+//! | in order, with a task for each partition | [`PartitionedConsumer`] | when you mark it |
+//! | exactly once, with Kafka as the output | [`Processor`] | when its transaction commits |
+//! | as a queue, with more workers than partitions | [`ShareConsumer`] | when you acknowledge it |
+//!
+//! A [`ConsumerHandle`] commits, pauses, seeks and reports the lag from any other task.
+//!
 //! # Delivery guarantees
 //!
 //! **Producers are idempotent by default**, so their retries neither duplicate nor reorder the records of a
@@ -41,13 +53,14 @@
 //!
 //! **Consumers deliver at least once by default.** A record becomes eligible for auto-commit when you ask for
 //! the next one, unsubscribe or call [`Consumer::close`], so finish processing it first. If you hand records
-//! to other tasks, set `enable.auto.commit=false` and use [`Consumer::commit_offsets`]. A new group starts at
+//! to other tasks, use [`Consumer::concurrent`] or [`Consumer::by_partition`] instead. A new group starts at
 //! the end of each partition unless you set `auto.offset.reset=earliest`.
 //!
-//! **For exactly-once processing**, set a `transactional.id`, disable auto-commit, and add the consumer's
-//! offsets to each transaction with [`Producer::send_offsets`]. Consumers need
-//! `isolation.level=read_committed` to skip aborted records. After [`Producer::abort`], seek the consumer
-//! back, or the next commit skips the input of the aborted transaction.
+//! **For exactly-once processing**, use a [`Processor`]. To run the transactions yourself, set a
+//! `transactional.id`, disable auto-commit, and add the consumer's offsets to each transaction with
+//! [`Producer::send_offsets`]. Consumers need `isolation.level=read_committed` to skip aborted records. After
+//! [`Producer::abort`], seek the consumer back, or the next commit skips the input of the aborted
+//! transaction.
 //!
 //! **A record belongs to the assignment that delivered it.** Once its partition has been revoked or lost,
 //! commits and transactions for it fail with [`Error::NotAssigned`], even if the consumer has that partition
@@ -112,26 +125,65 @@
 //!
 //! If a broker throttles the client, its next requests to that broker wait, and their timeouts are extended.
 //!
+//! # Coming from librdkafka
+//!
+//! [`ClientBuilder::set`] and [`ClientBuilder::properties_file`] also take these names of librdkafka. Any
+//! other unknown property is an error that names it.
+//!
+//! | Area | Properties |
+//! |---|---|
+//! | Connections | `metadata.broker.list`, `socket.timeout.ms`, `topic.metadata.refresh.interval.ms` |
+//! | Producers | `compression.codec`, `max.in.flight`, `message.max.bytes`, `message.send.max.retries`, `message.timeout.ms`, `partitioner`, `queue.buffering.max.kbytes`, `queue.buffering.max.ms`, `request.required.acks` |
+//! | Consumers | `fetch.message.max.bytes`, `fetch.wait.max.ms`, and values of `auto.offset.reset` such as `smallest` |
+//! | SASL | `sasl.mechanisms`, `sasl.username`, `sasl.password`, `sasl.oauthbearer.client.id`, `sasl.oauthbearer.client.secret` |
+//! | TLS, with PEM files or text | `ssl.ca.location`, `ssl.ca.pem`, `ssl.certificate.location`, `ssl.certificate.pem`, `ssl.key.location`, `ssl.key.pem` |
+//! | Only with the value that this client follows | `api.version.request=true`, `enable.auto.offset.store=true`, `enable.partition.eof=false`, `enable.ssl.certificate.verification=true`, `sasl.oauthbearer.method=oidc`, `socket.keepalive.enable=true` |
+//!
+//! The defaults stay those of Java. Two differences matter when you replace a program that uses librdkafka:
+//!
+//! - **Most keys go to another partition**, unless you set `partitioner=consistent_random` or
+//!   [`KeyHash::Crc32`].
+//! - Consumers see aborted records, unless you set `isolation.level=read_committed`.
+//!
+//! Host name verification is disabled only by an empty `ssl.endpoint.identification.algorithm`, not by
+//! `none`.
+//!
+//! # Cargo features
+//!
+//! All features are on by default. Without one, whatever needs it returns an error that names the feature.
+//! Plaintext connections, PLAIN, SCRAM, token callbacks, gzip and snappy need none.
+//!
+//! | Feature | Adds | Needs a C compiler |
+//! |---|---|---|
+//! | `tls` | TLS through rustls, with PEM certificates. Without `aws-lc`, choose a provider with `ClientBuilder::crypto_provider` | no |
+//! | `aws-lc` | `tls`, with aws-lc as the default crypto provider | yes |
+//! | `keystores` | `tls`, JKS and PKCS12 files, and encrypted keys | yes |
+//! | `oauth` | `tls`, and tokens from `sasl.oauthbearer.token.endpoint.url` | yes |
+//! | `patterns` | [`Consumer::subscribe_pattern`] | no |
+//! | `lz4`, `zstd` | Writing and reading batches with that codec | yes |
+//!
 //! # TLS and SCRAM
 //!
 //! Security properties are set by name, as in Java. [`Config::SECURITY_KEYS`] lists them, including those for
-//! client certificates, PLAIN and OAUTHBEARER. Kerberos is not supported.
+//! client certificates, PLAIN and OAUTHBEARER. [`ClientBuilder::oauth_token`] takes tokens from your code.
+//! Kerberos is not supported.
 //!
 //! ```no_run
 //! use minikafka_client::Client;
 //!
-//! let login = "org.apache.kafka.common.security.scram.ScramLoginModule required \
-//!              username=\"ada\" password=\"secret\";";
 //! let client = Client::builder()
 //!     .bootstrap_servers("kafka.example.com:9093")
 //!     .set("security.protocol", "SASL_SSL")?
 //!     .set("ssl.truststore.type", "PEM")?
 //!     .set("ssl.truststore.location", "ca.pem")?
 //!     .set("sasl.mechanism", "SCRAM-SHA-512")?
-//!     .set("sasl.jaas.config", login)?
+//!     .set("sasl.username", "ada")?
+//!     .set("sasl.password", "secret")?
 //!     .build()?;
 //! # Ok::<(), minikafka_client::Error>(())
 //! ```
+//!
+//! `sasl.jaas.config` works too, in place of the user name and password.
 //!
 //! Without a truststore, the system's CA certificates are trusted. A TLS error that says `UnknownIssuer` or
 //! `CaUsedAsEndEntity` means that the truststore lacks the broker's certificate or its CA.
@@ -162,6 +214,7 @@ mod metadata;
 mod node;
 mod partition;
 mod partitioner;
+mod processor;
 mod producer;
 mod records;
 mod retry;
@@ -170,23 +223,30 @@ mod share;
 mod spawned;
 mod target;
 mod text;
+#[cfg(all(test, not(any(feature = "tls", feature = "patterns", feature = "lz4", feature = "zstd"))))]
+mod without_features;
 
 pub use admin::*;
 pub use answers::Ask;
 pub use assignor::{Assignor, Strategies};
 pub use client::{Answer, Client};
 pub use config::security::SecurityConfig;
+pub use config::token::OauthToken;
 pub use config::{
     Acks, ClientBuilder, Config, ConfigError, FromText, GroupProtocol, IsolationLevel, OffsetReset,
 };
-pub use consumer::{Consumer, GroupCredentials, Rebalance, RebalanceListener};
+pub use consumer::{
+    ConcurrentConsumer, Consumer, ConsumerHandle, ConsumerStatistics, GroupCredentials, PartitionStatistics,
+    PartitionStream, PartitionedConsumer, PendingRecord, Rebalance, RebalanceListener,
+};
 pub use error::{Error, Result};
 pub use metadata::{Partition, Topic};
 pub use net::client::ClientError;
 pub use node::Node;
 pub use partition::TopicPartition;
-pub use partitioner::{Choose, Partitioner, partition_for_key};
-pub use producer::{Delivery, Position, Producer, Record};
+pub use partitioner::{Choose, KeyHash, Partitioner, partition_for_key};
+pub use processor::Processor;
+pub use producer::{Delivery, OwnedRecord, Position, Producer, Record};
 pub use protocol::acl::{Operation, PatternType, Permission, ResourceType};
 pub use protocol::batch::{BatchError, HeaderRef, OpenRecordsError, RecordFormatError};
 pub use protocol::compress::{Codec, DecompressError};
@@ -201,5 +261,8 @@ pub use target::Target;
 pub use bytes::Bytes;
 #[doc(no_inline)]
 pub use protocol::StrBytes;
+#[cfg(feature = "tls")]
+#[doc(no_inline)]
+pub use rustls;
 #[doc(no_inline)]
 pub use uuid::Uuid;

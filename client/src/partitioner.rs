@@ -45,6 +45,40 @@ impl fmt::Debug for Partitioner {
     }
 }
 
+/// How [`Partitioner::Default`] hashes keys. All producers of a topic must agree on that, or the records of
+/// one key are spread over two partitions.
+///
+/// ```
+/// use minikafka_client::{Client, KeyHash};
+///
+/// // Take over from a program that uses librdkafka, and keep each key in its partition.
+/// let builder = Client::builder().key_hash(KeyHash::Crc32);
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub enum KeyHash {
+    /// The Java client's hash, which librdkafka calls `partitioner=murmur2_random`.
+    #[default]
+    Murmur2,
+    /// librdkafka's default, `partitioner=consistent_random`. An empty key is treated like a null key.
+    Crc32,
+}
+
+impl KeyHash {
+    /// The partition for a key. `None` if the key does not determine it.
+    pub(crate) fn partition(self, key: &[u8], partitions: i32) -> Option<i32> {
+        match self {
+            Self::Murmur2 => Some(partition_for_key(key, partitions)),
+            Self::Crc32 if key.is_empty() => None,
+            Self::Crc32 => {
+                let mut crc = flate2::Crc::new();
+                crc.update(key);
+                Some((crc.sum() % partitions.max(1).cast_unsigned()).cast_signed())
+            }
+        }
+    }
+}
+
 /// Returns the partition for a key. Apache Kafka's Java client chooses the same partition.
 ///
 /// ```

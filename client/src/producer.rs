@@ -11,6 +11,7 @@ mod accumulator;
 mod delivery;
 mod lane;
 mod memory;
+mod owned;
 mod request;
 mod sender;
 #[cfg(test)]
@@ -32,6 +33,7 @@ use self::delivery::Outcome;
 pub use self::delivery::{Delivery, Position};
 use self::lane::Pace;
 use self::memory::Memory;
+pub use self::owned::OwnedRecord;
 use self::sender::{Sender, Shared};
 use self::transaction::Transactions;
 use crate::client::Client;
@@ -45,7 +47,7 @@ use crate::retry::random;
 const MAX_IDEMPOTENT_IN_FLIGHT: usize = 5;
 
 /// A record to send. It borrows its topic, key, value and headers, which [`Producer::send`] copies.
-/// Bind a computed value to a variable, and pass it by reference:
+/// Bind a computed value to a variable and pass it by reference, or use an [`OwnedRecord`]:
 ///
 /// ```
 /// use minikafka_client::Record;
@@ -193,6 +195,12 @@ fn rules(config: &Config) -> Result<Rules> {
         return Err(ConfigError::Value { key: "transactional.id", value, reason }.into());
     }
 
+    if !config.compression_type.is_available() {
+        let codec = config.compression_type.name();
+        let reason = format!("this needs the cargo feature `{codec}` of minikafka-client");
+        return Err(ConfigError::Value { key: "compression.type", value: codec.to_owned(), reason }.into());
+    }
+
     let (key, level, levels) = match config.compression_type {
         Codec::Zstd => ("compression.zstd.level", config.compression_zstd_level, -131_072..=22),
         _ => ("compression.gzip.level", config.compression_gzip_level, 1..=9),
@@ -218,6 +226,7 @@ fn rules(config: &Config) -> Result<Rules> {
         max_in_flight: max_in_flight.min(net::client::MAX_QUEUED_REQUESTS),
         is_idempotent,
         partitioner: config.partitioner.clone(),
+        key_hash: config.later().key_hash,
         ignores_keys: config.later().partitioner_ignore_keys,
     })
 }

@@ -42,6 +42,53 @@ pub struct Received {
 }
 
 impl Received {
+    /// Creates a record for a unit test. Its timestamp is 0, and its key and value are null.
+    ///
+    /// ```
+    /// use minikafka_client::Received;
+    ///
+    /// let order = Received::new("orders", 0, 7).with_key("ada").with_value("12 EUR").with_header("shop", "berlin");
+    /// assert_eq!(order.headers().next().unwrap().value, Some(&b"berlin"[..]));
+    /// ```
+    pub fn new(topic: &str, partition: i32, offset: i64) -> Self {
+        Self {
+            topic: topic.into(),
+            partition,
+            offset,
+            timestamp: 0,
+            is_append_time: false,
+            key: None,
+            value: None,
+            headers: 0,
+            header_bytes: Bytes::new(),
+        }
+    }
+
+    /// Sets the key.
+    #[must_use]
+    pub fn with_key(self, key: impl Into<Bytes>) -> Self {
+        Self { key: Some(key.into()), ..self }
+    }
+
+    /// Sets the value.
+    #[must_use]
+    pub fn with_value(self, value: impl Into<Bytes>) -> Self {
+        Self { value: Some(value.into()), ..self }
+    }
+
+    /// Adds a header.
+    #[must_use]
+    pub fn with_header(self, name: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
+        // Headers are kept in their wire format, so encode a record that has only this one.
+        let mut encoded = Vec::new();
+        let headers = &[(name.as_ref(), Some(value.as_ref()))];
+        batch::put_record(0, 0, &batch::RecordData { key: None, value: None, headers }, &mut encoded);
+        let record = take_record(&mut &encoded[..]).expect("the record was just encoded");
+
+        let header_bytes = [&self.header_bytes, record.headers.as_bytes()].concat().into();
+        Self { headers: self.headers + 1, header_bytes, ..self }
+    }
+
     /// Iterates over the record's headers.
     ///
     /// ```no_run

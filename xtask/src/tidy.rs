@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("raft", &["protocol"]),
     ("storage", &["protocol", "text"]),
     ("net", &["protocol", "text", "security", "metadata", "raft", "storage"]),
-    ("client", &["protocol", "net"]),
+    ("client", &["protocol", "text", "net"]),
     ("coordinator", &["protocol", "metadata", "raft", "storage", "net"]),
     ("broker", &["protocol", "security", "metadata", "raft", "storage", "net", "coordinator"]),
     ("controller", &["protocol", "metadata", "raft", "storage", "net", "zookeeper"]),

@@ -5,6 +5,7 @@
 //! that field replaces them, while `Config::set_security` preserves them.
 
 use crate::config::java_keys::DeferredErrors;
+use crate::partitioner::KeyHash;
 
 /// The values of the newer properties. The table in `config.rs` describes each of them.
 #[derive(Clone, Debug)]
@@ -13,6 +14,7 @@ pub(crate) struct LaterKeys {
     pub(crate) partitioner_ignore_keys: bool,
     pub(crate) allow_auto_create_topics: bool,
     pub(crate) exclude_internal_topics: bool,
+    pub(crate) key_hash: KeyHash,
     /// The errors that `Config::set_all` deferred.
     pub(crate) deferred_errors: DeferredErrors,
 }
@@ -24,6 +26,7 @@ impl Default for LaterKeys {
             partitioner_ignore_keys: false,
             allow_auto_create_topics: false,
             exclude_internal_topics: true,
+            key_hash: KeyHash::default(),
             deferred_errors: DeferredErrors::default(),
         }
     }

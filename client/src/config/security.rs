@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use net::client::ClientSecurity;
+use net::client::{ClientSecurity, Supplied};
 
 use crate::config::later_keys::LaterKeys;
 
@@ -83,6 +83,7 @@ pub(crate) const KEYS: &[(&str, &str)] = &[
 #[derive(Clone, Default)]
 pub struct SecurityConfig {
     values: BTreeMap<&'static str, String>,
+    pub(crate) supplied: Supplied,
     pub(crate) later: LaterKeys,
 }
 
@@ -110,6 +111,11 @@ impl SecurityConfig {
         })
     }
 
+    /// Stores one of librdkafka's properties, which [`SecurityConfig::read`] translates.
+    pub(super) fn insert(&mut self, key: &'static str, value: &str) {
+        self.values.insert(key, value.to_owned());
+    }
+
     /// `security.protocol` in capital letters; empty if it is not set.
     pub(crate) fn protocol(&self) -> String {
         self.values
@@ -119,7 +125,78 @@ impl SecurityConfig {
 
     /// Loads the keystore, truststore and SASL credentials. The error names the invalid property.
     pub(crate) fn read(&self) -> Result<ClientSecurity, String> {
-        ClientSecurity::read(&|key| self.values.get(key).cloned())
+        // Credentials without SASL would be ignored silently, and the client would be anonymous.
+        let has_credentials = self.values.contains_key("sasl.username") || self.supplied.token.is_some();
+        if has_credentials && !self.protocol().starts_with("SASL") {
+            let needed = "security.protocol=SASL_SSL or SASL_PLAINTEXT";
+            return Err(format!("sasl.username and a token callback need {needed}"));
+        }
+
+        let mut values = self.values.clone();
+        if self.protocol().ends_with("SSL") {
+            PEM_PROPERTIES.iter().try_for_each(|pem| pem.translate(&mut values))?;
+        }
+        ClientSecurity::read_with(&|key| values.get(key).cloned(), &self.supplied)
+    }
+}
+
+/// A PEM text that librdkafka takes from a file or from a property, and where the Java client expects it.
+struct PemProperty {
+    location: &'static str,
+    inline: &'static str,
+    java: &'static str,
+    store_type: &'static str,
+}
+
+const PEM_PROPERTIES: [PemProperty; 3] = [
+    PemProperty {
+        location: "ssl.ca.location",
+        inline: "ssl.ca.pem",
+        java: "ssl.truststore.certificates",
+        store_type: "ssl.truststore.type",
+    },
+    PemProperty {
+        location: "ssl.certificate.location",
+        inline: "ssl.certificate.pem",
+        java: "ssl.keystore.certificate.chain",
+        store_type: "ssl.keystore.type",
+    },
+    PemProperty {
+        location: "ssl.key.location",
+        inline: "ssl.key.pem",
+        java: "ssl.keystore.key",
+        store_type: "ssl.keystore.type",
+    },
+];
+
+impl PemProperty {
+    fn translate(&self, values: &mut BTreeMap<&'static str, String>) -> Result<(), String> {
+        let get = |key: &str| values.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
+        let set: Vec<&str> =
+            [self.location, self.inline, self.java].into_iter().filter(|key| get(key).is_some()).collect();
+        if let [first, second, ..] = set[..] {
+            return Err(format!("{first} and {second} are both set"));
+        }
+
+        let pem = match (get(self.location), get(self.inline)) {
+            // librdkafka's word for the system's CA certificates, which are the default here.
+            (Some("probe"), _) if self.location == "ssl.ca.location" => return Ok(()),
+            (Some(path), _) => {
+                let file = std::fs::File::open(path).and_then(::text::Text::read);
+                file.map_err(|error| format!("{}: cannot read the PEM file {path}: {error}", self.location))?
+                    .content
+            }
+            (None, Some(pem)) => pem.to_owned(),
+            (None, None) => return Ok(()),
+        };
+        if pem.trim().is_empty() {
+            // An empty value would count as unset, and so trust the system's CAs in place of the intended
+            // one.
+            return Err(format!("{}: the file is empty", self.location));
+        }
+
+        values.extend([(self.java, pem), (self.store_type, "PEM".to_owned())]);
+        Ok(())
     }
 }
 

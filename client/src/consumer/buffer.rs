@@ -49,16 +49,26 @@ pub(super) struct Buffer {
 impl Buffer {
     pub(super) fn push(&mut self, buffered: Buffered, positions: &Positions) {
         self.sort(positions);
-        if positions.is_held(&buffered.requested) {
+        if positions.is_held(&buffered.requested.partition) {
             self.held.push(buffered)
         } else {
             self.ready.push_back(buffered)
         }
     }
 
-    /// Undoes [`Buffer::pop`].
-    pub(super) fn put_back(&mut self, buffered: Buffered) {
-        self.ready.push_front(buffered);
+    /// Undoes [`Buffer::pop`]. Another task may have paused the partition since.
+    pub(super) fn put_back(&mut self, buffered: Buffered, positions: &Positions) {
+        self.sort(positions);
+        if positions.is_held(&buffered.requested.partition) {
+            self.held.insert(0, buffered)
+        } else {
+            self.ready.push_front(buffered)
+        }
+    }
+
+    /// Removes all chunks, and keeps those of each partition in order.
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = Buffered> + use<> {
+        std::mem::take(&mut self.ready).into_iter().chain(std::mem::take(&mut self.held))
     }
 
     pub(super) fn pop(&mut self, positions: &Positions) -> Option<Buffered> {
@@ -72,9 +82,8 @@ impl Buffer {
             return;
         }
 
-        let all = std::mem::take(&mut self.ready).into_iter().chain(std::mem::take(&mut self.held));
-        for buffered in all.filter(|buffered| positions.is_current(&buffered.requested)) {
-            if positions.is_held(&buffered.requested) {
+        for buffered in self.take_all().filter(|buffered| positions.is_current(&buffered.requested)) {
+            if positions.is_held(&buffered.requested.partition) {
                 self.held.push(buffered)
             } else {
                 self.ready.push_back(buffered)

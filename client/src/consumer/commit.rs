@@ -107,7 +107,7 @@ impl Consumer {
     }
 
     /// Commits the given offsets, and waits for the result. Each is the offset of the next record to read.
-    /// Use this with `enable.auto.commit=false` when you process several records concurrently.
+    /// Use this with `enable.auto.commit=false`. [`Consumer::concurrent`] works out these offsets for you.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {

@@ -6,7 +6,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use net::client::Connection;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
@@ -97,6 +97,10 @@ impl Fetcher {
         self.parts.resize_with(targets.len(), || None);
 
         let response = self.exchange(node, targets).await.inspect_err(|_| self.session.failed())?;
+        if let Ok(throttle_ms @ 1..) = u64::try_from(response.throttle_time_ms) {
+            self.shared.update(|state| state.counters.throttle_time += Duration::from_millis(throttle_ms));
+        }
+
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => self.session.on_response(response.session_id),
             // The session was evicted or is out of sync. The next request starts a new one.
@@ -132,8 +136,7 @@ impl Fetcher {
         let open = self.connection.take().filter(|(to, connection)| to == node && connection.is_open());
         let open = match open {
             Some(open) => open,
-            // Boxed, so that the usual fetch needs only a small future.
-            None => (node.clone(), Box::pin(self.connections.to(node)).await?),
+            None => (node.clone(), self.connections.to(node).await?),
         };
         self.connection = Some(open);
 
@@ -182,9 +185,10 @@ impl Fetcher {
                 .with_partitions(partitions.into_iter().map(|(index, _)| index).collect())
         });
 
+        let max_wait = targets.first().and_then(|target| target.max_wait).unwrap_or(config.fetch_max_wait);
         FetchRequest::default()
             .with_replica_id(BrokerId(-1))
-            .with_max_wait_ms(timeout_ms(config.fetch_max_wait))
+            .with_max_wait_ms(timeout_ms(max_wait.min(config.fetch_max_wait)))
             .with_min_bytes(config.fetch_min_bytes)
             .with_max_bytes(config.fetch_max_bytes)
             .with_isolation_level(config.isolation_level as i8)

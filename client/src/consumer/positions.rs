@@ -21,6 +21,8 @@ use crate::partition::TopicPartition;
 /// The maximum number of buffered responses per partition. With two, the next is fetched while the
 /// application reads the first.
 const MAX_BUFFERED_RESPONSES: usize = 2;
+/// The least that [`FetchTarget::max_wait`] can be.
+const MIN_FETCH_WAIT: Duration = Duration::from_millis(1);
 /// An unknown leader epoch, as after a seek.
 pub(super) const NO_EPOCH: i32 = -1;
 
@@ -41,6 +43,8 @@ pub(super) struct FetchTarget {
     pub(super) leader_epoch: i32,
     /// The leader epoch of the record before the offset.
     pub(super) last_epoch: i32,
+    /// A limit for `fetch.max.wait.ms`, if the broker has another partition that must be fetched soon.
+    pub(super) max_wait: Option<Duration>,
 }
 
 /// A broker's present address, and the partitions to fetch from it in sorted order.
@@ -118,6 +122,10 @@ struct PartitionState {
     is_in_flight: bool,
     /// The size of each fetch response that the application has not finished reading.
     buffered: VecDeque<usize>,
+    /// Since when `buffered` has kept the partition out of fetches.
+    full_since: Option<Instant>,
+    /// The end of the partition, according to the latest fetch response.
+    end_offset: Option<i64>,
     /// The preferred read replica (KIP-392), and when that preference expires.
     preferred_replica: Option<(i32, Instant)>,
     not_before: Option<Instant>,
@@ -136,6 +144,15 @@ pub(super) struct Positions {
     next_round: u64,
     /// Brokers with a fetch in flight.
     busy: Vec<i32>,
+    /// Whether the application reads each partition at its own pace, so that none may wait for another.
+    is_independent: bool,
+}
+
+/// What the application has not read yet of the records from one broker.
+#[derive(Default)]
+struct Backlog {
+    bytes: usize,
+    has_full_partition: bool,
 }
 
 /// The broker to fetch a partition from: its leader or preferred read replica.
@@ -163,6 +180,8 @@ impl Positions {
                 is_unsubscribed: false,
                 is_in_flight: false,
                 buffered: VecDeque::new(),
+                full_since: None,
+                end_offset: None,
                 preferred_replica: None,
                 not_before: None,
             };
@@ -239,9 +258,26 @@ impl Positions {
             .for_each(|tracked| tracked.is_unsubscribed = !is_subscribed(&tracked.name.topic));
     }
 
-    /// Whether the records of this request must wait in the buffer.
-    pub(super) fn is_held(&self, requested: &RequestedPartition) -> bool {
-        self.partitions.get(&*requested.partition).is_some_and(PartitionState::is_held)
+    /// Whether the records of this partition must wait in the buffer.
+    pub(super) fn is_held(&self, partition: &TopicPartition) -> bool {
+        self.partitions.get(partition).is_some_and(PartitionState::is_held)
+    }
+
+    /// Keeps fetching from a broker even while some of its partitions are not being read.
+    pub(super) fn fetch_independently(&mut self) {
+        self.is_independent = true;
+    }
+
+    pub(super) fn set_end_offset(&mut self, requested: &RequestedPartition, end_offset: i64) {
+        if let Some(tracked) = self.current(requested) {
+            tracked.end_offset = Some(end_offset).filter(|end| *end >= 0).or(tracked.end_offset);
+        }
+    }
+
+    /// A partition's end offset, and the size of its buffered responses.
+    pub(super) fn fetch_progress(&self, partition: &TopicPartition) -> (Option<i64>, usize) {
+        let tracked = self.partitions.get(partition);
+        tracked.map_or((None, 0), |tracked| (tracked.end_offset, tracked.buffered.iter().sum()))
     }
 
     /// Applies `change` and starts a new round, which invalidates buffered and in-flight responses.
@@ -272,21 +308,8 @@ impl Positions {
             leader(&tracked.name, preferred_replica)
         };
 
-        // Skip a broker while one of its partitions has a full buffer. The broker could hold a fetch for its
-        // other partitions while it waits for new records, which would delay the next fetch of the full
-        // partition.
-        // Skip it as well while `max_bytes` of its records are unread, however many partitions it has.
-        let (mut full, mut unread) = (BTreeSet::new(), BTreeMap::<i32, usize>::new());
-        for tracked in
-            self.partitions.values().filter(|tracked| !tracked.buffered.is_empty() && !tracked.is_held())
-        {
-            let Some(Leader { node, .. }) = leader(tracked) else { continue };
-            let bytes = unread.entry(node.id).or_default();
-            *bytes += tracked.buffered.iter().sum::<usize>();
-            if tracked.buffered.len() >= MAX_BUFFERED_RESPONSES || *bytes >= max_bytes {
-                full.insert(node.id);
-            }
-        }
+        let (skipped, max_waits) =
+            self.backpressure(now, max_bytes, |tracked| Some(leader(tracked)?.node.id));
 
         for tracked in self.partitions.values_mut() {
             // Clear an elapsed backoff, which would otherwise wake the consumer in a busy loop.
@@ -294,7 +317,7 @@ impl Positions {
             if tracked.is_in_flight
                 || tracked.is_held()
                 || tracked.not_before.is_some()
-                || tracked.buffered.len() >= MAX_BUFFERED_RESPONSES
+                || tracked.full_since.is_some()
             {
                 continue;
             }
@@ -325,7 +348,7 @@ impl Positions {
                         requests.replaced.extend(Some(requested).filter(|_| tracked.buffered.is_empty()));
                         continue;
                     }
-                    if self.busy.contains(&node.id) || full.contains(&node.id) {
+                    if self.busy.contains(&node.id) || skipped.contains(&node.id) {
                         continue;
                     }
 
@@ -338,7 +361,9 @@ impl Positions {
 
                     tracked.fetch_state = FetchState::At { position, fetch_from, topic };
                     let Mark { offset, epoch: last_epoch } = fetch_from;
-                    let target = FetchTarget { requested, topic, offset, leader_epoch: epoch, last_epoch };
+                    let max_wait = max_waits.get(&node.id).copied();
+                    let target =
+                        FetchTarget { requested, topic, offset, leader_epoch: epoch, last_epoch, max_wait };
                     requests.records.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(target);
                 }
             }
@@ -347,6 +372,51 @@ impl Positions {
 
         self.busy.extend(requests.records.keys());
         requests
+    }
+
+    /// Marks the partitions whose buffers are full. Returns the brokers not to fetch from, and for others how
+    /// long a fetch may wait.
+    ///
+    /// A broker holds a fetch while its partitions have no new records. That would delay the next fetch of a
+    /// full partition, which is not in the request.
+    fn backpressure(
+        &mut self,
+        now: Instant,
+        max_bytes: usize,
+        broker_of: impl Fn(&PartitionState) -> Option<i32>,
+    ) -> (BTreeSet<i32>, BTreeMap<i32, Duration>) {
+        let broker_of = |tracked: &PartitionState| {
+            (!tracked.buffered.is_empty() && !tracked.is_held()).then(|| broker_of(tracked)).flatten()
+        };
+        let mut backlogs = BTreeMap::<i32, Backlog>::new();
+        for tracked in self.partitions.values() {
+            let Some(broker) = broker_of(tracked) else { continue };
+            let backlog = backlogs.entry(broker).or_default();
+            backlog.bytes += tracked.buffered.iter().sum::<usize>();
+            backlog.has_full_partition |= tracked.buffered.len() >= MAX_BUFFERED_RESPONSES;
+        }
+
+        // An independent partition is left out alone. The longer it has been full, the slower it is read, and
+        // the longer the others' fetch may take. Once `max_bytes` are unread, one response fills a partition.
+        let mut max_waits = BTreeMap::<i32, Duration>::new();
+        for tracked in self.partitions.values_mut() {
+            let broker = self.is_independent.then(|| broker_of(tracked)).flatten();
+            let is_full = tracked.buffered.len() >= MAX_BUFFERED_RESPONSES
+                || broker.is_some_and(|broker| backlogs[&broker].bytes >= max_bytes);
+            tracked.full_since = is_full.then(|| tracked.full_since.unwrap_or(now));
+
+            if let Some((broker, since)) = broker.zip(tracked.full_since) {
+                let max_wait = max_waits.entry(broker).or_insert(Duration::MAX);
+                *max_wait = now.duration_since(since).max(MIN_FETCH_WAIT).min(*max_wait);
+            }
+        }
+
+        // Otherwise the application reads the responses in the order of their arrival, so the whole broker
+        // can wait. That also limits its unread records to `max_bytes`, however many partitions it has.
+        backlogs.retain(|_, backlog| {
+            !self.is_independent && (backlog.has_full_partition || backlog.bytes >= max_bytes)
+        });
+        (backlogs.into_keys().collect(), max_waits)
     }
 
     /// When the earliest retry backoff ends.

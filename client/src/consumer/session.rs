@@ -141,7 +141,7 @@ mod tests {
         let target = |(index, offset): &(i32, i64)| {
             let partition = Arc::new(TopicPartition::new("orders", *index));
             let (requested, topic) = (RequestedPartition { partition, round: 1 }, Uuid::from_u128(1));
-            FetchTarget { requested, topic, offset: *offset, leader_epoch: 3, last_epoch: 3 }
+            FetchTarget { requested, topic, offset: *offset, leader_epoch: 3, last_epoch: 3, max_wait: None }
         };
         positions.iter().map(target).collect()
     }

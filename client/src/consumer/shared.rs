@@ -1,7 +1,7 @@
 //! The lock around a consumer's [`State`], and the channels that carry out its effects.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -26,6 +26,8 @@ pub(super) struct Shared {
     /// Whether the application must look at the state before it takes another record from its chunk.
     needs_attention: AtomicBool,
     wake: Notify,
+    /// The position of the application's chunk when it last asked for a record. -1 if the state knows that.
+    processed_up_to: AtomicI64,
     wants_sessions: AtomicBool,
     /// Cancelled when the consumer is closed or dropped.
     pub(super) closed: CancellationToken,
@@ -58,6 +60,7 @@ impl Shared {
             pulse: Pulse::new(client.config().max_poll_interval),
             needs_attention: AtomicBool::new(false),
             wake: Notify::new(),
+            processed_up_to: AtomicI64::new(-1),
             wants_sessions: AtomicBool::new(true),
             closed: CancellationToken::new(),
             close_timed_out: CancellationToken::new(),
@@ -112,6 +115,7 @@ impl Shared {
         for effect in state.effects(Instant::now) {
             match effect {
                 Effect::Wake => must_wake = true,
+                Effect::WakeStream(stream) => stream.notify_one(),
                 Effect::Commit(commit) => drop(commits.send(commit)),
                 Effect::SendCommand(command) => drop(commands.send(command)),
                 Effect::Run(job) => drop(jobs.send(job)),
@@ -132,6 +136,21 @@ impl Shared {
             self.wake.notify_one();
         }
         result
+    }
+
+    /// Records the application's progress in its chunk. It happens for each record, so it takes no lock.
+    pub(super) fn processed_up_to(&self, offset: i64) {
+        self.processed_up_to.store(offset, Ordering::Release);
+    }
+
+    /// Like [`Shared::update`], but first passes that progress on to the state.
+    pub(super) fn update_with_progress<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        self.update(|state| {
+            if let offset @ 0.. = self.processed_up_to.swap(-1, Ordering::AcqRel) {
+                state.processed_up_to(offset);
+            }
+            change(state)
+        })
     }
 
     pub(super) fn needs_attention(&self) -> bool {

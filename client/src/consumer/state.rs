@@ -4,13 +4,16 @@
 //! [`Effect`]s.
 //!
 //! Invariant: whatever takes partitions or buffered records away happens in [`State::between_records`]. Only
-//! there is it known that the application has processed the records that it has received.
+//! there is it known that the application has processed the records that it has received. An application
+//! that marks its records as processed is the exception: see [`tracking`].
 
 mod commits;
+mod progress;
 mod rebalances;
 mod responses;
 #[cfg(test)]
 mod tests;
+mod tracking;
 
 use std::any::Any;
 use std::collections::{BTreeSet, VecDeque};
@@ -18,11 +21,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use protocol::ErrorCode;
+use tokio::sync::Notify;
 
 pub(super) use self::commits::Commit;
 use self::commits::Commits;
+use self::progress::{Counters, Progress};
 use self::rebalances::Member;
 pub(super) use self::rebalances::{Callback, GroupEvent, RebalanceEvent};
+use self::tracking::Tracking;
+pub(super) use self::tracking::{Delivery, Ended, Lease, Ticket};
 use super::buffer::{Buffer, Buffered};
 use super::ledger::Ledger;
 use super::positions::{FetchTarget, Leader, Positions, RequestedPartition, Requests};
@@ -39,6 +46,8 @@ use crate::partition::TopicPartition;
 pub(super) enum Effect {
     /// The application has something to receive, or must come [between two records](State::between_records).
     Wake,
+    /// The stream of one partition has something to receive, or has ended.
+    WakeStream(Arc<Notify>),
     Fetch(Arc<Node>, Vec<FetchTarget>),
     Commit(Commit),
     SendCommand(Command),
@@ -71,6 +80,10 @@ pub(super) struct State {
     client: Client,
     positions: Positions,
     buffer: Buffer,
+    progress: Progress,
+    /// Replaces `buffer` and `progress` if the application marks its records as processed.
+    tracking: Option<Tracking>,
+    pub(super) counters: Counters,
     ledger: Ledger,
     commits: Commits,
     member: Member,
@@ -103,6 +116,9 @@ impl State {
         Self {
             positions: Positions::default(),
             buffer: Buffer::default(),
+            progress: Progress::default(),
+            tracking: None,
+            counters: Counters::default(),
             ledger: Ledger::default(),
             commits: Commits::new(client.config(), now),
             member: Member::default(),
@@ -138,6 +154,16 @@ impl State {
         self.positions.position(partition)
     }
 
+    /// Whether a chunk is still valid. Another task may have moved its partition's position.
+    pub(super) fn is_current(&self, buffered: &Buffered) -> bool {
+        self.positions.is_current(&buffered.requested)
+    }
+
+    /// Makes the application look at the state before it takes another record.
+    pub(super) fn wake(&mut self) {
+        self.effects.push(Effect::Wake);
+    }
+
     pub(super) fn seek(
         &mut self,
         partition: TopicPartition,
@@ -154,6 +180,7 @@ impl State {
             return Err(Error::NotAssigned(partition));
         }
         self.ledger.moved(&partition, to.ok());
+        self.progress.retain(|other| *other != partition);
         self.is_reading = false;
         Ok(())
     }
@@ -162,11 +189,34 @@ impl State {
         let rounds = self.positions.rounds();
         let is_assigned = self.positions.pause(&partition, is_paused);
         self.needs_plan |= !is_paused && rounds != self.positions.rounds();
+        if let Some(tracking) = self.tracking.as_mut().filter(|_| !is_paused) {
+            tracking.signal(&partition, &mut self.effects);
+        }
         if is_assigned { Ok(()) } else { Err(Error::NotAssigned(partition)) }
     }
 
-    /// Takes back the chunk that the application has been reading, and advances its partition's position.
-    pub(super) fn put_back(&mut self, mut buffered: Buffered) {
+    /// Stores a fetched chunk until the application reads it.
+    fn buffer_chunk(&mut self, buffered: Buffered) {
+        match &mut self.tracking {
+            Some(tracking) => tracking.push(buffered, &mut self.effects),
+            None => {
+                self.buffer.push(buffered, &self.positions);
+                self.wake();
+            }
+        }
+    }
+
+    /// Takes back the chunk that the application has been reading.
+    pub(super) fn put_back(&mut self, buffered: Buffered) {
+        if self.is_current(&buffered)
+            && let Some(rest) = self.advance(buffered)
+        {
+            self.buffer.put_back(rest, &self.positions);
+        }
+    }
+
+    /// Advances a partition's position to that of its chunk. Returns the chunk unless it has ended.
+    fn advance(&mut self, mut buffered: Buffered) -> Option<Buffered> {
         let Buffered { requested, chunk, returned, end } = &mut buffered;
         self.needs_plan |= self.positions.passed(requested, chunk.reached(), end.is_some());
         if let Some(returned) = returned.take().filter(|_| self.subscription.is_some()) {
@@ -174,7 +224,7 @@ impl State {
         }
 
         match end.take() {
-            None => self.buffer.put_back(buffered),
+            None => return Some(buffered),
             Some(Ok(())) => {}
             Some(Err(source)) => {
                 // Stay at the unreadable record, so that only the application can decide to skip it.
@@ -184,6 +234,7 @@ impl State {
                 self.report(None, Error::Unreadable { partition, offset, source });
             }
         }
+        None
     }
 
     /// Called when the application asks for a record, and so has processed all earlier ones. Applies what has
@@ -191,6 +242,7 @@ impl State {
     pub(super) fn between_records(&mut self) -> Result<Option<Buffered>> {
         self.resume_panic();
         self.ledger.receives();
+        self.progress.all_processed();
         for (requested, offset, epoch) in std::mem::take(&mut self.truncations) {
             self.positions.truncate(&requested, offset, epoch);
             self.ledger.moved(&requested.partition, self.positions.position(&requested.partition));
@@ -215,7 +267,9 @@ impl State {
     /// The next chunk, unless something more urgent is waiting for the application.
     pub(super) fn next_chunk(&mut self) -> Option<Buffered> {
         let is_blocked = !self.failures.is_empty() || !self.truncations.is_empty() || self.is_expelled();
-        if is_blocked { None } else { self.buffer.pop(&self.positions) }
+        let buffered = if is_blocked { None } else { self.buffer.pop(&self.positions) }?;
+        self.progress.lend(&buffered.requested, self.positions.mark(&buffered.requested.partition));
+        Some(buffered)
     }
 
     /// Queues an error for the application, unless the same one is already waiting.
@@ -244,11 +298,13 @@ impl State {
 
     /// When to call [`State::tick`].
     pub(super) fn next_timer(&self) -> Option<Instant> {
-        self.retry_at.into_iter().chain(self.commits.next_at).min()
+        let redelivery_at = self.tracking.as_ref().and_then(|tracking| tracking.retry_at);
+        [self.retry_at, self.commits.next_at, redelivery_at].into_iter().flatten().min()
     }
 
     pub(super) fn tick(&mut self, now: Instant) {
         self.needs_plan |= self.retry_at.take_if(|at| *at <= now).is_some();
+        self.tracking.iter_mut().for_each(|tracking| tracking.tick(now, &mut self.effects));
         if self.commits.becomes_due(self.client.config(), now) {
             self.effects.push(Effect::Wake);
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+#[cfg(feature = "patterns")]
 use regex::Regex;
 
 use crate::config::ConfigError;
@@ -58,6 +59,22 @@ impl Pattern {
     /// Whether a topic belongs to the subscription.
     pub(super) fn matches(&self, topic: &str) -> bool {
         self.whole.is_match(topic)
+    }
+}
+
+/// Takes the place of the `regex` crate's type. No value of it can exist.
+#[cfg(not(feature = "patterns"))]
+#[derive(Debug, Clone)]
+enum Regex {}
+
+#[cfg(not(feature = "patterns"))]
+impl Regex {
+    fn new(_: &str) -> Result<Self, &'static str> {
+        Err("patterns need the cargo feature `patterns` of minikafka-client")
+    }
+
+    fn is_match(&self, _: &str) -> bool {
+        match *self {}
     }
 }
 

@@ -18,7 +18,7 @@ use self::turns::WaitingSends;
 use super::delivery::{Delivery, Outcome, Position, Receiver};
 use super::lane::{Batch, BatchResult, Identity, Pace, PartitionQueue};
 use crate::metadata::Partition;
-use crate::partitioner::{Chooser, Partitioner, partition_for_key};
+use crate::partitioner::{Chooser, KeyHash, Partitioner};
 
 /// An upper bound on a record's encoded size, excluding its key, value and headers.
 const RECORD_OVERHEAD: usize = 32;
@@ -36,6 +36,7 @@ pub(super) struct Rules {
     /// Whether batches carry sequence numbers, which let the broker discard duplicates.
     pub(super) is_idempotent: bool,
     pub(super) partitioner: Partitioner,
+    pub(super) key_hash: KeyHash,
     /// Whether the default partitioner ignores keys.
     pub(super) ignores_keys: bool,
 }
@@ -378,10 +379,13 @@ impl Accumulator {
 fn choose(rules: &Rules, topic: &mut Topic, record: &RecordData<'_>, size: usize) -> i32 {
     let partitions = topic.partitions as i32;
     match &rules.partitioner {
-        Partitioner::Default => match record.key.filter(|_| !rules.ignores_keys) {
-            Some(key) => partition_for_key(key, partitions),
-            None => topic.chooser.sticky(partitions, size, rules.pace.batch_size.max(HEADER_SIZE)),
-        },
+        Partitioner::Default => {
+            let key = record.key.filter(|_| !rules.ignores_keys);
+            let hashed = key.and_then(|key| rules.key_hash.partition(key, partitions));
+            hashed.unwrap_or_else(|| {
+                topic.chooser.sticky(partitions, size, rules.pace.batch_size.max(HEADER_SIZE))
+            })
+        }
         Partitioner::RoundRobin => topic.chooser.next(partitions),
         Partitioner::Custom(choose) => {
             choose(&topic.name, record.key, record.value, partitions).rem_euclid(partitions.max(1))

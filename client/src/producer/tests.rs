@@ -35,6 +35,7 @@ fn rules(is_idempotent: bool, retries: u32) -> Rules {
         max_in_flight: 5,
         is_idempotent,
         partitioner: Partitioner::RoundRobin,
+        key_hash: crate::KeyHash::Murmur2,
         ignores_keys: false,
     }
 }

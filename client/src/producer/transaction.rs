@@ -503,6 +503,11 @@ impl Producer {
         Ok(Identity { id: response.body.producer_id.0, epoch: response.body.producer_epoch })
     }
 
+    /// The error that has failed the open transaction, if any.
+    pub(crate) fn transaction_failure(&self) -> Option<Error> {
+        self.transactions(|transactions| Ok(transactions.failure())).ok().flatten()
+    }
+
     fn fail(&self, error: &Error) {
         let _ = self.transactions(|transactions| {
             transactions.fail(error);

@@ -16,7 +16,7 @@ use crate::partition::TopicPartition;
 /// Keeps an `auto.commit.interval.ms` of 0 from becoming a busy loop.
 const MIN_INTERVAL: Duration = Duration::from_millis(1);
 
-/// An order for the consumer's task, which sends commits one at a time.
+/// A request for the consumer's task, which sends commits one at a time.
 #[derive(Debug)]
 pub(in crate::consumer) struct Commit {
     pub(in crate::consumer) offsets: Offsets,
@@ -84,7 +84,7 @@ impl Commits {
 impl State {
     /// The positions that have not been committed yet.
     pub(in crate::consumer) fn uncommitted(&self) -> Offsets {
-        let positions = self.assignment().filter_map(|p| Some((p.clone(), self.positions.mark(p)?)));
+        let positions = self.assignment().filter_map(|p| Some((p.clone(), self.committable(p)?)));
         self.commits.without_committed(&positions.collect())
     }
 
@@ -118,6 +118,15 @@ impl State {
         self.commits.committed.retain(|partition, _| !offsets.contains_key(partition));
         self.commits.latest += 1;
         self.effects.push(Effect::Commit(Commit { offsets, reply, number: self.commits.latest, tenure }));
+    }
+
+    /// Commits the processed records, and returns the channel for the result. `None` if there are no new
+    /// ones.
+    pub(in crate::consumer) fn commit_processed(&mut self) -> Option<oneshot::Receiver<Result<()>>> {
+        let offsets = Some(self.processed_offsets()).filter(|offsets| !offsets.is_empty())?;
+        let (reply, result) = oneshot::channel();
+        self.commit(offsets, self.tenure(), Some(reply));
+        Some(result)
     }
 
     pub(super) fn commit_if_due(&mut self) {

@@ -108,6 +108,8 @@ impl State {
         self.positions.assign(partitions);
         self.positions.restrict_to(|topic| self.subscription.as_ref().is_none_or(|all| all.includes(topic)));
         self.commits.retain(|partition| self.positions.is_assigned(partition));
+        self.progress.retain(|partition| self.positions.is_assigned(partition));
+        self.track_assignment();
         self.assignment_version += 1;
         self.needs_plan = true;
     }
@@ -146,6 +148,7 @@ impl State {
     pub(in crate::consumer) fn end(&mut self) {
         self.expel();
         self.member.has_ended = true;
+        self.track_assignment();
         self.effects.push(Effect::Wake);
     }
 
@@ -175,6 +178,7 @@ impl State {
 
     pub(super) fn apply_group_events(&mut self) {
         while self.member.callbacks == 0
+            && !self.must_wait_for_records()
             && let Some((tenure, event)) = self.member.events.pop_front()
         {
             let is_subscribed = self.subscription.is_some();
@@ -192,6 +196,18 @@ impl State {
                     self.set_assignment(remaining);
                 }
             }
+        }
+    }
+
+    /// Whether the next event revokes partitions whose records are still in progress in other tasks. Also
+    /// stops delivering their records.
+    fn must_wait_for_records(&mut self) -> bool {
+        let is_member = self.subscription.is_some() && !self.is_expelled();
+        match (&mut self.tracking, self.member.events.front()) {
+            (Some(tracking), Some((_, GroupEvent::Release(partitions, Release::InOrder)))) if is_member => {
+                !tracking.drain(partitions, &mut self.effects)
+            }
+            _ => false,
         }
     }
 
@@ -226,7 +242,7 @@ impl State {
         self.log_change(if is_lost { "lost" } else { "revoked" }, &partitions);
 
         let positions: Offsets =
-            partitions.iter().filter_map(|p| Some((p.clone(), self.positions.mark(p)?))).collect();
+            partitions.iter().filter_map(|p| Some((p.clone(), self.committable(p)?))).collect();
         let is_automatic = self.client.config().enable_auto_commit && !is_lost;
         let to_commit =
             if is_automatic { self.commits.without_committed(&positions) } else { Offsets::new() };

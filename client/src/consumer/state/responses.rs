@@ -10,7 +10,7 @@ use protocol::messages::fetch_response::PartitionData;
 
 use super::{Effect, State};
 use crate::admin::{Committed, FoundOffset, OffsetAt};
-use crate::config::OffsetReset;
+use crate::config::{IsolationLevel, OffsetReset};
 use crate::consumer::buffer::Buffered;
 use crate::consumer::positions::{FetchTarget, Mark, NO_EPOCH, RequestedPartition};
 use crate::error::{Error, Result};
@@ -95,6 +95,7 @@ impl State {
             self.report(Some(requested), error);
             self.client.config().retry_backoff_max
         };
+        self.counters.retries += 1;
         self.positions.failed(requested, now, pause);
     }
 
@@ -140,6 +141,12 @@ impl State {
                 self.diverged(&target, part.diverging_epoch.end_offset, part.diverging_epoch.epoch, now);
             }
             ErrorCode::NONE => {
+                let end_offset = match self.client.config().isolation_level {
+                    IsolationLevel::ReadUncommitted => part.high_watermark,
+                    IsolationLevel::ReadCommitted => part.last_stable_offset,
+                };
+                self.positions.set_end_offset(requested, end_offset);
+
                 let records = part.records.unwrap_or_default();
                 if records.is_empty() {
                     self.positions.fetched(requested, None);
@@ -164,8 +171,7 @@ impl State {
                     reading,
                 );
                 if self.positions.fetched(requested, Some((chunk.end(), size))) {
-                    self.buffer.push(Buffered::new(target.requested, chunk), &self.positions);
-                    self.effects.push(Effect::Wake);
+                    self.buffer_chunk(Buffered::new(target.requested, chunk));
                 }
             }
             // A follower may be lagging, so ask the leader before resetting the offset.

@@ -1,0 +1,325 @@
+//! Consumers whose records are processed in other tasks. The rules are in `state/tracking.rs`.
+
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures_util::{Stream, stream};
+use tokio::sync::Notify;
+
+use super::shared::Shared;
+use super::state::{Delivery, Ended, Lease, State, Ticket};
+use super::{Consumer, ConsumerHandle, pulse};
+use crate::error::{Error, Result};
+use crate::fairness::Fairness;
+use crate::partition::TopicPartition;
+use crate::records::Received;
+use crate::retry::closing_time;
+
+/// A record that counts as processed only after [`PendingRecord::mark_processed`]. It dereferences to
+/// [`Received`], and can be moved to any task.
+///
+/// **If you drop it without marking it, it is delivered again** after `retry.backoff.ms`, with a warning in
+/// the log. So an error or a panic in a worker loses nothing. To skip a record that can never succeed, mark
+/// it. Its partition delivers nothing else during the backoff.
+///
+/// A rebalance waits until the records of the revoked partitions are marked or dropped. So never hold a
+/// record while you wait for another one without a timeout. If the wait exceeds `max.poll.interval.ms`, the
+/// group removes this member, and the partitions' new owners repeat the uncommitted records.
+#[must_use = "a record that is not marked as processed is delivered again"]
+pub struct PendingRecord {
+    /// `None` only while the record is being dropped after it was marked.
+    record: Option<Received>,
+    ticket: Ticket,
+    shared: Arc<Shared>,
+}
+
+impl PendingRecord {
+    fn new(shared: &Arc<Shared>, (ticket, record): (Ticket, Received)) -> Self {
+        Self { record: Some(record), ticket, shared: shared.clone() }
+    }
+
+    /// Marks the record as processed. Its offset is committed once all earlier records of its partition are
+    /// processed too. If the partition has been lost meanwhile, this has no effect.
+    pub fn mark_processed(mut self) {
+        self.record = None;
+    }
+}
+
+impl Deref for PendingRecord {
+    type Target = Received;
+
+    fn deref(&self) -> &Received {
+        self.record.as_ref().expect("the record is present until it is marked")
+    }
+}
+
+impl Drop for PendingRecord {
+    fn drop(&mut self) {
+        self.shared.update(|state| match self.record.take() {
+            None => state.processed(&self.ticket),
+            Some(record) => state.dropped(&self.ticket, record, Instant::now()),
+        });
+    }
+}
+
+impl fmt::Debug for PendingRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Received::fmt(self, f)
+    }
+}
+
+/// A consumer whose records can be processed in any order, by any number of tasks. Create one with
+/// [`Consumer::concurrent`].
+///
+/// ```no_run
+/// # async fn ship(order: &minikafka_client::Received) {}
+/// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
+/// let mut consumer = client.consumer()?;
+/// consumer.subscribe(["orders"])?;
+/// let mut orders = consumer.concurrent();
+///
+/// let mut stop = std::pin::pin!(tokio::signal::ctrl_c());
+/// loop {
+///     let order = tokio::select! {
+///         order = orders.recv() => order?,
+///         _ = &mut stop => break orders.close().await,
+///     };
+///     tokio::spawn(async move {
+///         ship(&order).await;
+///         order.mark_processed();
+///     });
+/// }
+/// # }
+/// ```
+///
+/// # Guarantees
+///
+/// - **At least once.** A partition's offset is committed only up to its oldest unprocessed record. That
+///   happens every `auto.commit.interval.ms`, before the partition is revoked, and in `close`. With
+///   `enable.auto.commit=false`, only [`ConsumerHandle::commit`] commits.
+/// - **Bounded work.** A partition delivers at most `max.poll.records` records, counted from its oldest
+///   unprocessed one. So a record that is neither marked nor dropped eventually stops its partition.
+/// - **Bounded memory.** Each partition buffers at most two fetch responses of `max.partition.fetch.bytes`.
+/// - **Independent partitions.** A slow or stopped partition does not delay the others.
+#[derive(Debug)]
+pub struct ConcurrentConsumer(Consumer);
+
+/// A consumer that returns a [`PartitionStream`] for each partition that it is assigned. Create one with
+/// [`Consumer::by_partition`]. One task for each stream processes the partitions in parallel, and each of them
+/// in order.
+///
+/// ```no_run
+/// # async fn book(payment: &minikafka_client::Received) {}
+/// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
+/// let mut consumer = client.consumer()?;
+/// consumer.subscribe(["payments"])?;
+/// let mut partitions = consumer.by_partition();
+///
+/// let mut stop = std::pin::pin!(tokio::signal::ctrl_c());
+/// loop {
+///     let mut partition = tokio::select! {
+///         partition = partitions.recv() => partition?,
+///         _ = &mut stop => break partitions.close().await,
+///     };
+///     tokio::spawn(async move {
+///         while let Some(payment) = partition.recv().await {
+///             book(&payment).await;
+///             payment.mark_processed();
+///         }
+///     });
+/// }
+/// # }
+/// ```
+///
+/// It has the [guarantees](ConcurrentConsumer#guarantees) of a [`ConcurrentConsumer`].
+#[derive(Debug)]
+pub struct PartitionedConsumer(Consumer);
+
+/// The records of one partition, for as long as it is assigned to its [`PartitionedConsumer`].
+///
+/// If you drop the stream earlier, for example because its task has failed, the consumer returns a new one
+/// after `retry.backoff.ms`. That stream begins with the records that were dropped.
+#[derive(Debug)]
+pub struct PartitionStream {
+    lease: Lease,
+    wake: Arc<Notify>,
+    shared: Arc<Shared>,
+    fairness: Fairness,
+}
+
+impl Consumer {
+    /// Converts this consumer into one whose records you [mark as processed](PendingRecord::mark_processed),
+    /// in any order and from any task. Subscribe or assign partitions first. The records that it has already
+    /// returned count as processed.
+    #[must_use]
+    pub fn concurrent(mut self) -> ConcurrentConsumer {
+        self.update(|state| state.track(Delivery::Merged));
+        ConcurrentConsumer(self)
+    }
+
+    /// Like [`Consumer::concurrent`], but with a separate stream of records for each partition.
+    #[must_use]
+    pub fn by_partition(mut self) -> PartitionedConsumer {
+        self.update(|state| state.track(Delivery::ByPartition));
+        PartitionedConsumer(self)
+    }
+
+    /// Applies rebalances, commits and errors until `take` returns something.
+    async fn next_tracked<T>(&mut self, take: impl Fn(&mut State) -> Option<T>) -> Result<T> {
+        if self.begin_poll() {
+            tokio::task::yield_now().await;
+        }
+
+        loop {
+            self.start();
+            if let Some(next) = self.shared.update(|state| state.between_records().map(|_| take(state)))? {
+                return Ok(next);
+            }
+
+            self.fairness.waited();
+            let _waiting = pulse::Waiting::new(&self.shared.pulse);
+            self.shared.changed().await;
+        }
+    }
+
+    async fn close_tracked(self) -> Result<()> {
+        let drained = async {
+            let _waiting = pulse::Waiting::new(&self.shared.pulse);
+            while !self.shared.update(State::drain_all) {
+                self.shared.changed().await;
+            }
+        };
+        if tokio::time::timeout(closing_time(self.shared.client.config()), drained).await.is_err() {
+            tracing::warn!("closing with records in progress, which will be delivered again");
+        }
+
+        self.close().await
+    }
+}
+
+impl ConcurrentConsumer {
+    /// Waits for the next record. As with [`Consumer::recv`], call this at least every
+    /// `max.poll.interval.ms`. It is cancellation safe.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Consumer::recv`]. To skip an unreadable record, use [`ConsumerHandle::seek`].
+    pub async fn recv(&mut self) -> Result<PendingRecord> {
+        let taken = self.0.next_tracked(State::take_any).await?;
+        Ok(PendingRecord::new(&self.0.shared, taken))
+    }
+
+    /// Returns a stream of the results of [`ConcurrentConsumer::recv`], which ends only after a
+    /// [fatal](crate#errors) error. Unlike [`Consumer::stream`], it is safe with concurrent combinators.
+    ///
+    /// ```no_run
+    /// # async fn ship(order: &minikafka_client::Received) -> minikafka_client::Result<()> { Ok(()) }
+    /// # async fn example(mut orders: minikafka_client::ConcurrentConsumer) -> minikafka_client::Result<()> {
+    /// use futures_util::TryStreamExt;
+    ///
+    /// let shipping = orders.stream().try_for_each_concurrent(16, |order| async move {
+    ///     ship(&order).await?;
+    ///     order.mark_processed();
+    ///     Ok(())
+    /// });
+    /// shipping.await
+    /// # }
+    /// ```
+    pub fn stream(&mut self) -> impl Stream<Item = Result<PendingRecord>> + Send + '_ {
+        stream::unfold(self, |consumer| async move {
+            let next = consumer.recv().await;
+            (!matches!(next, Err(Error::Closed))).then_some((next, consumer))
+        })
+    }
+
+    /// Like [`Consumer::handle`].
+    pub fn handle(&self) -> ConsumerHandle {
+        self.0.handle()
+    }
+
+    /// Waits for the records in progress, commits the processed ones, and leaves the group.
+    ///
+    /// It waits for those records for at most 30 seconds, or `request.timeout.ms` if that is less. If your
+    /// tasks can take longer, join them first. Dropping the consumer leaves the group without a commit.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Consumer::close`].
+    pub async fn close(self) -> Result<()> {
+        self.0.close_tracked().await
+    }
+}
+
+impl PartitionedConsumer {
+    /// Waits until a partition needs a stream. It is cancellation safe.
+    ///
+    /// **Keep calling this while the streams are read.** Rebalances and auto-commits happen during this call,
+    /// and it returns the errors of all partitions.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Consumer::recv`]. To skip an unreadable record, use [`ConsumerHandle::seek`].
+    pub async fn recv(&mut self) -> Result<PartitionStream> {
+        let (lease, wake) = self.0.next_tracked(State::open_stream).await?;
+        Ok(PartitionStream {
+            lease,
+            wake,
+            shared: self.0.shared.clone(),
+            fairness: Fairness::new(Instant::now()),
+        })
+    }
+
+    /// Like [`Consumer::handle`].
+    pub fn handle(&self) -> ConsumerHandle {
+        self.0.handle()
+    }
+
+    /// Ends all streams, and then closes like [`ConcurrentConsumer::close`].
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Consumer::close`].
+    pub async fn close(self) -> Result<()> {
+        self.0.close_tracked().await
+    }
+}
+
+impl PartitionStream {
+    /// The partition that this stream reads.
+    pub fn partition(&self) -> &TopicPartition {
+        &self.lease.partition
+    }
+
+    /// Waits for the partition's next record. Returns `None` once the partition is revoked or lost, or the
+    /// consumer is closed. It is cancellation safe.
+    ///
+    /// If the partition is assigned again, the consumer returns a new stream. After a revocation, that waits
+    /// until this stream's records are marked or dropped. After a loss, it does not.
+    pub async fn recv(&mut self) -> Option<PendingRecord> {
+        if self.fairness.must_yield(Instant::now()) {
+            tokio::task::yield_now().await;
+        }
+
+        loop {
+            match self.shared.update(|state| state.take(&self.lease)) {
+                Ok(Some(taken)) => return Some(PendingRecord::new(&self.shared, taken)),
+                Ok(None) => self.wake.notified().await,
+                Err(Ended) => return None,
+            }
+            self.fairness.waited();
+        }
+    }
+
+    /// Returns the results of [`PartitionStream::recv`] as a [`Stream`].
+    pub fn stream(&mut self) -> impl Stream<Item = PendingRecord> + Send + '_ {
+        stream::unfold(self, |partition| async move { Some((partition.recv().await?, partition)) })
+    }
+}
+
+impl Drop for PartitionStream {
+    fn drop(&mut self) {
+        self.shared.update(|state| state.stream_dropped(&self.lease, Instant::now()));
+    }
+}
