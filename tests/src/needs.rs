@@ -67,6 +67,8 @@ needs! {
     Go = "Go",
     /// The client with the crate rdkafka.
     Rdkafka = "rdkafka",
+    /// A build of `examples/avro`, whose dependencies are not in the workspace.
+    AvroExample = "the Avro example",
     /// minikafka as the server under test, rather than Apache Kafka.
     Minikafka = "minikafka as the target",
 }

@@ -46,6 +46,7 @@ pub fn fetched(relative: &str) -> PathBuf {
         Some("node") => Need::Node.require(),
         Some("go") => Need::Go.require(),
         Some("rdkafka") => Need::Rdkafka.require(),
+        Some("avro") => Need::AvroExample.require(),
         // Longer commands set up the rest, and leave nothing out.
         _ => {}
     }
@@ -64,18 +65,23 @@ pub fn minikafka() -> PathBuf {
     // A failure is kept too, or every test would repeat the build.
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     BUILT
-        .get_or_init(build_minikafka)
+        .get_or_init(|| build(["--bin", "minikafka"]))
         .clone()
         .unwrap_or_else(|why| panic!("the server does not build: {why}"))
 }
 
-/// Builds the server as `cargo run` does, with the profile of this program. Cargo builds a binary only for the tests of its own
+/// A build of one of the workspace's example programs.
+pub fn example(name: &str) -> PathBuf {
+    build(["--example", name]).unwrap_or_else(|why| panic!("the example {name} does not build: {why}"))
+}
+
+/// Builds a program as `cargo run` does, with the profile of this program. Cargo builds a binary only for the tests of its own
 /// package, so a file that is already in the target directory may be from older sources.
-fn build_minikafka() -> Result<PathBuf, String> {
+fn build(selection: [&str; 2]) -> Result<PathBuf, String> {
     let profile_dir = profile_dir();
     let profile = profile_dir.file_name().filter(|name| *name != "debug").unwrap_or("dev".as_ref());
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--quiet", "--bin", "minikafka", "--message-format=json-render-diagnostics"]);
+    cargo.args(["build", "--quiet", "--message-format=json-render-diagnostics"]).args(selection);
     cargo.arg("--profile").arg(profile).arg("--target-dir").arg(target()).current_dir(root());
 
     // Build scripts watch the variables that describe a package. With those of this test, their crates would be built again.

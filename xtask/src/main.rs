@@ -11,6 +11,7 @@ mod docker;
 mod fuzz;
 mod kits;
 mod kubernetes;
+mod light_client;
 mod linters;
 #[allow(dead_code, unreachable_pub, reason = "the tests use the rest")]
 mod needs;

@@ -29,7 +29,7 @@ fn programs_of(need: Need) -> &'static [(&'static str, &'static str)] {
         Need::Python => &[("python3", "python3-venv")],
         Need::Node => &[("npm", "npm")],
         Need::Rdkafka => &[("make", "make"), ("c++", "g++"), ("/usr/include/openssl/ssl.h", "libssl-dev")],
-        Need::OpenFiles | Need::Go | Need::ApacheNode | Need::Minikafka => &[],
+        Need::OpenFiles | Need::Go | Need::AvroExample | Need::ApacheNode | Need::Minikafka => &[],
     }
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn prefetch(shell: &Shell) {
     if !missing.is_empty() {
         let _ = install(shell, &[&["--download-only"], &missing[..]].concat());
     }
-    for need in [Need::Java, Need::Python, Need::Node, Need::Go, Need::Rdkafka] {
+    for need in [Need::Java, Need::Python, Need::Node, Need::Go, Need::Rdkafka, Need::AvroExample] {
         let _ = meet(shell, need);
     }
 }
@@ -162,7 +162,8 @@ pub(crate) fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
         Need::Python => python(shell),
         Need::Node => node(shell),
         Need::Go => go(shell),
-        Need::Rdkafka => rust(shell),
+        Need::Rdkafka => rust(shell, "tests/clients/rdkafka", "rdkafka"),
+        Need::AvroExample => rust(shell, "examples/avro", "avro"),
         Need::Linux
         | Need::Curl
         | Need::Kcat
@@ -307,9 +308,10 @@ fn class_archive(shell: &Shell, kafka: &Path) -> Result<(), Failed> {
     })
 }
 
-fn rust(shell: &Shell) -> Result<(), Failed> {
-    let manifest = shell.root().join("tests/clients/rdkafka/Cargo.toml").display().to_string();
-    let target = shell.setup_dir().join("rdkafka").display().to_string();
+/// Builds a project that is not in the workspace, with `name` as its directory in the set-up.
+fn rust(shell: &Shell, project: &str, name: &str) -> Result<(), Failed> {
+    let manifest = shell.root().join(project).join("Cargo.toml").display().to_string();
+    let target = shell.setup_dir().join(name).display().to_string();
     // librdkafka optimises itself whatever the profile says, which takes minutes.
     let env = [("CFLAGS", "-O0 -g0"), ("CXXFLAGS", "-O0 -g0"), ("CARGO_PROFILE_DEV_DEBUG", "false")];
     let args = ["build", "-q", "--locked", "--manifest-path", &manifest, "--target-dir", &target];

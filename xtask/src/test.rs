@@ -21,7 +21,7 @@ use self::programs::Test;
 use self::runner::{Environment, Outcome};
 use crate::needs::Need;
 use crate::shell::{Failed, Shell, is_ci};
-use crate::{codegen, cross, docker, kits, kubernetes, linters, package, setup, tidy};
+use crate::{codegen, cross, docker, kits, kubernetes, light_client, linters, package, setup, tidy};
 
 /// How much runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -222,6 +222,9 @@ fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
             shell.in_background("linters", linters::run),
         ));
         steps.push(("the Helm chart", shell.in_background("chart", kubernetes::lint)));
+        let light =
+            shell.in_background("light-client", |shell| light_client::check(&shell.at_low_priority()));
+        steps.push(("the client without default features", light.map(|()| None)));
         let checks: &[_] = if scope == Scope::All { &cross::CHECKS } else { &[cross::MACOS] };
         let types = shell.in_background("cross", |shell| match cross::setup(shell) {
             Ok(()) => cross::run(&shell.at_low_priority(), checks).map(|()| None),

@@ -4,6 +4,7 @@
 //! `MINIKAFKA_APPLICATIONS` sets the number of seeds for each test, and `MINIKAFKA_SEED` the first one.
 
 mod consuming;
+mod marking;
 mod sharing;
 mod transforming;
 

@@ -146,3 +146,29 @@ fn a_tool_suggests_the_security_protocol_that_the_listener_needs() {
         assert!(ran.text.contains("Set security.protocol="), "{ran:?}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs kcat"]
+async fn consistent_random_partitioner_agrees_with_librdkafka() {
+    minikafka_tests::needs::Need::Kcat.require();
+    let (node, client) = node();
+    create(&client, "orders", 7).await;
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    (0..100).for_each(|key| {
+        std::io::Write::write_all(&mut file, format!("key-{key}:value\n").as_bytes()).unwrap()
+    });
+    let args = ["-P", "-b", &node.bootstrap(), "-t", "orders", "-K", ":", "-l", &shown(file.path())];
+    assert!(std::process::Command::new("kcat").args(args).status().unwrap().success());
+
+    let producer =
+        builder(&node).set("partitioner", "consistent_random").unwrap().build().unwrap().producer().unwrap();
+    for theirs in super::all_records(&client, "orders", 100).await {
+        let ours = producer
+            .send(Record::to("orders").key(theirs.key.as_ref().unwrap()))
+            .await
+            .unwrap()
+            .await
+            .unwrap();
+        assert_eq!(ours.partition, theirs.partition, "{theirs:?}");
+    }
+}

@@ -675,3 +675,54 @@ fn incomplete_tls_handshakes_use_little_memory_and_time_out() {
     let record = |part: &[u8]| [&[22, 3, 1][..], &(part.len() as u16).to_be_bytes(), part].concat();
     a_crowd_costs_little_and_goes(1, &hello.chunks(16_384).flat_map(record).collect::<Vec<u8>>());
 }
+
+/// Creates a topic with our library. Only `ann` may do that.
+async fn create_topic(builder: client::ClientBuilder, port: u16) -> Result<(), String> {
+    let admin =
+        builder.bootstrap_servers(format!("localhost:{port}")).build().map_err(|e| e.to_string())?.admin();
+    let created = admin.create_topics(&[client::NewTopic::new(format!("through-{port}"), 1, 1)]).await;
+    created.and_then(|created| created.all()).map(drop).map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+#[ignore = "needs openssl"]
+async fn library_logs_in_with_a_properties_file_of_librdkafka_or_with_a_token_callback() {
+    let Secured { node: _node, authority, ann, ports: [sasl, tls, both, _] } = secured();
+    let from_file = |lines: String| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), format!("ssl.ca.location={}\n{lines}", shown(&authority.certificate())))
+            .unwrap();
+        client::Client::builder().properties_file(file.path()).unwrap()
+    };
+
+    let scram = "security.protocol=sasl_ssl\nsasl.mechanisms=SCRAM-SHA-512\nsasl.username=ann\nsasl.password";
+    assert!(
+        create_topic(from_file(format!("{scram}=wrong")), both)
+            .await
+            .unwrap_err()
+            .contains("invalid credentials")
+    );
+    assert_eq!(create_topic(from_file(format!("{scram}={PASSWORD}")), both).await, Ok(()));
+
+    let (certificate, key) = (shown(&ann.certificate), shown(&ann.key));
+    let mutual = || {
+        from_file(format!(
+            "security.protocol=ssl\nssl.certificate.location={certificate}\nssl.key.location={key}"
+        ))
+    };
+    let mut without_ciphers = client::rustls::crypto::aws_lc_rs::default_provider();
+    without_ciphers.cipher_suites.clear();
+    assert!(
+        create_topic(mutual().crypto_provider(without_ciphers.into()), tls)
+            .await
+            .unwrap_err()
+            .contains("cipher")
+    );
+    assert_eq!(create_topic(mutual(), tls).await, Ok(()));
+
+    let expires_at = SystemTime::now() + std::time::Duration::from_secs(3600);
+    let token =
+        move || async move { Ok::<_, String>(client::OauthToken::new(unsecured_token("ann"), expires_at)) };
+    let bearer = from_file("security.protocol=sasl_plaintext".to_owned()).oauth_token(token);
+    assert_eq!(create_topic(bearer, sasl).await, Ok(()));
+}

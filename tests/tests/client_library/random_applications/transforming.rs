@@ -6,6 +6,17 @@ use super::*;
 
 #[test]
 fn each_input_is_written_exactly_once() {
+    check_exactly_once(member);
+}
+
+#[test]
+fn processor_writes_each_input_exactly_once_even_if_its_calls_fail_or_are_cancelled() {
+    check_exactly_once(processor_member);
+}
+
+fn check_exactly_once<F: Future<Output = ()> + Send + 'static>(
+    member: fn(ClientBuilder, Random, CancellationToken) -> F,
+) {
     for_each_seed(async |run| {
         run.produce().await;
         let mut faults = consumer_faults();
@@ -99,4 +110,29 @@ async fn copy(
         return Err(client::Error::Transaction("the application changes its mind"));
     }
     producer.commit().await
+}
+
+async fn processor_member(builder: ClientBuilder, mut random: Random, stop: CancellationToken) {
+    const FAILURE: &str = "the application fails";
+    let client = builder.transactional_id(random.number().to_string()).build().unwrap();
+    let mut processor = client.processor([INPUT]).unwrap();
+
+    while !stop.is_cancelled() {
+        let (limit, mut own_random) = (Duration::from_millis(random.between(0, 400)), random.fork());
+        let write = async move |records: &[Received], producer: &Producer| {
+            for record in records {
+                let copy =
+                    Record::to("output").partition(record.partition).value(record.value.as_ref().unwrap());
+                drop(producer.send(copy).await?);
+                work(&mut own_random).await;
+            }
+            if own_random.between(0, 10) == 0 { Err(client::Error::Transaction(FAILURE)) } else { Ok(()) }
+        };
+
+        if let Ok(Err(error)) = timeout(limit, processor.process(write)).await {
+            let is_injected = error.code() == Some(client::ErrorCode::GROUP_AUTHORIZATION_FAILED);
+            assert!(is_injected || error.to_string() == FAILURE, "{error}");
+        }
+    }
+    processor.close().await.unwrap();
 }
