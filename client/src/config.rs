@@ -68,6 +68,13 @@ impl ClientBuilder {
             std::fs::File::open(path).and_then(::text::Text::read).map_err(|e| unreadable(e.to_string()))?;
         let (pairs, warnings) = ::text::properties::parse(&file).map_err(|e| unreadable(e.to_string()))?;
 
+        // Such a value's lines are read as keys, and the error for an unknown key would print a part of it.
+        if pairs.iter().any(|(key, _)| key.starts_with("-----END")) {
+            return Err(unreadable(
+                "each line of a PEM value but the last must end with a backslash".to_owned(),
+            ));
+        }
+
         warnings.iter().for_each(|warning| tracing::warn!("{}", warning.in_file(path.display())));
         pairs.iter().try_fold(self, |builder, (key, value)| builder.set(key, value))
     }

@@ -24,6 +24,7 @@ mod positions;
 mod pulse;
 mod session;
 mod shared;
+mod starter;
 mod state;
 mod statistics;
 mod subscription;
@@ -35,7 +36,6 @@ use std::time::{Duration, Instant};
 
 use futures_util::{Stream, stream};
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
 use tokio_util::sync::DropGuard;
 
 use self::buffer::Buffered;
@@ -43,9 +43,10 @@ pub use self::commit::GroupCredentials;
 pub(crate) use self::commit::Member;
 pub use self::concurrent::{ConcurrentConsumer, PartitionStream, PartitionedConsumer, PendingRecord};
 pub use self::handle::ConsumerHandle;
-use self::listener::{Listener, ListenerSlot};
+use self::listener::Listener;
 pub use self::listener::{Rebalance, RebalanceListener};
 use self::shared::Shared;
+use self::starter::Starter;
 use self::state::State;
 pub use self::statistics::{ConsumerStatistics, PartitionStatistics};
 use self::subscription::{Pattern, Subscription};
@@ -87,10 +88,7 @@ pub struct Consumer {
     chunk: Option<Buffered>,
     /// A copy of the assignment that can be borrowed, and its version in the state.
     assignment: (Vec<TopicPartition>, u64),
-    /// Where to start the task if the consumer subscribes outside a runtime. `None` without a `group.id`.
-    runtime: Option<Handle>,
-    task: Option<JoinHandle<()>>,
-    listener: ListenerSlot,
+    starter: Arc<Starter>,
     fairness: Fairness,
     _open: DropGuard,
 }
@@ -126,9 +124,7 @@ impl Client {
             shared,
             chunk: None,
             assignment: (Vec::new(), 0),
-            runtime,
-            task: None,
-            listener: ListenerSlot::default(),
+            starter: Arc::new(Starter::new(runtime)),
             fairness,
             _open,
         })
@@ -207,7 +203,7 @@ impl Consumer {
     /// handed over, until its callback returns. [`Consumer::close`] also calls the listener, but dropping the
     /// consumer does not.
     pub fn listen(&mut self, listener: impl RebalanceListener) {
-        *self.listener.lock() = Some(Listener::new(listener));
+        *self.starter.listener.lock() = Some(Listener::new(listener));
         self.update(State::listen);
     }
 
@@ -473,7 +469,8 @@ impl Consumer {
         self.finish_rebalance().await;
 
         self.shared.closed.cancel();
-        if let Some(task) = self.task.take() {
+        let task = self.starter.task.lock().take();
+        if let Some(task) = task {
             self.shared.close_timed_out.run_until_cancelled(task).await;
         }
         committed
@@ -486,15 +483,8 @@ impl Consumer {
         self.update(State::resume_panic);
     }
 
-    /// Starts the task in the caller's runtime, unless it is running.
-    fn start(&mut self) {
-        let Some((inboxes, commands)) = self.shared.open() else { return };
-        let membership = self.runtime.as_ref().map(|_| group::membership(&self.shared, commands));
-
-        let runtime = Handle::try_current().ok().or(self.runtime.clone()).unwrap_or_else(Handle::current);
-        self.task =
-            Some(runtime.spawn(task::run(self.shared.clone(), inboxes, self.listener.clone(), membership)));
-        self.shared.update(|_| ());
+    fn start(&self) {
+        self.starter.start(&self.shared);
     }
 
     /// Gives the chunk back, so that the state has the exact position, and then changes the state.

@@ -64,6 +64,8 @@ pub struct Processor {
     stage: Stage,
     /// The input of the current transaction.
     input: BTreeMap<TopicPartition, Range<i64>>,
+    /// Whether its commit was sent. It can have taken effect even if the last attempt has failed.
+    may_be_committed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,7 +104,14 @@ impl Client {
 
         let (mut consumer, producer) = (client.consumer()?, client.producer()?);
         consumer.subscribe(topics)?;
-        Ok(Processor { client, consumer, producer, stage: Stage::New, input: BTreeMap::new() })
+        Ok(Processor {
+            client,
+            consumer,
+            producer,
+            stage: Stage::New,
+            input: BTreeMap::new(),
+            may_be_committed: false,
+        })
     }
 }
 
@@ -180,6 +189,7 @@ impl Processor {
         let records = self.consumer.poll(Duration::MAX).await?;
 
         self.input.clear();
+        self.may_be_committed = false;
         for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
             let (first, last) = (&run[0], &run[run.len() - 1]);
             let partition = TopicPartition::new(&*first.topic, first.partition);
@@ -198,7 +208,7 @@ impl Processor {
             let offsets: Vec<_> =
                 self.input.iter().map(|(partition, input)| (partition.clone(), input.end)).collect();
             self.producer.send_offsets(offsets, &self.consumer.credentials()).await?;
-            self.stage = Stage::Committing;
+            (self.stage, self.may_be_committed) = (Stage::Committing, true);
         }
 
         let committed =
@@ -230,19 +240,20 @@ impl Processor {
         }
     }
 
-    /// Seeks back to the input of the aborted transaction.
+    /// Seeks back to the input of the transaction, unless it turns out to be committed.
     async fn rewind(&mut self) -> Result<()> {
-        // A commit can take effect although its last attempt has failed, and another member can have processed
-        // the records since. So never go behind the group's offsets.
-        let (admin, group) = (self.client.admin(), &self.client.config().group_id);
-        let partitions: Vec<TopicPartition> = self.input.keys().cloned().collect();
-        let lookup = || admin.stable_offsets(group, &partitions);
-        let committed = self.until_resolved("cannot read the committed offsets yet", lookup).await?;
+        if self.may_be_committed {
+            let (admin, group) = (self.client.admin(), &self.client.config().group_id);
+            let partitions: Vec<TopicPartition> = self.input.keys().cloned().collect();
+            let lookup = || admin.stable_offsets(group, &partitions);
+            let committed = self.until_resolved("cannot read the committed offsets yet", lookup).await?;
+            self.input
+                .retain(|partition, input| committed.get(partition).is_none_or(|at| at.offset != input.end));
+        }
 
         for (partition, input) in std::mem::take(&mut self.input) {
-            let committed = committed.get(&partition).map_or(input.start, |committed| committed.offset);
             // This fails only for a partition that is no longer assigned, whose new owner reads the records.
-            let _ = self.consumer.seek(partition, committed.max(input.start));
+            let _ = self.consumer.seek(partition, input.start);
         }
         Ok(())
     }

@@ -181,6 +181,10 @@ impl PemProperty {
         let pem = match (get(self.location), get(self.inline)) {
             // librdkafka's word for the system's CA certificates, which are the default here.
             (Some("probe"), _) if self.location == "ssl.ca.location" => return Ok(()),
+            // The next error would print this value, which may be a private key.
+            (Some(pem), _) if pem.contains("-----BEGIN") => {
+                return Err(format!("{} takes a path. Put PEM text into {}", self.location, self.inline));
+            }
             (Some(path), _) => {
                 let file = std::fs::File::open(path).and_then(::text::Text::read);
                 file.map_err(|error| format!("{}: cannot read the PEM file {path}: {error}", self.location))?

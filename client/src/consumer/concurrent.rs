@@ -25,8 +25,8 @@ use crate::retry::closing_time;
 /// it. Its partition delivers nothing else during the backoff.
 ///
 /// A rebalance waits until the records of the revoked partitions are marked or dropped. So never hold a
-/// record while you wait for another one without a timeout. If the wait exceeds `max.poll.interval.ms`, the
-/// group removes this member, and the partitions' new owners repeat the uncommitted records.
+/// record while you wait for another one without a timeout. After `max.poll.interval.ms`, the
+/// partitions are handed over anyway, and their new owners repeat the uncommitted records.
 #[must_use = "a record that is not marked as processed is delivered again"]
 pub struct PendingRecord {
     /// `None` only while the record is being dropped after it was marked.

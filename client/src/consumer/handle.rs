@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::Consumer;
 use super::shared::Shared;
+use super::starter::Starter;
 use super::state::State;
 use super::statistics::ConsumerStatistics;
 use crate::admin::OffsetAt;
@@ -27,13 +28,14 @@ use crate::partition::TopicPartition;
 #[derive(Debug, Clone)]
 pub struct ConsumerHandle {
     shared: Arc<Shared>,
+    starter: Arc<Starter>,
 }
 
 impl Consumer {
     /// Returns a handle for other tasks. It stays valid after [`Consumer::concurrent`] and
     /// [`Consumer::by_partition`].
     pub fn handle(&self) -> ConsumerHandle {
-        ConsumerHandle { shared: self.shared.clone() }
+        ConsumerHandle { shared: self.shared.clone(), starter: self.starter.clone() }
     }
 }
 
@@ -51,6 +53,7 @@ impl ConsumerHandle {
         // Choose the offsets and queue the commit under one lock. Otherwise concurrent commits could be sent
         // in the wrong order, and move the group back.
         let committed = async {
+            self.starter.start(&self.shared);
             match self.update(|state| state.commit_processed())? {
                 Some(result) => result.await.unwrap_or(Err(Error::Closed)),
                 None => Ok(()),

@@ -76,14 +76,19 @@ impl Shared {
 
         let (jobs, new_fetchers) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (commits, commands) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        self.state.lock().1 = Some(Outboxes {
+
+        // Another thread may have been quicker.
+        let mut guard = self.state.lock();
+        if self.has_task.swap(true, Ordering::AcqRel) {
+            return None;
+        }
+        guard.1 = Some(Outboxes {
             jobs: jobs.0,
             fetchers: HashMap::new(),
             new_fetchers: new_fetchers.0,
             commits: commits.0,
             commands: commands.0,
         });
-        self.has_task.store(true, Ordering::Release);
         Some((Inboxes { jobs: jobs.1, new_fetchers: new_fetchers.1, commits: commits.1 }, commands.1))
     }
 

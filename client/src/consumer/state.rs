@@ -139,7 +139,11 @@ impl State {
     }
 
     /// Takes the effects of all changes so far, including the requests that have become due.
-    pub(super) fn effects(&mut self, now: impl FnOnce() -> Instant) -> impl Iterator<Item = Effect> {
+    pub(super) fn effects(&mut self, now: impl Fn() -> Instant) -> impl Iterator<Item = Effect> {
+        if let Some(tracking) = &mut self.tracking {
+            let deadline = || now().checked_add(self.client.config().max_poll_interval);
+            tracking.limit_revocation(deadline, &mut self.effects);
+        }
         if self.is_reading && std::mem::take(&mut self.needs_plan) {
             self.plan(now());
         }
@@ -298,8 +302,8 @@ impl State {
 
     /// When to call [`State::tick`].
     pub(super) fn next_timer(&self) -> Option<Instant> {
-        let redelivery_at = self.tracking.as_ref().and_then(|tracking| tracking.retry_at);
-        [self.retry_at, self.commits.next_at, redelivery_at].into_iter().flatten().min()
+        let tracking_at = self.tracking.as_ref().and_then(Tracking::next_timer);
+        [self.retry_at, self.commits.next_at, tracking_at].into_iter().flatten().min()
     }
 
     pub(super) fn tick(&mut self, now: Instant) {

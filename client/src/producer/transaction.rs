@@ -78,6 +78,8 @@ pub(super) struct Transactions {
     /// The partitions of the open transaction.
     added: HashMap<String, HashSet<i32>>,
     has_offsets: bool,
+    /// Whether a commit of the open transaction has been sent.
+    may_be_committed: bool,
     /// The first error of the open transaction, which must now be aborted.
     failure: Option<Error>,
     /// The fatal error that fenced this producer, usually because another one took over its transactional id.
@@ -93,6 +95,7 @@ impl Transactions {
             identity: Identity { id: -1, epoch: -1 },
             added: HashMap::new(),
             has_offsets: false,
+            may_be_committed: false,
             failure: None,
             fenced: None,
         }
@@ -192,7 +195,7 @@ impl Transactions {
         self.state = State::Ready;
         self.identity = identity.unwrap_or(self.identity);
         self.added.clear();
-        (self.has_offsets, self.failure) = (false, None);
+        (self.has_offsets, self.may_be_committed, self.failure) = (false, false, None);
     }
 
     fn is_empty(&self) -> bool {
@@ -466,6 +469,11 @@ impl Producer {
             .with_producer_id(ProducerId(identity.id))
             .with_producer_epoch(identity.epoch)
             .with_committed(is_commit);
+        let may_be_committed = self.transactions(|transactions| {
+            transactions.may_be_committed |= is_commit;
+            Ok(transactions.may_be_committed)
+        })?;
+
         let max = protocol.versions()[2];
         let response =
             match self.shared.client.call_until_accepted(Target::Transaction(id), max, &request).await {
@@ -473,6 +481,10 @@ impl Producer {
                 // over the transactional id. The InitProducerId request that follows distinguishes the two
                 // cases.
                 Err(error) if !is_commit && is_fenced(&error) => return Ok(None),
+                // Nothing of this transaction has reached the coordinator, so it has none to abort.
+                Err(error) if !may_be_committed && error.code() == Some(ErrorCode::INVALID_TXN_STATE) => {
+                    return Ok(None);
+                }
                 response => response?,
             };
 

@@ -26,6 +26,7 @@ mod direct;
 mod endpoint;
 mod issued;
 mod login;
+pub(crate) mod nonce;
 mod outage;
 mod outgoing;
 mod progress;

@@ -32,7 +32,6 @@ pub mod logging;
 mod login;
 #[cfg(feature = "server")]
 mod network;
-mod nonce;
 #[cfg(feature = "server")]
 mod outbox;
 #[cfg(feature = "server")]

@@ -25,8 +25,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
+use crate::client::nonce::nonce;
 use crate::logging::pause::LogPause;
-use crate::nonce::nonce;
 use crate::outbox::Outbox;
 use crate::service::{ConnectionInfo, ConnectionSetup, RequestOutcome, RetainedMemory, Service};
 use crate::tls::TlsListener;

@@ -82,6 +82,9 @@ impl AsyncWrite for Transport {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+    use std::time::Duration;
+
     use std::future::poll_fn;
 
     use tokio::io::AsyncWriteExt;

@@ -1,4 +1,4 @@
-//! Consumers whose records are marked as processed, and the handle for other tasks.
+//! Consumers whose records are marked as processed, the handle for other tasks, and the processor.
 
 use std::time::Duration;
 
@@ -185,4 +185,71 @@ async fn statistics_count_the_retries_and_the_throttle_time_of_fetches() {
     within(SOON)
         .until_async("both are counted", counters, |counts| *counts == (1, Duration::from_millis(70)))
         .await;
+}
+
+#[tokio::test]
+async fn handle_commits_before_the_first_receive_and_never_behind_the_application() {
+    let (node, client) = with_orders(&[10]).await;
+    let mut consumer = builder(&node).enable_auto_commit(false).build().unwrap().consumer().unwrap();
+    consumer.assign([("orders", 0)]);
+    consumer.seek(("orders", 0), 4).unwrap();
+
+    soon(consumer.handle().commit()).await.unwrap();
+    assert_eq!(committed(&client).await, Some(4));
+
+    soon(consumer.recv()).await.unwrap();
+    consumer.commit().await.unwrap();
+    consumer.handle().commit().await.unwrap();
+    assert_eq!(committed(&client).await, Some(5));
+}
+
+#[tokio::test]
+async fn record_that_is_never_finished_delays_a_cooperative_rebalance_only_for_the_poll_interval() {
+    let (node, _) = with_orders(&[1, 1]).await;
+    let cooperative = || {
+        let builder = builder(&node).max_poll_interval(Duration::from_secs(2));
+        subscribed(builder.set("partition.assignment.strategy", "cooperative-sticky").unwrap())
+    };
+    let mut first = cooperative().concurrent();
+    let _stuck = (soon(first.recv()).await.unwrap(), soon(first.recv()).await.unwrap());
+    tokio::spawn(async move { first.recv().await });
+
+    assert_eq!(soon(cooperative().recv()).await.unwrap().offset, 0);
+}
+
+#[tokio::test]
+async fn processor_that_fails_after_a_seek_gets_the_same_records_again() {
+    let (node, _) = with_orders(&[6]).await;
+    let client = builder(&node).transactional_id("shipping-1").max_poll_records(2_usize).build().unwrap();
+    let mut processor = client.processor(["orders"]).unwrap();
+    let mut processed = 0;
+    while processed < 6 {
+        processed += soon(processor.process(async |_, _| Ok::<_, Error>(()))).await.unwrap();
+    }
+
+    processor.handle().seek(("orders", 0), 1).unwrap();
+    for _ in 0..2 {
+        let fail = async |orders: &[client::Received], _: &client::Producer| {
+            assert_eq!(orders[0].offset, 1);
+            Err(Error::Closed)
+        };
+        soon(processor.process(fail)).await.unwrap_err();
+    }
+}
+
+#[tokio::test]
+async fn transaction_that_never_reached_its_coordinator_can_be_aborted_in_zookeeper_mode() {
+    let dev = minikafka_tests::steered::Steered::start(&["--zookeeper"]);
+    dev.put("topics/orders", serde_json::json!({"partitions": 1}));
+    dev.post("topics/orders/records", serde_json::json!({"records": [{"value": "7"}]}));
+    let failure = serde_json::json!({"error": "GROUP_AUTHORIZATION_FAILED"});
+    dev.post("rules", serde_json::json!({"when": {"api": "AddOffsetsToTxn"}, "then": failure, "times": 1}));
+    let builder = Client::builder().bootstrap_servers(dev.bootstrap()).group_id("shipping");
+    let client =
+        builder.transactional_id("shipping-1").auto_offset_reset(OffsetReset::Earliest).build().unwrap();
+    let mut processor = client.processor(["orders"]).unwrap();
+    let mut process = async || soon(processor.process(async |_, _| Ok::<_, Error>(()))).await;
+
+    assert_eq!(process().await.unwrap_err().code(), Some(client::ErrorCode::GROUP_AUTHORIZATION_FAILED));
+    assert_eq!(process().await.unwrap(), 1);
 }

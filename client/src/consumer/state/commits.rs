@@ -116,6 +116,7 @@ impl State {
         // Until this commit succeeds, the coordinator may hold either the old or the new offset, so a later
         // commit of the old offset must not be skipped.
         self.commits.committed.retain(|partition, _| !offsets.contains_key(partition));
+        self.progress.committed(&offsets);
         self.commits.latest += 1;
         self.effects.push(Effect::Commit(Commit { offsets, reply, number: self.commits.latest, tenure }));
     }

@@ -39,6 +39,15 @@ impl Progress {
         self.behind.clear();
     }
 
+    /// Records a commit. What the application commits itself is processed, so no handle may go behind it.
+    pub(super) fn committed(&mut self, offsets: &Offsets) {
+        for (partition, processed) in &mut self.behind {
+            if let Some(committed) = offsets.get(partition).filter(|mark| mark.offset > processed.offset) {
+                *processed = *committed;
+            }
+        }
+    }
+
     pub(super) fn retain(&mut self, keep: impl Fn(&TopicPartition) -> bool) {
         self.behind.retain(|(partition, _)| keep(partition));
     }

@@ -205,7 +205,7 @@ impl State {
         let is_member = self.subscription.is_some() && !self.is_expelled();
         match (&mut self.tracking, self.member.events.front()) {
             (Some(tracking), Some((_, GroupEvent::Release(partitions, Release::InOrder)))) if is_member => {
-                !tracking.drain(partitions, &mut self.effects)
+                !tracking.may_revoke(partitions, &mut self.effects)
             }
             _ => false,
         }

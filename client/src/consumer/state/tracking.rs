@@ -4,7 +4,7 @@
 //! are taken under the state's lock, one at a time, so the state always knows which ones are in progress.
 //!
 //! Invariant: a partition is handed back to the group only when none of its records is in progress, unless
-//! it is lost anyway.
+//! it is lost anyway, or that has taken `max.poll.interval.ms`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -52,7 +52,19 @@ pub(super) struct Tracking {
     ready: VecDeque<Lease>,
     next_id: u64,
     /// When the earliest backoff of a window ends.
-    pub(super) retry_at: Option<Instant>,
+    retry_at: Option<Instant>,
+    revocation: Revocation,
+}
+
+/// The wait of a revocation for the records in progress. With cooperative rebalancing, the group itself sets
+/// no limit for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Revocation {
+    None,
+    /// It has just begun, and has no deadline yet.
+    Begun,
+    Until(Instant),
+    Overdue,
 }
 
 #[derive(Debug)]
@@ -98,13 +110,15 @@ impl Tracking {
 
     pub(super) fn push(&mut self, buffered: Buffered, effects: &mut Vec<Effect>) {
         if let Some(tracked) = self.partitions.get_mut(&*buffered.requested.partition) {
+            // After a seek, the earlier chunks are stale. They must not pile up while nothing is taken.
+            tracked.chunks.retain(|earlier| earlier.requested.round == buffered.requested.round);
             tracked.chunks.push_back(buffered);
             tracked.signal(&mut self.ready, effects);
         }
     }
 
     /// Stops delivering the records of these partitions. Returns whether none of them is in progress.
-    pub(super) fn drain(&mut self, partitions: &BTreeSet<TopicPartition>, effects: &mut Vec<Effect>) -> bool {
+    fn drain(&mut self, partitions: &BTreeSet<TopicPartition>, effects: &mut Vec<Effect>) -> bool {
         let mut is_idle = true;
         for partition in partitions {
             let Some(tracked) = self.partitions.get_mut(partition) else { continue };
@@ -116,8 +130,50 @@ impl Tracking {
         is_idle
     }
 
-    /// Ends the backoffs that have elapsed.
+    /// Stops delivering the records of these partitions. Returns whether they can be revoked now.
+    pub(super) fn may_revoke(
+        &mut self,
+        partitions: &BTreeSet<TopicPartition>,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let is_idle = self.drain(partitions, effects);
+        if !is_idle && self.revocation == Revocation::None {
+            self.revocation = Revocation::Begun;
+        }
+        is_idle || self.revocation == Revocation::Overdue
+    }
+
+    /// Sets the deadline of a revocation that has just begun.
+    pub(super) fn limit_revocation(
+        &mut self,
+        deadline: impl FnOnce() -> Option<Instant>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.revocation == Revocation::Begun
+            && let Some(deadline) = deadline()
+        {
+            self.revocation = Revocation::Until(deadline);
+            effects.push(Effect::Run(Job::Reschedule));
+        }
+    }
+
+    /// When to call [`Tracking::tick`].
+    pub(super) fn next_timer(&self) -> Option<Instant> {
+        match self.revocation {
+            Revocation::Until(deadline) => Some(self.retry_at.map_or(deadline, |at| at.min(deadline))),
+            _ => self.retry_at,
+        }
+    }
+
+    /// Ends the waits and backoffs that have elapsed.
     pub(super) fn tick(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if matches!(self.revocation, Revocation::Until(deadline) if deadline <= now) {
+            tracing::warn!(
+                "revoking partitions whose records are still in progress after max.poll.interval.ms"
+            );
+            self.revocation = Revocation::Overdue;
+            effects.push(Effect::Wake);
+        }
         if self.retry_at.is_none_or(|at| now < at) {
             return;
         }
@@ -142,7 +198,14 @@ impl State {
     /// From now on, a record counts as processed only when the application says so.
     pub(in crate::consumer) fn track(&mut self, delivery: Delivery) {
         let (partitions, ready) = (BTreeMap::new(), VecDeque::new());
-        self.tracking = Some(Tracking { delivery, partitions, ready, next_id: 0, retry_at: None });
+        self.tracking = Some(Tracking {
+            delivery,
+            partitions,
+            ready,
+            next_id: 0,
+            retry_at: None,
+            revocation: Revocation::None,
+        });
         self.progress.all_processed();
         self.positions.fetch_independently();
         self.track_assignment();
@@ -156,6 +219,14 @@ impl State {
     pub(super) fn track_assignment(&mut self) {
         let Some(tracking) = &mut self.tracking else { return };
         let is_assigned = |partition: &_| self.positions.is_assigned(partition) && !self.member.has_ended;
+
+        if tracking
+            .partitions
+            .iter()
+            .all(|(partition, tracked)| !tracked.is_draining || !is_assigned(partition))
+        {
+            tracking.revocation = Revocation::None;
+        }
 
         let gone = tracking.partitions.extract_if(.., |partition, _| !is_assigned(partition));
         self.effects.extend(gone.filter_map(|(_, tracked)| tracked.stream).map(Effect::WakeStream));

@@ -2,7 +2,7 @@
 
 use security::sasl::assertion::Assertion;
 
-use crate::nonce::nonce;
+use super::nonce::nonce;
 use crate::tls::read_small_file;
 use crate::{Lookup, wall_ms};
 

@@ -20,10 +20,10 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::issued::{TokenCallback, TokenIssuer};
+use super::nonce::nonce;
 use super::outgoing::Frame;
 use super::{Awaited, ClientError, ClientLimits, Outgoing, Queued, RequestWriter, Waiting};
 use crate::logging::pause::LogPause;
-use crate::nonce::nonce;
 #[cfg(feature = "tls")]
 use crate::tls::{TlsClient, TlsSettings};
 use crate::transport::Transport;

@@ -437,6 +437,7 @@ pub(super) fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Ar
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tls::listener::server;
 
     fn read(pairs: &[(&str, &str)]) -> TlsSettings {
         let get =
