@@ -5,13 +5,13 @@
 //! error. The Java properties that this client lacks are in `java_keys.rs`.
 
 pub(crate) mod error;
+mod file;
 pub(crate) mod java_keys;
 pub(crate) mod later_keys;
 mod librdkafka_keys;
 pub(crate) mod security;
 pub(crate) mod token;
 
-use std::path::Path;
 use std::time::Duration;
 
 use protocol::compress::Codec;
@@ -46,37 +46,6 @@ impl ClientBuilder {
     pub fn set(mut self, key: &str, value: &str) -> Result<Self, ConfigError> {
         self.config.set(key, value)?;
         Ok(self)
-    }
-
-    /// Sets all properties of a file, as [`ClientBuilder::set`] does. The file has Java's properties format,
-    /// in which a backslash must be doubled. For a file that has other programs' properties too, use
-    /// [`Config::set_all`].
-    ///
-    /// ```no_run
-    /// let client = minikafka_client::Client::builder().properties_file("client.properties")?.build()?;
-    /// # Ok::<(), minikafka_client::Error>(())
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be read, a property is unknown, or a value is invalid.
-    pub fn properties_file(self, path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        let path = path.as_ref();
-        let unreadable =
-            |reason| ConfigError::Value { key: "file", value: path.display().to_string(), reason };
-        let file =
-            std::fs::File::open(path).and_then(::text::Text::read).map_err(|e| unreadable(e.to_string()))?;
-        let (pairs, warnings) = ::text::properties::parse(&file).map_err(|e| unreadable(e.to_string()))?;
-
-        // Such a value's lines are read as keys, and the error for an unknown key would print a part of it.
-        if pairs.iter().any(|(key, _)| key.starts_with("-----END")) {
-            return Err(unreadable(
-                "each line of a PEM value but the last must end with a backslash".to_owned(),
-            ));
-        }
-
-        warnings.iter().for_each(|warning| tracing::warn!("{}", warning.in_file(path.display())));
-        pairs.iter().try_fold(self, |builder, (key, value)| builder.set(key, value))
     }
 
     /// Chooses how the default partitioner hashes keys. The default is the Java client's hash.

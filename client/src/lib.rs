@@ -137,13 +137,17 @@
 //! | Consumers | `fetch.message.max.bytes`, `fetch.wait.max.ms`, and values of `auto.offset.reset` such as `smallest` |
 //! | SASL | `sasl.mechanisms`, `sasl.username`, `sasl.password`, `sasl.oauthbearer.client.id`, `sasl.oauthbearer.client.secret` |
 //! | TLS, with PEM files or text | `ssl.ca.location`, `ssl.ca.pem`, `ssl.certificate.location`, `ssl.certificate.pem`, `ssl.key.location`, `ssl.key.pem` |
-//! | Only with the value that this client follows | `api.version.request=true`, `enable.auto.offset.store=true`, `enable.partition.eof=false`, `enable.ssl.certificate.verification=true`, `sasl.oauthbearer.method=oidc`, `socket.keepalive.enable=true` |
+//! | Only with the value that this client follows | `enable.auto.offset.store=true`, `enable.partition.eof=false`, `enable.ssl.certificate.verification=true`, `sasl.oauthbearer.method=oidc`, `socket.keepalive.enable=true` |
+//! | Ignored, with a warning | `api.version.request`, `batch.num.messages`, `broker.address.family`, `queue.buffering.max.messages` |
 //!
-//! The defaults stay those of Java. Two differences matter when you replace a program that uses librdkafka:
+//! The defaults stay those of Java. These differences matter when you replace a program that uses librdkafka:
 //!
 //! - **Most keys go to another partition**, unless you set `partitioner=consistent_random` or
 //!   [`KeyHash::Crc32`].
 //! - Consumers see aborted records, unless you set `isolation.level=read_committed`.
+//! - Producers are idempotent, so `max.in.flight` can be at most 5 unless you set `enable.idempotence=false`.
+//! - `request.timeout.ms` and `socket.timeout.ms` are one property: how long to wait for a response.
+//! - Each broker address needs its port, and `ssl.ca.location` must be a file, not a directory.
 //!
 //! Host name verification is disabled only by an empty `ssl.endpoint.identification.algorithm`, not by
 //! `none`.

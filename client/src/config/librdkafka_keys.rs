@@ -16,10 +16,14 @@ enum Rule {
     Partitioner,
     /// Only this value is supported, because it is what this client does anyway. The text explains that.
     Only(&'static str, &'static str),
+    /// A tuning option that this client does not need. It is ignored, with this explanation as a warning.
+    Ignored(&'static str),
 }
 
 const TABLE: &[(&str, Rule)] = &[
-    ("api.version.request", Rule::Only("true", "this client always asks brokers for their versions")),
+    ("api.version.request", Rule::Ignored("this client always asks brokers for their versions")),
+    ("batch.num.messages", Rule::Ignored("only batch.size limits a batch")),
+    ("broker.address.family", Rule::Ignored("this client tries IPv4 first, and then IPv6")),
     ("compression.codec", Rule::Alias("compression.type")),
     (
         "enable.auto.offset.store",
@@ -52,7 +56,7 @@ const TABLE: &[(&str, Rule)] = &[
     ("ssl.certificate.pem", Rule::Security),
     ("ssl.key.location", Rule::Security),
     ("ssl.key.pem", Rule::Security),
-    ("topic.metadata.refresh.interval.ms", Rule::Alias("metadata.max.age.ms")),
+    ("topic.metadata.refresh.interval.ms", Rule::Converted("metadata.max.age.ms", negative_as_never)),
 ];
 
 /// Sets one of librdkafka's properties. Returns `None` if the Java client's rules apply to it.
@@ -61,6 +65,10 @@ pub(super) fn set(config: &mut Config, key: &str, value: &str) -> Option<Result<
         ("auto.offset.reset", "smallest" | "beginning") => return Some(config.set_java(key, "earliest")),
         ("auto.offset.reset", "largest" | "end") => return Some(config.set_java(key, "latest")),
         ("auto.offset.reset", "error") => return Some(config.set_java(key, "none")),
+        ("delivery.timeout.ms", "0") => return set(config, "message.timeout.ms", value),
+        ("linger.ms", ms) if ms.contains('.') && whole_ms(ms).is_ok() => {
+            return set(config, "queue.buffering.max.ms", ms);
+        }
         _ => {}
     }
 
@@ -85,9 +93,25 @@ pub(super) fn set(config: &mut Config, key: &str, value: &str) -> Option<Result<
         Rule::Partitioner => {
             key_hash(value.trim()).map(|hash| config.security.later.key_hash = hash).map_err(invalid)
         }
+        Rule::Ignored(reason) => {
+            tracing::warn!("{key} is ignored: {reason}");
+            Ok(())
+        }
         Rule::Only(supported, _) if value.trim().eq_ignore_ascii_case(supported) => Ok(()),
         Rule::Only(supported, reason) => Err(invalid(&format!("only {supported} is supported: {reason}"))),
     })
+}
+
+/// For one of librdkafka's aliases, that name and the Java client's.
+pub(super) fn java_name(key: &str) -> Option<(&'static str, &'static str)> {
+    TABLE.iter().find_map(|&(known, rule)| match rule {
+        Rule::Alias(java) | Rule::Converted(java, _) if known == key => Some((known, java)),
+        _ => None,
+    })
+}
+
+fn negative_as_never(ms: &str) -> Result<String, &'static str> {
+    Ok(if ms == "-1" { i32::MAX.to_string() } else { ms.to_owned() })
 }
 
 fn key_hash(partitioner: &str) -> Result<KeyHash, &'static str> {

@@ -3,7 +3,7 @@
 //! It serves the partitions of `__consumer_offsets` that this broker leads.
 //!
 //! ```text
-//!   api/groups ─► coordinator (on the runtime of all coordinators)            async shell
+//!   api/groups ─► coordinator (on the runtime of all coordinators)            async: does the IO and waits
 //!                    │
 //!                  shard (groups and offsets of one partition)               ┐
 //!                   ├── classic (join, sync, heartbeat, leave, timeouts)     │ pure: time is an argument,

@@ -88,7 +88,10 @@ impl Endpoint {
     ///
     /// The URL is invalid, or the keystore or truststore is unusable.
     pub fn new(url: &str, tls: &TlsSettings, timeout: Duration) -> Result<Self, String> {
-        let location = Location::parse(url).ok_or_else(|| format!("{url} is not an http: or https: URL"))?;
+        // Whatever precedes an `@` may be a password.
+        let shown = url.rsplit_once('@').map_or(url.to_owned(), |(_, rest)| format!("...@{rest}"));
+        let location =
+            Location::parse(url).ok_or_else(|| format!("{shown} is not an http: or https: URL"))?;
         let own = location.has_tls.then(|| TlsClient::new(tls)).transpose()?;
         Ok(Self { location, tls: own, elsewhere: Arc::new(tls.anonymous()), timeout })
     }

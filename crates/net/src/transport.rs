@@ -83,7 +83,6 @@ impl AsyncWrite for Transport {
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
-    use std::time::Duration;
 
     use std::future::poll_fn;
 

@@ -212,7 +212,7 @@ fn login_without_jaas(mechanism: Mechanism, get: Lookup<'_>) -> Result<Login, St
         return Ok(Login::Issued(Box::new(TokenIssuer::read(&entry, get)?.ok_or_else(missing)?)));
     }
 
-    let set = |key| get(key).filter(|value| !value.is_empty());
+    let set = |key| get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
     let (user, password) = match (set("sasl.username"), set("sasl.password")) {
         (Some(user), Some(password)) => (user, password),
         (None, None) => return Err(missing()),
