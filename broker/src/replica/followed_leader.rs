@@ -7,7 +7,7 @@ use crate::replica::partition::Partition;
 /// A message to the replica fetchers that names the leader which a replica must follow from now on.
 pub(crate) struct FollowRequest {
     pub(crate) partition: Arc<Partition>,
-    /// The leader and its epoch. `None` if the replica follows no leader.
+    /// The leader's broker id and the leader epoch. `None` if the replica follows no leader.
     pub(crate) leader: Option<(i32, i32)>,
 }
 

@@ -23,9 +23,10 @@ const HANDOVER_RETRY_MS: i64 = 1_000;
 /// The leader's view of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Follower {
-    /// The offset of its last fetch, which acknowledges all earlier records. -1 until its first fetch.
+    /// The offset of the follower's last fetch, which acknowledges all earlier records. -1 until its first
+    /// fetch.
     pub(crate) log_end_offset: i64,
-    /// The first offset of its log. -1 until its first fetch.
+    /// The follower's log start offset. -1 until its first fetch.
     pub(crate) log_start_offset: i64,
     /// When the follower was last caught up with the leader's log end, on the monotonic clock.
     pub(crate) last_caught_up_ms: i64,
@@ -33,7 +34,7 @@ pub(crate) struct Follower {
     leader_end_at_fetch: i64,
     /// The time of the follower's last fetch.
     fetched_at_ms: i64,
-    /// The broker epoch from its registration. -1 if it is unknown.
+    /// The epoch of the follower's broker registration. -1 if it is unknown.
     pub(crate) broker_epoch: i64,
     /// False if the follower's log directory is down to its [reserved space](super::reserve). The follower
     /// then appends only transaction markers.
@@ -58,8 +59,8 @@ impl Follower {
         self.log_end_offset == leader_end || now_ms - self.last_caught_up_ms <= lag_max_ms
     }
 
-    /// Whether the follower is short of disk space and still lacks records below `data_end`. Such a follower
-    /// cannot catch up.
+    /// Whether the follower cannot catch up for lack of disk space: it is short of space, and its log ends
+    /// before `data_end`, the end of the leader's last batch that is not a transaction marker.
     fn is_out_of_space(&self, data_end: i64) -> bool {
         !self.has_space && self.log_end_offset < data_end
     }
@@ -70,11 +71,11 @@ impl Follower {
 pub(crate) struct FollowerFetch {
     /// The id of the replica.
     pub(crate) id: i32,
-    /// The end of its log.
+    /// The fetch offset, which is the follower's log end offset.
     pub(crate) offset: i64,
-    /// The first offset of its log.
+    /// The follower's log start offset.
     pub(crate) log_start_offset: i64,
-    /// The broker epoch from its registration. -1 if the request does not have it.
+    /// The epoch of the follower's broker registration. -1 if the request does not have it.
     pub(crate) broker_epoch: i64,
     pub(crate) has_space: bool,
 }
@@ -91,8 +92,9 @@ pub(crate) struct Leadership {
     followers: BTreeMap<i32, Follower>,
     /// The ISR that was proposed to the controller, until the controller responds.
     pending_isr: Option<Vec<i32>>,
-    /// The caught-up followers whose fetch sessions skip this partition because it is idle. `fetched` is not
-    /// called for these followers, so each entry also holds the time of the session's latest fetch.
+    /// The caught-up followers whose fetch sessions skip this partition because it is idle. Each entry is a
+    /// broker id and the time in milliseconds of that session's latest fetch. The time is needed because
+    /// `fetched` is not called for these followers.
     idle: Vec<(i32, Arc<AtomicI64>)>,
     /// The earliest time for the next request to hand the leadership over.
     next_handover_ms: i64,
@@ -175,9 +177,10 @@ impl Leadership {
         true
     }
 
-    /// Called after an append, which means that no follower is caught up any more. For each follower whose
-    /// fetch session was skipping this partition, records the session's last fetch as the time at which it
-    /// was last caught up. `data_end` is the new log end offset, or `None` after a transaction marker.
+    /// Called after an append. `data_end` is the new log end offset, or `None` after a transaction marker.
+    ///
+    /// A follower whose fetch session was skipping this partition as idle was caught up until this append. So
+    /// the time of that session's last fetch is recorded as the time when the follower was last caught up.
     pub(crate) fn appended(&mut self, data_end: Option<i64>) {
         self.data_end_offset = data_end.unwrap_or(self.data_end_offset);
 
@@ -247,8 +250,8 @@ impl Leadership {
         // previous leader may have committed records up to the epoch's start, even if this leader's high
         // watermark is still lower.
         let has_committed_records = follower.log_end_offset >= committed.end.max(self.epoch_start_offset);
-        // The follower must also have reached the leader's log start offset. Its records below that offset
-        // cannot be compared with the leader's, and may never have been committed.
+        // The follower's log start offset must also have reached the leader's. Any records that the follower
+        // has below that offset cannot be compared with the leader's, and may never have been committed.
         let has_log_start = follower.log_start_offset >= committed.start;
         // A follower without disk space for the uncommitted records would be removed from the ISR again at
         // once.
@@ -293,7 +296,7 @@ impl Leadership {
     }
 
     /// Returns the followers that could take over from a leader that is short of disk space. Returns `None`
-    /// if they are too few to satisfy `min_isr` on their own, or if the last attempt was less than
+    /// if there are fewer than `min_isr` of them, or if the last attempt to hand over was less than
     /// [`HANDOVER_RETRY_MS`] ago.
     pub(crate) fn successors(
         &mut self,

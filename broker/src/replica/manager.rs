@@ -120,9 +120,10 @@ pub(crate) struct ReplicaManager {
     /// The future logs that were found on disk at startup. Each is the partial copy from an interrupted move
     /// between directories.
     pub(super) future_logs: Mutex<HashMap<TopicPartition, ClosedLog>>,
-    /// Replicas that are moving to another directory.
+    /// The replicas that are moving to another log directory, by topic id and partition number.
     pub(super) moves: Mutex<HashMap<(Uuid, i32), Arc<Move>>>,
-    /// The log directories that AlterReplicaLogDirs has requested for replicas that are not on this node yet.
+    /// The index of the log directory that AlterReplicaLogDirs has requested, for each partition whose replica
+    /// is not on this node yet.
     pub(super) preferred_dirs: Mutex<HashMap<TopicPartition, usize>>,
     /// The traffic of replicas that have been removed, and of requests for partitions that are not on this
     /// node.
@@ -137,7 +138,8 @@ pub(crate) struct ReplicaManager {
     dir_failures: watch::Sender<usize>,
     /// Whether the error about too many open files or too little memory has been logged.
     is_shortage_logged: AtomicBool,
-    /// Identifies the thread that may currently apply metadata. See [`ApplyAttempt`].
+    /// The number of the most recent [`ApplyAttempt`]. Only the thread that holds that attempt may apply
+    /// metadata.
     latest_attempt: AtomicU64,
     /// The leadership changes that [`ReplicaManager::apply`] has not returned to its caller yet.
     changes: Mutex<Vec<LeadershipChange>>,

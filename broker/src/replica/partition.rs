@@ -92,8 +92,9 @@ pub(crate) struct PartitionState {
     /// Whether a reassignment is still copying the partition to this replica. It is set if the replica is
     /// outside the ISR during a reassignment, and cleared when the replica joins the ISR.
     ///
-    /// Unlike `is_being_added`, this stays set if the reassignment gets a new target, after which the
-    /// metadata lists this replica as an original one and the reassignment can complete without it.
+    /// This differs from `is_being_added` if the reassignment is given a new target before the replica has
+    /// caught up. The metadata then lists the replica as an original one instead of one being added, and the
+    /// reassignment can complete without it. `is_copy` stays set in that case.
     pub(crate) is_copy: bool,
     pub(crate) replicas: Brokers,
     pub(crate) settings: Arc<TopicSettings>,
@@ -106,15 +107,15 @@ pub(crate) struct PartitionState {
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
     sync: SyncState,
-    /// The end offset of the last fetched batch that has tombstones or a transaction marker which the cleaner
-    /// may remove soon. The log must be synced up to this offset ([`syncing`]).
+    /// The offset up to which the log must be synced because of fetched tombstones or transaction markers that
+    /// the cleaner may remove soon ([`syncing`]). It is the end of the last batch that contains any.
     expiring_end: i64,
     /// Whether the first records of each leader epoch must be synced ([`syncing`]).
     syncs_epochs: bool,
     /// The records that the log may have lost. Cleared when the replica leads, or has caught up as a
     /// follower.
     loss: Loss,
-    /// Whether this follower has caught up and rejoined the ISR after losing records. It is set only until
+    /// Whether this follower has caught up and rejoined the ISR after losing records. The flag is reset when
     /// `loss` is cleared.
     has_rejoined: bool,
     /// How many times the log was truncated to repair a hole, which is a range of missing or damaged records
@@ -142,7 +143,7 @@ pub(crate) struct NodeShared {
     pub(crate) metadata: Arc<MetadataCache>,
     /// Tracks which log directories are stalled.
     pub(crate) stall_detector: Arc<StallDetector>,
-    /// The total size of the records that repairs have quarantined since startup.
+    /// The total size in bytes of the backups that log repairs have made before truncating, since startup.
     pub(crate) quarantined_bytes: Arc<AtomicU64>,
 }
 
@@ -168,7 +169,8 @@ pub(crate) struct Partition {
     settings: ArcSwap<TopicSettings>,
     high_watermark: AtomicI64,
     log_end_offset: AtomicI64,
-    /// On a follower, the leader's high watermark minus this log's end offset. Only the metrics read it.
+    /// On a follower, the leader's high watermark minus this log's end offset, in records. Only the metrics
+    /// read it.
     lag: AtomicI64,
     /// The log start offset in the directory's checkpoint file. -1 if the file has none, or is not written
     /// yet.
@@ -184,7 +186,7 @@ pub(crate) struct Partition {
     /// The Produce requests with acks=1 and the replica fetchers that are waiting for an fsync. Unlike the
     /// entries of `acks`, they do not wait for replication.
     sync_acks: Arc<AckQueue>,
-    /// The traffic of the replica.
+    /// The replica's traffic counters, such as bytes in and messages in.
     pub(crate) traffic: Traffic,
     /// Called after each change of the high watermark. Set only for the topics of coordinators.
     on_commit: OnceLock<OnCommit>,
@@ -395,8 +397,8 @@ impl Partition {
         state.partition_epoch = registration.partition_epoch;
         state.replicas = Brokers::from_slice(&registration.replicas);
 
-        // Update the metrics and call `joins_isr` before `state.isr` is replaced, because both compare the
-        // new ISR with the previous one.
+        // Update the ISR metrics and call `joins_isr` now, before `state.isr` is overwritten. Both need the
+        // previous ISR to compare the new one with.
         if state.is_leader() && registration.leader == self.shared.node_id {
             let has_shrunk = state.isr.iter().any(|id| !registration.isr.contains(id));
             let has_expanded = registration.isr.iter().any(|id| !state.isr.contains(id));
@@ -423,8 +425,8 @@ impl Partition {
         state.leader_epoch = registration.leader_epoch;
         state.leader = registration.leader;
 
-        // A follower that has rejoined the ISR has refetched the records that it lost at the end of its log,
-        // so the loss can be forgotten.
+        // Once a follower has rejoined the ISR, it has refetched any records that it lost at the end of its
+        // log. So its log can be marked as complete again.
         state.has_rejoined = has_caught_up || (state.has_rejoined && state.may_be_elected);
         state.clear_loss_if_rejoined()?;
 
@@ -703,8 +705,8 @@ impl Partition {
         self.try_commit(state.without_activating());
     }
 
-    /// Tries to advance the high watermark over records that were appended earlier, and wakes delayed fetches
-    /// if it moves.
+    /// Tries to advance the high watermark over records that were appended earlier. If the high watermark moves,
+    /// this wakes the delayed fetches.
     fn try_commit(&self, state: &mut PartitionState) {
         // A change of role or of `flush.messages` may have made a sync necessary.
         self.request_sync(state);
@@ -827,10 +829,10 @@ impl PartitionState {
 
 /// The recovery point to write to the checkpoint file for a log.
 ///
-/// This is normally the log's own recovery point. The exception is a fully synced log that has lost records
-/// at its end, while the controller may still elect its replica. For such a log, the result is deliberately
-/// one more than the log end offset. The next startup then sees that records are missing and reports an
-/// unclean shutdown, so the replica is not elected before it has caught up.
+/// This is normally the log's own recovery point. But if the log is fully synced, has lost records at its end,
+/// and its replica could still be elected, the result is deliberately the log end offset plus one. The next
+/// startup then finds the log shorter than its recovery point, concludes that records are missing, and reports
+/// an unclean shutdown. That keeps the controller from electing the replica before it has caught up.
 pub(crate) fn recovery_point(log: &Log, loss: Loss, may_be_elected: bool) -> i64 {
     let on_disk = log.recovery_point();
     let must_report = loss == Loss::Tail && may_be_elected && on_disk == log.log_end_offset();
@@ -848,8 +850,8 @@ impl Offsets {
     }
 }
 
-/// Which epoch is new in a partition registration. If the leader epoch and the partition epoch are both new,
-/// the value is `Leader`.
+/// Which of a partition's two epochs a metadata update has changed. If it has changed both the leader epoch and
+/// the partition epoch, the value is `Leader`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum NewEpoch {
     None,

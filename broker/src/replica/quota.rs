@@ -18,11 +18,11 @@ use crate::config::BrokerSettings;
 
 /// The three throttles of a broker.
 pub(crate) struct Throttles {
-    /// The data that this broker sends to throttled followers.
+    /// Throttles the bytes that this broker sends to throttled followers.
     pub(crate) leader: Throttle,
-    /// The data that throttled replicas on this broker fetch.
+    /// Throttles the bytes that throttled replicas on this broker fetch.
     pub(crate) follower: Throttle,
-    /// The data that is copied between log directories.
+    /// Throttles the bytes that are copied between log directories.
     pub(crate) log_dirs: Throttle,
 }
 

@@ -69,15 +69,15 @@ impl OwnLog<'_> {
             return true;
         }
 
-        // If the epoch checkpoint had a later epoch but not `epoch`, then the leader of that later epoch was
-        // elected without the follower's records. So those records were never committed.
+        // If the leader's epoch checkpoint skipped `epoch` and had a later one, then the leader of that later
+        // epoch did not have the follower's records from `epoch`. So those records were never committed.
         if before.iter().any(|entry| entry.epoch > epoch) {
             return false;
         }
 
-        // If this replica was the last ISR member, it has every committed record, unless it has since lost
-        // records at the end of its log. If it was not the last member, the follower's records may be
-        // committed.
+        // The follower's extra records may be committed in two cases:
+        // - This replica was not the last ISR member, so records may have been committed without it.
+        // - It was the last member and had every committed record, but has since lost the end of its log.
         let own_end = self.log.log_end_offset();
         let has_lost_tail = self.lost_from.is_some_and(|from| from >= own_end) && offset > own_end;
         has_lost_tail || !self.was_last_in_sync
@@ -97,7 +97,7 @@ pub(crate) enum Comparison {
 }
 
 impl LogEnd {
-    /// Compares the log of a follower that ends here with the leader's log.
+    /// Compares a follower's log, which ends at `self`, with the leader's log (`own`).
     pub(crate) fn compare(self, own: &OwnLog<'_>) -> Comparison {
         let own_end = own.log.log_end_offset();
         let latest = own.log.latest_epoch();
@@ -133,8 +133,8 @@ impl LogEnd {
             Comparison::CanFillHole
         } else {
             // The leader's log is missing a range of records, and the follower's log ends inside that range.
-            // Neither log has the rest of the range, so the follower would still be incomplete after fetching
-            // the leader's newest records.
+            // So neither replica has the rest of the range. The follower would have a gap there even after
+            // fetching the leader's newest records, so it is not a better leader.
             Comparison::HasNoMore
         }
     }
@@ -146,7 +146,8 @@ pub(crate) struct Peer {
     pub(crate) id: i32,
     /// Whether the replica's broker is alive and eligible to take over the leadership.
     pub(crate) is_alive: bool,
-    /// The end of its log, and how it compares to the leader's. `None` until its first fetch.
+    /// Where the replica's log ends, and how that log compares to the leader's. `None` until the replica's
+    /// first fetch.
     pub(crate) reported: Option<(LogEnd, Comparison)>,
 }
 

@@ -37,8 +37,8 @@ const STALLED_AFTER_US: u64 = STALLED_AFTER.as_micros() as u64;
 /// A directory that is stalled for this long counts as hung. Until then, its requests wait instead of getting
 /// errors.
 pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(4);
-/// If this many threads are using one log directory at once, it is marked as stalled without waiting for the
-/// next check. Otherwise all threads of the process could end up hung in it.
+/// If this many threads are using one log directory at once, the directory is marked as stalled without waiting
+/// for the next periodic check. Otherwise all threads of the process could end up hung on its disk.
 const MAX_THREADS_PER_DIR: usize = 256;
 /// The maximum number of threads that may block in [`StallDetector::responds_soon`] at once. The limit keeps
 /// threads free for the healthy directories.
@@ -47,17 +47,19 @@ const WAITING_THREADS: usize = 64;
 /// wakes up.
 const QUIET_CHECKS: u32 = 1;
 
-/// The checks are paused.
+/// A value of `StallDetector::activity`: the periodic stall checks are paused.
 const ASLEEP: u8 = 0;
-/// No thread has entered a directory since the last check.
+/// A value of `StallDetector::activity`: no thread has started to use a log directory since the last check.
 const QUIET: u8 = 1;
-/// A thread has entered a directory, or begun a long operation, since the last check.
+/// A value of `StallDetector::activity`: since the last check, a thread has started to use a log directory, or
+/// has begun a long file operation.
 const BUSY: u8 = 2;
 
 /// The state of one directory.
 #[derive(Default)]
 struct DirProgress {
-    /// The index into `inside`, 0 or 1, of the counter that threads increment when they enter now.
+    /// `inside` has two counters of the threads that are using the directory. This is the index, 0 or 1, of the
+    /// counter to which newly arriving threads add themselves.
     generation: AtomicUsize,
     inside: [AtomicUsize; 2],
     /// How long a thread has been blocked in the directory, in microseconds. 0 if none is.
@@ -74,7 +76,7 @@ pub(crate) struct StallDetector {
     check_now: Notify,
     /// Signalled when a directory recovers or goes offline.
     changes: watch::Sender<()>,
-    /// The time in microseconds on a clock that advances only with the checks, and so excludes time during
+    /// A clock in microseconds that only the periodic stall checks advance. It therefore excludes time during
     /// which the whole process was frozen.
     awake_us: AtomicU64,
     operations: Mutex<Operations>,
@@ -134,8 +136,8 @@ impl Drop for DirGuard<'_> {
     fn drop(&mut self) {
         let before = self.progress.inside[self.generation].fetch_sub(1, Ordering::SeqCst);
         if before == 1 && self.progress.blocked_us.load(Ordering::Relaxed) > STALLED_AFTER_US {
-            // This was the last thread in its counter. It may be the one that stalled the directory, so check
-            // now whether the directory has recovered.
+            // The directory is stalled, and this thread has just brought its counter to zero. It may be the
+            // thread that caused the stall, so check right away whether the directory has recovered.
             self.stall_detector.check_now.notify_one();
         }
     }
@@ -153,7 +155,7 @@ pub(crate) enum DirHealth {
 }
 
 impl StallDetector {
-    /// Creates the state for a number of directories.
+    /// Creates a detector for `dirs` log directories.
     pub(crate) fn new(dirs: usize) -> Self {
         Self {
             dirs: std::iter::repeat_with(DirProgress::default).take(dirs).collect(),
@@ -184,8 +186,8 @@ impl StallDetector {
     /// If all other worker threads of the runtime are using log directories too, this worker first passes its
     /// connections to another thread. That way, hung disks can never block all workers.
     pub(crate) fn write_inside<T>(&self, dir: usize, work: impl FnOnce() -> T) -> T {
-        // Every thread has incremented a counter in `enter` before it reads this sum. So if two threads get
-        // here at once, at least one of them sees the other.
+        // The sum is the number of threads that are using any log directory. Each thread adds itself in
+        // `enter` before it reads the sum, so if two threads get here at once, at least one counts both.
         if self.dirs.iter().map(DirProgress::inside).sum::<usize>() < self.serving {
             work()
         } else {
@@ -332,8 +334,8 @@ impl StallDetector {
             return false;
         }
 
-        // Pause the stall checks, unless a thread has entered a directory since `is_idle` was computed. Such
-        // a thread has changed `activity`, so the compare-and-swap fails.
+        // Pause the stall checks, unless a thread has started to use a directory since `is_idle` was computed.
+        // In that case `activity` is not `QUIET` any more, so the compare-and-swap fails.
         self.activity.compare_exchange(QUIET, ASLEEP, Ordering::SeqCst, Ordering::SeqCst).is_ok()
     }
 
@@ -360,7 +362,7 @@ impl StallDetector {
 }
 
 impl DirProgress {
-    /// The number of threads that have entered and not left.
+    /// The number of threads that are using the directory now.
     fn inside(&self) -> usize {
         self.inside.iter().map(|inside| inside.load(Ordering::SeqCst)).sum()
     }
@@ -374,9 +376,10 @@ impl DirProgress {
     }
 
     fn check(&self, us: u64, sync_hangs: bool) -> DirHealth {
-        // Threads are counted in one of two counters, called generations. Direct new threads to the older
-        // counter as soon as it is zero. If it is not zero, a thread that entered before the previous check
-        // is still inside, and so has been blocked for at least a whole interval.
+        // The threads that use the directory are counted in two counters: new threads add themselves to the
+        // current one, while the older one drains. Swap the two once the older counter is zero. If it is not
+        // zero, a thread that arrived before the previous check is still there, and so has been blocked for
+        // at least a whole check interval.
         let generation = self.generation.load(Ordering::Relaxed);
         let before = 1 - generation;
         let have_left = self.inside[before].load(Ordering::SeqCst) == 0;

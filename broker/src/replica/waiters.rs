@@ -88,8 +88,8 @@ impl Wait {
     pub(crate) async fn woken(&self) {
         self.notify.notified().await;
 
-        // Release the lock on `chain` before waking the next request in the chain. That request may be trying
-        // to wake this one, and each would then wait for the other's lock.
+        // Release the lock on `chain` before waking the next request. That request may be trying to wake this
+        // one at the same time, and the two would deadlock on each other's `chain` lock.
         let waits = mem::take(&mut self.chain.lock().waits);
         wake_in_chain(waits);
     }
@@ -242,8 +242,8 @@ impl Waiters {
         }
     }
 
-    /// Reports that `bytes` more bytes are readable, and wakes the consumer fetches that now have their
-    /// minimum. `i64::MAX` stands for an unknown number, and wakes all of them.
+    /// Reports that `bytes` more bytes are readable, and wakes the consumer fetches that have now reached their
+    /// `min_bytes`. Pass `i64::MAX` if the number of bytes is unknown, which wakes all consumer fetches.
     pub(crate) fn readable(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
             for wait in self.fetches.lock().iter() {

@@ -78,8 +78,8 @@ impl ReplicaManager {
             return Vec::new();
         }
 
-        // Pass configuration changes on to the logs. Also remove the signal file of a metadata restore, if
-        // the last replica that was waiting for its role has just got it.
+        // Pass configuration changes on to the logs. After a restore of the metadata from a backup, also remove
+        // the file that announced the restore, once no replica is waiting for a higher leader epoch.
         if !delta.changes.configs.is_empty() {
             self.reconfigure(delta);
         }
@@ -269,7 +269,8 @@ impl ReplicaManager {
         found.sort_by_key(|log| (assigned != Some(self.dirs[log.log_dir].id), log.topic_id.is_none()));
         let at = found.iter().position(|log| log.topic_id.is_none_or(|id| id == local.topic_id));
 
-        // If no log has the topic's id, the metadata may have lost the original id.
+        // If no log has the topic's id, the reason may be that the metadata has lost the original id. In that
+        // case, use the first log anyway, if `keeps_log_with_other_id` allows it.
         let at = at.or_else(|| {
             let log = found.first().filter(|_| self.keeps_log_with_other_id(local))?;
             tracing::warn!(
@@ -294,11 +295,11 @@ impl ReplicaManager {
         claimed
     }
 
-    /// Whether the replica may keep a log with a different topic id.
+    /// Whether the replica may keep a log whose topic id differs from the id in the metadata.
     ///
     /// In ZooKeeper mode, a topic whose znode has no id gets an id derived from its name. A log with another
-    /// id may then still belong to this topic, so it is kept. It is not kept if a reassignment is adding the
-    /// replica and the replica is not in the ISR yet, because the log may be left over from a deleted topic.
+    /// id may then still belong to this topic, so the log is kept. The exception is a replica that a
+    /// reassignment is adding and that is not in the ISR yet, whose log may be left over from a deleted topic.
     fn keeps_log_with_other_id(&self, local: &LocalPartition) -> bool {
         is_derived_topic_id(&local.topic, local.topic_id)
             && (local.state.isr.contains(&self.node_id)

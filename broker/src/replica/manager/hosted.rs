@@ -124,9 +124,9 @@ impl ReplicaManager {
         self.flushed_by_time.set(&replica, is_here && settings.log.flush_ms < i64::MAX);
     }
 
-    /// Supports tests that advance the clock of a `dev` cluster. Records where the log ends, which shows
-    /// which records were written before the advances so far. Then passes the resulting ages of the records
-    /// to the log, for retention and compaction.
+    /// Makes retention and compaction treat records as older after a test has advanced the clock of a `dev`
+    /// cluster. An advance ages only the records that existed at the time, so this first records where the log
+    /// ends now. It then passes the resulting ages to the log.
     pub(crate) fn record_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.lock_unless_offline() else { return };
@@ -149,8 +149,8 @@ impl ReplicaManager {
 
         self.record_ages(&partition);
         self.insert(&partition);
-        // Call `record_ages` again. If a test advanced the clock just before the replica was inserted, that
-        // advance has missed this replica.
+        // Call `record_ages` again. A test may have advanced the clock since the first call, when this replica
+        // was not in the lookup tables yet and so was not updated.
         self.record_ages(&partition);
 
         if self.dirs[partition.log_dir()].is_offline() {

@@ -366,8 +366,8 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
         log.remember_lost_tail().map_err(OpenError::from)?;
     }
 
-    // `loss` decides how this replica recovers. `has_lost` applies to the whole broker: it makes the
-    // registration report an unclean shutdown.
+    // `loss` describes this log, and decides how its replica recovers. `has_lost` affects the whole broker:
+    // if it is true for any log, the broker reports an unclean shutdown when it registers.
     let loss = match report.missing_from {
         Some(offset) => Loss::at(offset, end),
         None if report.proved_loss => Loss::Tail,
@@ -423,9 +423,9 @@ fn others_have_records(state: &PartitionRegistration, node_id: i32) -> bool {
 
 /// Whether a replica whose log directory is missing may get a new, empty log.
 ///
-/// An empty replica must not be elected. So if the controller could still elect this replica, the new log is
-/// allowed only while another replica leads. The broker then reports the new log's directory, and the
-/// controller stops treating this replica as a candidate.
+/// An empty replica must not be elected. So the new log is allowed only if another replica leads, or if the
+/// controller can elect other replicas but not this one. If this replica is still a candidate for election,
+/// it stops being one when the broker reports the new log's directory to the controller.
 pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bool {
     let others_lead = !state.isr.is_empty() && !state.isr.contains(&node_id);
     others_lead || others_have_records(state, node_id)
@@ -436,8 +436,8 @@ pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bo
 ///
 /// If the partition has changed since its creation, this replica may once have had records, so the log counts
 /// as having lost its tail. Normally the replica refetches the records as a follower before it can be
-/// elected. But if no other replica leads, it may be elected with the empty log, possibly after another
-/// restart. In that case the loss must be on disk.
+/// elected. But if no other replica leads, this one may be elected with its empty log, possibly after another
+/// restart. The loss must then be recorded on disk, so that it is still known after that restart.
 pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (Loss, bool) {
     // The log has lost nothing if the partition has never changed, or if a reassignment is adding this
     // replica and it has never been in sync. Being in the ISR does not prove that it was in sync, because an

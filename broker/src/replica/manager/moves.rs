@@ -168,9 +168,9 @@ impl Move {
             _ => return Ok(()),
         };
 
-        // Opening may change the copy, so stop writing its recovery point to the checkpoint. If the copy is
-        // damaged or cannot be opened, start again with an empty one. The replica's log still has all
-        // records.
+        // Opening may modify the copy, so its saved recovery point must not be written to the checkpoint file
+        // any more. If the copy is damaged or cannot be opened, start again with an empty one. That loses
+        // nothing, because the replica's log still has all records.
         self.closed_at.store(-1, Ordering::Release);
         let config = self.partition.settings().log.clone();
         let log = match Log::open(&closed.path, config.clone(), closed.args) {
@@ -546,8 +546,8 @@ impl ReplicaManager {
         Ok(Progress::Over)
     }
 
-    /// Persists the copy's log start offset in the new directory, and returns whether that succeeded. Without
-    /// it, a crash just after the swap could bring deleted records back.
+    /// Persists the copy's log start offset in the new directory, and returns whether that succeeded. If the
+    /// offset were not on disk, a crash just after the copy replaces the log could bring deleted records back.
     fn persist_start_of_copy(&self, ending: &Move, copy: &Log) -> bool {
         let start = copy.log_start_offset();
         ending.log_start.store(start, Ordering::Release);

@@ -49,8 +49,9 @@ impl ReplicaManager {
         settings: &mut SettingsOfTopics,
         attempt: &ApplyAttempt<'_>,
     ) {
-        // A single log cannot be created in parallel, and hangs are not tracked on a node with a single
-        // directory. In that case, leave the creation to `new_replica`.
+        // This function has two benefits: it creates logs in parallel, and it detects a hung directory on a
+        // node with several. With a single log and a single directory, neither applies, so leave the creation
+        // to `new_replica`.
         if self.dirs.len() < 2 && new.len() < 2 {
             return;
         }
@@ -210,8 +211,8 @@ impl ReplicaManager {
             return Err(ReplicaError::DirectoryMissing(format!("beside {}", copy.path.display())));
         }
 
-        // Use the directory that the metadata assigns if it is online. If it is not, it may hold the only
-        // complete log.
+        // Use the directory that the metadata assigns, if it is online. If it is offline or missing, a new log
+        // elsewhere may not be allowed, because that directory may hold the only complete log.
         let Some(assigned) = local.state.directory(self.node_id) else { return Ok(None) };
         if let Some(at) = self.dirs.iter().position(|dir| dir.id == assigned && !dir.is_offline()) {
             return Ok(Some(at));
@@ -304,9 +305,10 @@ impl ReplicaManager {
         }
         self.preferred_dirs.lock().remove(name);
 
-        // Determine whether this empty log replaces one that had records. That is impossible if the partition
-        // was created while this broker was running (`is_created`). Testing for partition epoch 0 would miss
-        // some new partitions, because another replica's directory report, for example, raises the epoch.
+        // Determine whether this empty log replaces one that had records. It cannot if the partition was
+        // created while this broker was running (`is_created`). `loss_of_new_log` alone would miss some of
+        // these new partitions: it looks for partition epoch 0, but the epoch rises as soon as, for example,
+        // another replica reports its log directory.
         let (loss, must_remember) =
             if local.is_created { (Loss::None, false) } else { loss_of_new_log(&local.state, self.node_id) };
         if loss != Loss::None && is_awaited(&local.state, self.node_id) {

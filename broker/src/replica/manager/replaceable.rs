@@ -26,7 +26,8 @@ pub(super) fn is_awaited(state: &PartitionRegistration, node_id: i32) -> bool {
 }
 
 /// How many other replicas must be alive to guarantee that at least one of them has every committed record.
-/// `None` if `min_isr` or `replicas` is 1, because this replica may then have had the only copy of a record.
+/// `None` if no number is enough: if `min_isr` or `replicas` is 1, this replica may have had the only copy of
+/// a record.
 fn enough_others(replicas: usize, min_isr: usize) -> Option<usize> {
     let min_isr = min_isr.min(replicas);
     (min_isr > 1).then(|| replicas - min_isr + 1)

@@ -88,10 +88,11 @@ pub(super) struct StallProbe {
     /// file operation returns.
     dirs: Vec<(usize, ProbeResult)>,
     operation: Option<FileOperation>,
-    /// The replicas whose latest metadata has not been applied, because their directory was skipped.
+    /// The replicas, by topic id and partition number, whose latest metadata has not been applied because their
+    /// log directory did not respond.
     replicas: HashSet<(Uuid, i32)>,
-    /// The partitions whose directories a hung operation may still create or rename, each with the log
-    /// directory of that operation.
+    /// The partitions whose directories a hung file operation may still create or rename. The value is the index
+    /// of the log directory in which that operation hangs.
     reserved: HashMap<TopicPartition, usize>,
 }
 
@@ -250,8 +251,9 @@ impl ReplicaManager {
             let _work = stall_detector.work(log_dir);
             let touched = touch(&path, syncs);
 
-            // Do not report the probe's result while the directory is stalled. The thread that is hung there
-            // holds a partition's lock, and the applier could block on that lock.
+            // Hold the probe's result back while the directory is stalled. On receiving it, the thread that
+            // applies metadata would use the directory, and could block on a partition lock that a hung
+            // thread holds.
             while stall_detector.hangs(log_dir, PROBE_TIMEOUT) {}
             let _ = done.send(touched);
         };

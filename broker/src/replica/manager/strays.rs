@@ -131,17 +131,19 @@ impl ReplicaManager {
         }
         let stray = strays.pop()?;
 
-        // Do not restore the stray if a reassignment is adding this replica. A leader keeps tombstones and
-        // transaction markers only until the assigned replicas have them, so the stray may have missed some.
-        // Checking `cleanup.policy` would not be enough, because it may have changed since.
+        // Do not restore the stray if a reassignment is adding this replica. The stray may have missed
+        // tombstones and transaction markers for good, because a leader keeps those only until the assigned
+        // replicas have them. This applies even if the topic is not compacted now, because `cleanup.policy`
+        // may have changed.
         let state = &local.state;
         if state.adding_replicas.contains(&self.node_id) {
             return None;
         }
 
-        // The partition has returned without a reassignment, so the metadata was wrong when this log became a
-        // stray. If another broker leads by now, restore the log only if it is sure to catch up as an
-        // ordinary follower: its topic is not compacted, and it has no leader epoch above the current one.
+        // The partition is assigned to this broker again without a reassignment, so the metadata was wrong
+        // when this log became a stray. If another broker leads by now, restore the log only if it is sure to
+        // catch up as an ordinary follower. That requires that the topic is not compacted, and that the log
+        // has no leader epoch above the current one.
         let others_lead =
             !state.isr.is_empty() && !state.isr.contains(&self.node_id) && !self.is_metadata_restored;
         let can_catch_up = !settings.log.cleanup_compact && stray.latest_epoch <= Some(state.leader_epoch);

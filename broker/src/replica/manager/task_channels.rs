@@ -23,7 +23,7 @@ pub(crate) struct FlushRequest {
 
 /// A request to remove deleted files.
 pub(crate) enum Removal {
-    /// Remove this file or directory after this many ms.
+    /// Remove this file or directory after the given number of milliseconds.
     After(PathBuf, i64),
     /// Remove everything that is scheduled, and signal when that is done.
     AllNow(oneshot::Sender<()>),

@@ -74,16 +74,16 @@ impl Partition {
                 .write_inside(self.log_dir(), || state.log.remove_quarantined_tail())?;
         }
 
-        // Empty the log if the leader has deleted all the records that this log has, and the leader's first
-        // batch starts below this log's end. That batch could not be appended otherwise.
+        // If the leader has deleted all the records that this log has, its first batch may still start below
+        // this log's end. Such an overlapping batch cannot be appended, so empty the log first.
         let first = || protocol::batch::batches(records).next()?.ok()?.exact_header().ok();
         if leader.log_start >= log_end && first().is_some_and(|first| first.base_offset < log_end) {
             let deleted_files = self.truncate(state, Truncation::FullyAndStartAt(log_end))?;
             deleted_files.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
         }
 
-        // Append the records. If they need a sync, the fetcher does not acknowledge them until it has
-        // finished.
+        // Append the records. If they need a sync, the fetcher does not acknowledge them to the leader until
+        // the sync has finished.
         let mut appended = None;
         if !records.is_empty() {
             self.before_write()?;
@@ -104,7 +104,8 @@ impl Partition {
 
         self.follow_high_watermark(state, leader.high_watermark);
 
-        // Follow the leader's log start offset up to the high watermark. Later fetches advance it further.
+        // Adopt the leader's log start offset, but not beyond this replica's high watermark. Later fetches
+        // advance it further.
         if state.log.advance_log_start(leader.log_start.min(self.high_watermark())) {
             self.waiters.wake_all();
         }

@@ -17,12 +17,12 @@ pub(crate) struct IsrProposal {
     pub(crate) partition: Arc<Partition>,
     pub(crate) leader_epoch: i32,
     pub(crate) partition_epoch: i32,
-    /// The members, each with the epoch of its broker. -1 if the epoch is unknown.
+    /// The proposed members, as pairs of broker id and broker epoch. An unknown epoch is -1.
     pub(crate) isr: Vec<(i32, i64)>,
 }
 
 impl IsrProposal {
-    /// Whether the partition has not changed since this proposal.
+    /// Whether this proposal is still valid, because the partition has not changed since it was made.
     pub(crate) fn is_current(&self) -> bool {
         let Some(state) = self.partition.lock_unless_stalled() else { return !self.partition.is_offline() };
         let unchanged =
@@ -83,8 +83,8 @@ impl Partition {
             self.waiters.log_start_moved();
         }
 
-        // Propose the ISR expansion before advancing the high watermark, so that the high watermark already
-        // waits for the new member.
+        // Make any ISR proposal before advancing the high watermark. If the proposal adds this follower, the
+        // high watermark must already wait for it.
         let may_join = |id, epoch| self.may_join_isr(id, epoch);
         let proposed = if !fetch.has_space && isr.contains(&fetch.id) {
             leadership.shrink(isr, leader_end, now_ms, settings.replica_lag_max_ms)

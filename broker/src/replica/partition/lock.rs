@@ -160,8 +160,8 @@ impl Partition {
 
     /// Runs `write`, which writes to the directory `dir` instead of the replica's own, as during a move.
     ///
-    /// While it runs, the stall detector counts the caller as being in `dir`, and likewise all threads that
-    /// wait for this partition's lock. So a hang is blamed on `dir`, and not on the replica's own directory.
+    /// While `write` runs, the stall detector treats the caller, and all threads that wait for this partition's
+    /// lock, as users of `dir`. So a hang is blamed on `dir`, and not on the replica's own directory.
     pub(crate) fn write_elsewhere<'a, T>(
         &'a self,
         state: &mut Locked<'a>,
@@ -185,9 +185,10 @@ impl Partition {
 
     /// Takes the lock if it becomes free within a short time.
     ///
-    /// The thread registers with the stall detector only after it has got the lock. If waiting threads were
-    /// registered too, lock contention would look like a disk that blocks all worker threads. Every append
-    /// would then needlessly move its worker's connections to another thread.
+    /// The thread registers with the stall detector only once it has the lock. If threads registered while
+    /// waiting, ordinary lock contention would look as if a disk were blocking all worker threads. Every
+    /// append would then take the precaution against hung disks, and move its worker's connections to another
+    /// thread.
     fn lock_soon(&self) -> Option<Locked<'_>> {
         let state = lock::soon(&self.state)?;
         Some(self.locked(state, self.shared.stall_detector.enter(self.written_dir())))

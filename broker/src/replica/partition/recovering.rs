@@ -33,9 +33,9 @@ const PROPOSE_AGAIN_MS: i64 = 3_000;
 #[derive(Debug)]
 pub(crate) struct Recovery {
     began_ms: i64,
-    /// The ends of the followers' logs, with the epochs of their brokers.
+    /// For each follower that has fetched, by broker id: where its log ends, and its broker epoch.
     reported: BTreeMap<i32, (LogEnd, i64)>,
-    /// The partition epoch and the time of the last proposal.
+    /// The last ISR proposal: the partition epoch in which it was made, and its time in milliseconds.
     proposed: Option<(i32, i64)>,
     /// When this replica was last reported to the controller as lost, in order to hand over the leadership.
     reported_lost_ms: Option<i64>,
@@ -127,18 +127,18 @@ impl PartitionState {
             return true;
         }
 
-        // This replica is the leader and the only ISR member, which normally means an election from outside
-        // the ISR. The exception is a reassignment that makes a caught-up new replica the leader while the
-        // other replicas are down. In that case the replica was being added, it was not electable before, and
-        // the election is clean.
+        // This replica is now the leader and the only ISR member. That normally means that it was elected
+        // without having caught up. The exception is a new replica that catches up and completes a
+        // reassignment while the other replicas are down. The three conditions below identify that case: the
+        // replica was being added, it was not electable before, and the election is clean.
         self.is_being_added
             && !self.may_be_elected
             && registration.leader_recovery_state == LeaderRecoveryState::Recovered
     }
 
-    /// Whether this leader should serve the reader although it is still recovering. It serves only a follower
-    /// that has the records missing from the leader's log, but lacks the leader's newest records. That
-    /// follower must fetch them before it can take over the leadership.
+    /// Whether this leader should serve `reader` although it is still recovering. The only such reader is a
+    /// follower that has the records which the leader has lost, but lacks the leader's newest records. That
+    /// follower must fetch the newest records before it can take over the leadership.
     pub(super) fn is_catching_up_to_lead(&self, reader: &Reader) -> bool {
         let Role::Recovering(recovery) = &self.role else { return false };
         let end = LogEnd { epoch: reader.last_fetched_epoch, offset: reader.fetch_offset };

@@ -39,8 +39,8 @@ impl PartitionState {
     /// Decides how the follower on broker `me` repairs the hole that starts at offset `hole`. `records` is
     /// what the leader has returned for a fetch at that offset.
     pub(crate) fn choose_repair(&self, me: i32, hole: i64, leader: LeaderOffsets, records: &[u8]) -> Repair {
-        // Wait if the replica has been in the ISR since before it lost the records. It could be elected at
-        // any moment, and must not have a truncated log then.
+        // Wait if this follower is in the ISR only because it has not been removed since it lost the records.
+        // The controller could elect it at any moment, and it must not become the leader with a truncated log.
         if self.isr.contains(&me) && !self.has_rejoined {
             return Repair::Wait;
         }
@@ -57,13 +57,14 @@ impl PartitionState {
             return Repair::Accept;
         }
 
-        // In a compacted log, the missing range may have contained a tombstone or a transaction marker for an
-        // earlier record. If the leader's cleaner has removed it since, the follower would keep that earlier
-        // record forever. So the follower must refetch the whole log.
+        // In a compacted log, the hole may have contained a tombstone or a transaction marker for an earlier
+        // record. If the leader's cleaner has removed that tombstone or marker since, the follower would never
+        // receive it, and would keep the earlier record forever. So the follower must refetch the whole log.
         //
-        // There are two exceptions, because the leader may rely on the follower to keep the records before
-        // the hole. One is a hole at or above the leader's high watermark, where the cleaner has removed
-        // nothing. The other is a follower that has already rejoined the ISR.
+        // In two cases the follower keeps the records before the hole anyway, because the leader may rely on
+        // it to have them:
+        // - The hole is at or above the leader's high watermark, where the cleaner has removed nothing.
+        // - The follower has already rejoined the ISR.
         let may_be_cleaned = is_compacted && hole < leader.high_watermark && !self.has_rejoined;
         if may_be_cleaned || hole < leader.log_start {
             return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));
@@ -105,10 +106,11 @@ impl Partition {
         }
     }
 
-    /// Saves a copy of the records that a repair is about to truncate, because they may exist nowhere else.
-    /// The leader may have lost some of these records too, and its fetch response would not reveal that.
+    /// Saves a backup of the records that a repair is about to truncate, in case no other replica has them.
     ///
-    /// No copy is needed if the ISR has a member other than the leader and this replica.
+    /// The follower expects to fetch these records again from the leader, but it cannot tell from a fetch
+    /// response whether the leader has lost some of them too. So the backup is skipped only if a third replica
+    /// is in the ISR, or if the backup would take too much disk space.
     fn quarantine_possible_last_copy(
         &self,
         state: &mut PartitionState,

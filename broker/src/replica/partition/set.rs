@@ -9,8 +9,8 @@ use tokio::sync::watch;
 
 /// A set of weak references to replicas.
 pub(crate) struct ReplicaSet<P> {
-    /// Keyed by address, because a replica may be deleted and recreated under the same name. Each value has a
-    /// sequence number that records the order in which the members were added.
+    /// The key is the replica's memory address, because a replica may be deleted and recreated under the same
+    /// name. The value is a sequence number, which gives the order in which members were added, and the replica.
     members: Mutex<BTreeMap<usize, (u64, Weak<P>)>>,
     joined: AtomicU64,
     has_members: watch::Sender<bool>,
@@ -23,7 +23,7 @@ impl<P> Default for ReplicaSet<P> {
 }
 
 impl<P> ReplicaSet<P> {
-    /// Adds the replica, or removes it.
+    /// Adds the replica if `is_member` is true, and otherwise removes it.
     pub(crate) fn set(&self, replica: &Weak<P>, is_member: bool) {
         let mut members = self.members.lock();
         let was_empty = members.is_empty();
@@ -57,8 +57,8 @@ impl<P> ReplicaSet<P> {
         }
         drop(members);
 
-        // Sort by sequence number, because addresses differ from run to run, and a simulation must be
-        // repeatable.
+        // Sort by the order in which the members were added. The map is ordered by memory address, which
+        // differs from run to run, and a simulation must be repeatable.
         alive.sort_unstable_by_key(|(number, _)| *number);
         alive.into_iter().map(|(_, member)| member).collect()
     }

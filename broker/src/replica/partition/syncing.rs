@@ -61,8 +61,8 @@ pub(crate) enum NextSync {
     /// No sync is needed until one is requested again.
     None,
     Now,
-    /// The sync begins when the receiver signals that enough appends have arrived, or after this time at the
-    /// latest.
+    /// The sync is delayed so that more appends can share it. It begins when the receiver signals that enough
+    /// appends have arrived, or at the latest after the given duration.
     Linger(oneshot::Receiver<()>, Duration),
 }
 
@@ -113,17 +113,17 @@ impl PartitionState {
         config.delete_retention_ms < WRITEBACK_MS || self.log.recovery_point() < self.expiring_end
     }
 
-    /// Whether the latest leader epoch that has records has none of them on disk yet. Epoch 0 is exempt,
-    /// because it cannot be mistaken for an earlier epoch.
+    /// Whether none of the records of the log's newest leader epoch are on disk yet. Epochs without records are
+    /// ignored. So is epoch 0, because it cannot be mistaken for an earlier epoch.
     fn has_unsynced_epoch(&self) -> bool {
         let later_epochs = self.log.leader_epochs().iter().filter(|entry| entry.epoch > 0);
         let latest = later_epochs.rev().find(|epoch| epoch.start_offset < self.log.log_end_offset());
         latest.is_some_and(|epoch| epoch.start_offset >= self.log.recovery_point())
     }
 
-    /// Looks for fetched batches whose delete horizon is near, and records where the last of them ends, so
-    /// that the log is synced up to there. Such batches are common when a follower catches up after a long
-    /// outage.
+    /// Makes sure that the log gets synced past any fetched batch whose tombstones or transaction markers the
+    /// cleaner may remove soon, according to the batch's delete horizon. Such batches are common when a
+    /// follower catches up after a long outage.
     pub(super) fn record_expiring(&mut self, records: &[u8], now_ms: i64) {
         if !self.settings.log.cleanup_compact {
             return;
