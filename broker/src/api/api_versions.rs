@@ -3,8 +3,10 @@
 //! The response header has no tagged fields in any version. A request of an unknown, newer version gets a
 //! version 0 response, which every client can parse, so that the client can retry with a supported version.
 //!
-//! v3 client software name and version; v4 features with a minimum level of 0; v5 the ids of the cluster and
-//! the node that the client expects to reach (KIP-1242).
+//! Changes by version:
+//! - v3 adds the name and version of the client's software.
+//! - v4 allows features with a minimum level of 0.
+//! - v5 adds the ids of the cluster and the node that the client expects to reach (KIP-1242).
 
 use bytes::BytesMut;
 use net::{Outbox, RequestOutcome};

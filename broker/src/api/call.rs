@@ -77,7 +77,7 @@ impl Client {
 
 #[cfg(test)]
 impl Client {
-    /// A client on this machine.
+    /// Creates a client for tests, which connects from localhost and sends requests of this version.
     pub(crate) fn of_version(version: i16) -> Self {
         let peer = SocketAddr::from(([127, 0, 0, 1], 50_000));
         Self {
@@ -222,8 +222,8 @@ impl<Req, Res> Decoded<Req, Res> {
         self.and(|request| take(&injected_error, request))
     }
 
-    /// Calls `last` on the request. It returns a completion, which is a function that modifies the response
-    /// after the handler has run. Completions run in the order in which they were added, and none runs if the
+    /// Calls `last` on the request. `last` returns a `Completion`: a function that modifies the response after
+    /// the handler has run. Completions run in the order in which they were added. None of them runs if the
     /// whole request is denied.
     fn and(mut self, last: impl FnOnce(&mut Req) -> Completion<Res>) -> Self
     where

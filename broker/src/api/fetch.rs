@@ -8,13 +8,22 @@
 //! - The first partition with records returns at least one whole batch, even if the
 //!   batch is larger than the limits. The other partitions stay within the limits.
 //! - Versions before 4 get their records in the old formats ([`old_versions`]).
-//! - v7 incremental sessions; v9 leader epochs; v11 rack; v12 diverging epochs; v13 topic ids;
-//!   v15 replica state; v16 node endpoints; v17 directory id; v18 the replica's high watermark.
 //! - A follower's fetch offset acknowledges the records before it. A broker that is not a replica of the
 //!   partition is rejected.
 //! - A follower that needs only the leader's high watermark can send a fetch for 0 bytes without a session.
 //!   Such a fetch completes when a partition's high watermark reaches its fetch offset. Its fetch offsets do
 //!   not acknowledge any records (see `tasks/replica_fetcher/high_watermarks.rs`).
+//!
+//! Changes by version:
+//! - v7 adds incremental fetch sessions.
+//! - v9 adds leader epochs.
+//! - v11 adds the consumer's rack.
+//! - v12 adds the diverging epoch.
+//! - v13 identifies topics by id.
+//! - v15 adds the replica state (the follower's id and broker epoch).
+//! - v16 adds node endpoints to the response.
+//! - v17 adds the follower's directory id.
+//! - v18 adds the follower's high watermark.
 
 mod authorize;
 pub(crate) mod idle;
@@ -57,18 +66,20 @@ use crate::replica::stall_wait;
 use crate::replica::waiters::{Wait, WaitsFor};
 use crate::wire::{PartitionKey, TopicKey};
 
-/// The maximum size of the records in one response, even if the request allows more. It keeps the response
-/// within the 31 bits of a frame's size field.
+/// The maximum bytes of records in one response (1 GiB), even if the request allows more. It ensures that the
+/// size of the response fits in the frame's size field, which is an `i32`.
 pub(super) const MAX_RESPONSE_RECORD_BYTES: usize = 1 << 30;
 
-/// The approximate size of a partition's fields in a response, which is charged to the consumer's quota.
+/// The approximate number of bytes that each partition adds to a response, apart from its records. These
+/// bytes are charged to the consumer's quota too.
 const PARTITION_BYTES: usize = 60;
 
 /// The first version with a size limit for the whole response (KIP-74). From this version on, clients change
 /// the order of the partitions between requests, so that no partition is starved.
 const ROTATES_PARTITIONS: i16 = 3;
 
-/// From version 4 on, a request with up to this many partitions is not checked for duplicates.
+/// Duplicate partitions are removed only from requests with more partitions than this. Before version 4, they
+/// are removed from every request.
 const FEW_PARTITIONS: usize = 64;
 
 /// The only supported `replica.selector.class`, as in Apache Kafka.
@@ -184,7 +195,7 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
         return RequestOutcome::Responded;
     }
 
-    // Park the fetch. The connection gets a handle to the wait, so that it can complete the fetch early.
+    // Park the fetch. The connection keeps a clone of `wait`, with which it can complete the fetch early.
     let wait = Wait::for_bytes(0);
     connection.retained.wait = Some(wait.clone());
     let max_wait = if may_wait { max_wait } else { Duration::ZERO };
@@ -593,7 +604,7 @@ fn session_request(request: &FetchRequest, limits: &Limits, access: Option<&Acce
         }));
     }
 
-    // Remove duplicate partitions. A small request skips this step unless it needs down-conversion: a few
+    // Remove duplicate partitions if the request is large or needs down-conversion. In other requests,
     // duplicates are harmless, and each gets its own result.
     if partitions.len() > FEW_PARTITIONS || limits.version < BATCHES {
         keep_last_of_each(&mut partitions);

@@ -1,4 +1,5 @@
-//! FindCoordinator (key 10), versions 0-6: v1 key type, v4 many keys, v6 share groups.
+//! FindCoordinator (key 10), versions 0-6. Version 1 adds the key type, version 4 allows several keys in one
+//! request, and version 6 adds share groups.
 //!
 //! The first request for a key type creates that coordinator's internal topic. The response is delayed until
 //! the topic is ready, so that the client does not have to retry. [`net::Waits`] can disable this delay.

@@ -1,9 +1,11 @@
 //! Builds each API's response to an error that a fault injection rule has injected.
 //!
 //! Each row of the API table refers to the constant in this module that is named after its API key, so a
-//! missing constant is a compile error. The error code goes in the fields that Apache Kafka uses when a whole
-//! request fails (`getErrorResponse`). Metadata and Fetch are exceptions, because clients discard Kafka's
-//! form of those responses without checking the error.
+//! missing constant is a compile error.
+//!
+//! The error code goes in the fields that Apache Kafka uses when a whole request fails (`getErrorResponse`).
+//! Metadata and Fetch use other fields, because clients would discard Kafka's form of those two responses
+//! without looking at the error.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -37,7 +39,8 @@ macro_rules! error_responses {
 pub(super) const PRODUCE: ErrorResponder = None;
 pub(super) const FETCH: ErrorResponder = None;
 
-/// Fails every topic, but still lists the brokers. No topic is auto-created.
+/// The Metadata response with an injected error. Every topic gets the error, but the brokers are still listed.
+/// No topic is auto-created.
 pub(super) const METADATA: ErrorResponder = Some(|call, code, out| {
     call.check(|_, _, _| Checked::Allowed).deferred(
         |b, client, request: MetadataRequest| {
@@ -62,7 +65,7 @@ pub(super) const METADATA: ErrorResponder = Some(|call, code, out| {
 
 pub(super) const API_VERSIONS: ErrorResponder = Some(|call, code, out| {
     if code == ErrorCode::UNSUPPORTED_VERSION {
-        // Clients parse a response with this error as version 0.
+        // Clients parse an ApiVersions response with UNSUPPORTED_VERSION as version 0, so encode it that way.
         api_versions::unsupported(call.listener(), call.correlation_id(), out);
         return RequestOutcome::Responded;
     }

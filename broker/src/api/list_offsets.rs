@@ -9,7 +9,7 @@
 //! - -5 (v9) and -6 (v11): the latest tiered offset, and the earliest offset pending upload. Both return no
 //!   offset, because there is no tiered storage.
 //!
-//! v2 isolation level; v4 leader epochs; v10 timeout.
+//! Version 2 adds the isolation level, version 4 adds leader epochs, and version 10 adds a timeout.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -94,7 +94,7 @@ impl Found {
 
 /// The reason why a search by timestamp failed.
 enum SearchError {
-    /// The partition cannot be locked.
+    /// The partition's lock could not be taken, for example because the replica is offline.
     Closed(ErrorCode),
     Read(ReadError),
 }
@@ -228,7 +228,7 @@ impl Lookup {
     }
 }
 
-/// Whether this broker knows the end of the log for a reader with this `bound`.
+/// Whether this broker knows the last offset that a reader with this `bound` may read up to.
 ///
 /// A new leader does not know the true high watermark until its followers have caught up (KIP-207), so until
 /// then it must not report the end to consumers. A follower's request is exempt, because the leader may be

@@ -10,8 +10,12 @@
 //!   REPLICA_NOT_AVAILABLE.
 //! - A client without the Describe permission cannot find out whether a topic exists. Auto-creating a topic
 //!   also requires the Create permission.
-//! - v4 allow_auto_topic_creation; v8-10 authorized operations; v10 topic ids; v12 lookup by id; v13
-//!   top-level error.
+//!
+//! Changes by version:
+//! - v4 adds `allow_auto_topic_creation`.
+//! - v8 adds the authorized operations. Those for the cluster exist only up to v10.
+//! - v10 adds topic ids, and v12 can look up topics by id.
+//! - v13 adds a top-level error code.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -68,9 +72,9 @@ pub(crate) async fn handle(
                 forbidden.extend(split_off(topics, |topic| !is_missing(topic) || may_create(topic)));
             }
 
-            // `create_for_request` can be configured not to wait for the topics. In that case keep the old
-            // image, so that the client gets the same error as from Kafka, even if the topics already exist
-            // by now.
+            // `create_for_request` returns false if it is configured not to wait for the new topics. In that case
+            // keep the old metadata image, even if the topics exist by now. The client then gets the error for a
+            // missing topic, as it would from Kafka.
             let missing = topics.iter().filter(|t| is_missing(t)).filter_map(|t| t.name.as_ref());
             let missing: Vec<_> = missing.map(ToString::to_string).collect();
             if !missing.is_empty() {

@@ -14,7 +14,13 @@
 //! - A request with a transactional id may have to wait for the coordinator ([`transaction`]).
 //! - A request with acks=0 gets no response. After an error the connection is closed, so that the client
 //!   notices.
-//! - v5 log_start_offset; v7 zstd; v8 record errors and message; v10 leader hints; v13 topic ids (KIP-516).
+//!
+//! Changes by version:
+//! - v5 adds the log start offset to the response.
+//! - v7 allows zstd compression.
+//! - v8 adds an error message, and errors for individual records.
+//! - v10 adds leader hints.
+//! - v13 identifies topics by id (KIP-516).
 
 mod authorize;
 mod old_versions;
@@ -77,8 +83,8 @@ struct Appending<'a> {
     /// For each partition, whether its batch may be appended. `None` if all batches may be appended, because
     /// the request has no transactional id and no partition is denied.
     permits: Option<std::vec::IntoIter<Permit>>,
-    /// The token from the verification that the current batch's partition is in the producer's transaction
-    /// (KIP-890). The append checks that it is still valid.
+    /// The token that was issued when the current batch's partition was verified to be in the producer's
+    /// transaction (KIP-890). The append checks that the token is still valid.
     guard: Option<VerificationGuard>,
     /// Collects the results of the batches that wait for replication or an fsync. `None` until there is such
     /// a batch.
@@ -407,8 +413,9 @@ impl Appending<'_> {
             }
         };
 
-        // Account for the disk space. If followers in the ISR have no space for the new records, propose to
-        // the controller that they leave the ISR, so that they cannot be elected without those records.
+        // Count the appended bytes against the free disk space. If followers in the ISR have no space for the
+        // new records, propose to the controller that they leave the ISR. Otherwise one of them could be elected
+        // leader without those records.
         reserve.record_write(info.bytes);
         if let Some(proposal) = partition.shrink_isr_for_space(&mut state) {
             ctx.replicas.propose_isr(proposal);

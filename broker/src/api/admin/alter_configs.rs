@@ -119,7 +119,8 @@ pub(crate) fn screen_legacy(
     })
 }
 
-/// Runs the checks that both APIs share, and then calls `check` with the index of each resource that passed.
+/// Runs the checks that AlterConfigs and IncrementalAlterConfigs share, and then calls `check` with the index
+/// of each resource that passed.
 fn screen(
     access: &Access,
     resources: &[(i8, &str)],
@@ -183,8 +184,9 @@ fn check_resource(
     }
 }
 
-/// Merges this broker's results with the controller's (`decided`), in request order. A forwarded resource
-/// for which the controller returned no result gets UNKNOWN_SERVER_ERROR.
+/// Merges this broker's results with the controller's, in request order. `decided` maps a resource's type and
+/// name to the controller's error code and message. A forwarded resource that is missing from `decided` gets
+/// UNKNOWN_SERVER_ERROR.
 pub(crate) fn reassemble(
     resources: &[(i8, String)],
     screened: Screened,

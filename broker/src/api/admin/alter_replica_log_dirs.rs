@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs (key 34), versions 1-2: v2 flexible (KIP-113).
+//! AlterReplicaLogDirs (key 34), versions 1-2 (KIP-113). Version 2 only switches to the flexible encoding.
 //!
 //! - If the replica is already in the directory, there is nothing to do.
 //! - If the replica is in another directory, it moves in the background

@@ -83,7 +83,7 @@ impl ConfigChanges {
     }
 
     /// If `advertised.listeners` has changed, waits until Metadata responses have the new addresses. Test
-    /// libraries connect as soon as they get the response to the change.
+    /// libraries connect as soon as their configuration request returns, and would otherwise get the old ones.
     async fn wait_for_addresses(&self, before: &MetadataImage) {
         let node_id = self.settings.node_id;
         let values = alter::merged(&self.metadata.image().configs.of(&ConfigResource::broker(node_id)), &[]);
@@ -97,9 +97,9 @@ impl ConfigChanges {
     }
 }
 
-/// Waits briefly until the cluster metadata shows which directories this broker has cordoned. The controller
-/// learns of a cordon only from the broker's next heartbeat. Without this wait, it could ignore the cordon
-/// when it places a topic that the client creates right after the response.
+/// Waits briefly until the cluster metadata shows which log directories this broker has cordoned (closed to
+/// new replicas). The controller learns of a cordon only from the broker's next heartbeat. Without this wait,
+/// a client could create a topic right after the response, and the controller would ignore the cordon.
 async fn wait_for_cordon(node_id: i32, metadata: &MetadataCache, replicas: &ReplicaManager) {
     let known = metadata.wait_until(|image| {
         let broker = image.cluster.broker(node_id);
@@ -110,8 +110,8 @@ async fn wait_for_cordon(node_id: i32, metadata: &MetadataCache, replicas: &Repl
     let _ = tokio::time::timeout(Duration::from_secs(2), known).await;
 }
 
-/// Defines the handler of one of the two APIs, which differ only in their types and their validation
-/// function.
+/// Defines the handler of AlterConfigs or IncrementalAlterConfigs. The two differ only in their types and
+/// their validation function.
 macro_rules! alter {
     ($(#[$doc:meta])* $name:ident, $screen:ident, $request:ty, $response:ty, $result:ty) => {
         $(#[$doc])*

@@ -1,7 +1,8 @@
-//! DescribeClientQuotas (key 48), versions 0-1: v1 flexible.
+//! DescribeClientQuotas (key 48), versions 0-1. Version 1 only switches to the flexible encoding.
 //!
-//! A filter has at most one component per entity type (user, client id or IP). A strict filter does not match
-//! an entity that also has a type for which the filter has no component.
+//! A filter has at most one component per entity type (user, client id or IP). A strict filter matches only
+//! entities that have no other types. For example, a strict filter for a user does not match an entity that
+//! consists of that user and a client id.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +15,9 @@ use protocol::{ErrorCode, StrBytes};
 /// The names that a component of the filter matches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Match {
-    /// This name. `None` is the default entity.
+    /// Matches only this name. `None` stands for the default entity.
     Exact(Option<String>),
-    /// Any name, and the default entity.
+    /// Matches every name, and also the default entity.
     Specified,
 }
 

@@ -1,4 +1,5 @@
-//! DescribeCluster (key 60), versions 0-2: v1 endpoint type (KIP-919), v2 fenced brokers.
+//! DescribeCluster (key 60), versions 0-2. Version 1 adds the endpoint type (KIP-919), and version 2 can list
+//! fenced brokers.
 
 use protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};

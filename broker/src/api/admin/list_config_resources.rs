@@ -1,5 +1,5 @@
-//! ListConfigResources (key 74), versions 0-1: v0 lists only
-//! client-metrics subscriptions (KIP-714), v1 every type (KIP-1142).
+//! ListConfigResources (key 74), versions 0-1. Version 0 lists only client-metrics subscriptions (KIP-714).
+//! Version 1 lists every type of resource (KIP-1142).
 //!
 //! Groups and subscriptions are listed only if they have dynamic properties. A null or empty list of types
 //! means all types.

@@ -38,8 +38,8 @@ pub(super) fn session(
     let image = ctx.metadata.image();
     let mut denied = forbidden(&image, access, is_follower, &mut request.partitions);
 
-    // Open a session only if no partition is denied, and the client has permission for at least one. An
-    // unknown topic id does not count as permission: `forbidden` lets it through without checking any ACL.
+    // Open a session only if no partition is denied, and at least one partition has passed an ACL check. A
+    // consumer's partition with an unknown topic id does not count, because `forbidden` checks no ACL for it.
     let is_authorized = request.partitions.iter().any(|partition| match &partition.key.0 {
         TopicKey::Id(id) => is_follower || image.topics.by_id(*id).is_some(),
         TopicKey::Name(_) => true,

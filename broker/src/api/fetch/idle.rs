@@ -65,8 +65,9 @@ pub(crate) fn register(
                 && state.isr.contains(&follower.id)
                 && leadership.set_idle(follower.id, follower_log, &session.last_fetch_ms)
         }
-        // For a consumer with a rack, the partition is idle only once every ISR member has fetched. A
-        // follower's first fetch may make it this consumer's preferred read replica.
+        // For a consumer with a rack, the partition is idle only once every ISR member has fetched from this
+        // leader. Until then, the consumer's preferred read replica may change, because a follower's first fetch
+        // can make that follower eligible.
         (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.have_all_fetched(&state.isr),
         _ => true,
     };
@@ -77,9 +78,9 @@ pub(crate) fn register(
     let waits_for = if limits.follower.is_some() { WaitsFor::Appends } else { WaitsFor::Commits };
     let registration = partition.waiters.add_idle(&session.idle, request.key.clone(), waits_for);
 
-    // Check for an offline or deleted replica only after registering. Those two changes can happen without
-    // the partition's lock. If one happened between an earlier check and the registration, the session would
-    // never be notified of it.
+    // Check whether the replica is offline or deleted only after registering for notifications. Both changes
+    // can happen without the partition's lock, so if the check came first, the session could miss a change
+    // between the check and the registration.
     if partition.is_offline() || partition.is_deleted() {
         return None;
     }

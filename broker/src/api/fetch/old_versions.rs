@@ -40,7 +40,7 @@ pub(super) const STORAGE_ERROR: i16 = 6;
 
 /// Once a response has this many bytes of converted messages, its remaining partitions return no records.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
-/// The size limit for a response while memory is short, used instead of [`MAX_BYTES`].
+/// Replaces [`MAX_BYTES`] as the limit on a response's converted bytes while memory is short.
 const LOW_MEMORY_MAX_BYTES: usize = 1024 * 1024;
 /// Once this many bytes have been decompressed for a response, its remaining partitions return no records.
 const MAX_DECOMPRESSED_BYTES: usize = 8 * MAX_BYTES;
@@ -55,7 +55,8 @@ pub(super) fn hide_storage_errors(results: &mut [ReadResult]) {
     failed.for_each(|result| result.error = ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
-/// The converted records of one response, with the memory and the time that the conversion has used.
+/// The state of the down-conversion for one response: the converted message set of each partition, and the
+/// memory and time used.
 pub(super) struct Conversion {
     sets: HashMap<PartitionKey, BytesMut>,
     memory: Reservation,
@@ -206,8 +207,8 @@ impl Conversion {
         );
     }
 
-    /// Mutes the connection for the throttle time. Other requests are muted according to the throttle time
-    /// field in their response, but a Fetch version 0 response has no such field.
+    /// Mutes the connection for the throttle time. For most requests, the broker takes that time from the
+    /// response's throttle time field. Fetch version 0 has no such field, so this explicit call is needed.
     pub(super) fn mute(&self, ctx: &Context, throttle_ms: u64) {
         if throttle_ms > 0 {
             ctx.client_quotas.mute(&self.muting, throttle_ms);

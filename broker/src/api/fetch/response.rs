@@ -18,8 +18,8 @@ use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response, put_node_endpoi
 /// The first version with compact fields and tagged fields.
 const FLEXIBLE: i16 = 12;
 
-/// Records are copied into the response buffer as long as the response stays within this size. Beyond it,
-/// they are sent with `sendfile`.
+/// Records are copied into the response buffer as long as the response stays within this many bytes. Further
+/// records are sent with `sendfile`.
 ///
 /// In measurements, copying was 10 to 20 % cheaper than `sendfile` for a typical follower fetch of a few new
 /// batches, and 10 % cheaper for a consumer fetch of 16 KiB. For 1 MiB, copying was several times more

@@ -1,4 +1,4 @@
-//! ConsumerGroupDescribe (key 69), versions 0-1 (KIP-848): v1 the type of each member.
+//! ConsumerGroupDescribe (key 69), versions 0-1 (KIP-848). Version 1 adds the type of each member.
 //!
 //! A classic group gets an error, which makes clients fall back to DescribeGroups.
 

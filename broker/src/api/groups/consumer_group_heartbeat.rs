@@ -1,5 +1,5 @@
-//! ConsumerGroupHeartbeat (key 68), versions 0-1 (KIP-848): v1 regex subscriptions (RE2), and member ids that
-//! the clients generate (KIP-1082).
+//! ConsumerGroupHeartbeat (key 68), versions 0-1 (KIP-848). Version 1 adds subscriptions by regular expression
+//! (RE2), and member ids that the clients generate (KIP-1082).
 //!
 //! One request does what JoinGroup, SyncGroup, Heartbeat and LeaveGroup do in the classic protocol. A field
 //! that is null has not changed since the last request.
@@ -52,8 +52,9 @@ pub(crate) fn handle(
     }
 
     let reply = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
-    // A static member that leaves temporarily stays in the group. Forget its connection, so that it does not
-    // count as connected when a test advances the clock of `minikafka dev`.
+    // A static member that leaves temporarily stays in the group until its session times out. Forget its
+    // connection, because connected members do not time out when a test advances the clock of
+    // `minikafka dev`.
     if request.member_epoch == STATIC_LEAVE_EPOCH {
         broker.groups.record_connection(&request.group_id, &request.member_id, None);
     }
@@ -93,8 +94,10 @@ fn check(
     version: i16,
     assignors: &[Assignor],
 ) -> Result<(), Rejected> {
-    // In version 0, a member may join without an id. A null field means "unchanged", so a joining member,
-    // which has no earlier values, must send its rebalance timeout and its subscription.
+    // A member id is required, except that in version 0 a member may join without one.
+    //
+    // A null field means "unchanged". A joining member has no earlier values, so it must send its rebalance
+    // timeout and its subscription.
     let epoch = request.member_epoch;
     let needs_id = version >= 1 || epoch > JOIN_EPOCH || epoch == LEAVE_EPOCH;
     let is_blank = |text: &str| text.trim().is_empty();

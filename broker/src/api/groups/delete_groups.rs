@@ -1,5 +1,7 @@
-//! DeleteGroups (key 42), versions 0-3. The error message that v3 adds is for errors from a Java plug-in, so
-//! it is always null here.
+//! DeleteGroups (key 42), versions 0-3.
+//!
+//! Version 3 adds an error message, in which Apache Kafka reports errors from a Java plug-in. This broker has
+//! no such plug-in, so the message is always null.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -33,8 +35,8 @@ pub(crate) fn handle<F: Future<Output = Result<(), ErrorCode>> + Send>(
         for (group_id, deleted) in begun {
             let deleted = match deleted {
                 Some(deleted) => deleted.await,
-                // Delete a share group's state before the group itself. The group has the only list of the
-                // partitions that have state.
+                // Delete a share group's state before the group itself. Only the group records which partitions have
+                // state, so that state could not be found once the group is gone.
                 None => match forget(group_id.clone()).await {
                     Ok(()) => groups.delete_group(&group_id).await,
                     failed => failed,

@@ -1,5 +1,10 @@
-//! DescribeGroups (key 15), versions 0-6: v3 authorized operations (KIP-430), v4 instance ids (KIP-345), v6
-//! GROUP_ID_NOT_FOUND with a message (KIP-1043). Before v6, a group that does not exist has the state "Dead".
+//! DescribeGroups (key 15), versions 0-6.
+//!
+//! Changes by version:
+//! - v3 adds the authorized operations (KIP-430).
+//! - v4 adds the instance ids of static members (KIP-345).
+//! - v6 returns GROUP_ID_NOT_FOUND and a message for a group that does not exist (KIP-1043). Earlier versions
+//!   only give such a group the state "Dead".
 
 use std::hash::Hash;
 

@@ -1,4 +1,4 @@
-//! Heartbeat (key 12), versions 0-4: v3 static members (KIP-345).
+//! Heartbeat (key 12), versions 0-4. Version 3 adds static members (KIP-345).
 
 use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, GroupCoordinator};

@@ -1,8 +1,14 @@
 //! JoinGroup (key 11), versions 0-9.
 //!
-//! The request is parked until the join phase ends. v1 rebalance timeout (v0 uses the
-//! session timeout), v4 MEMBER_ID_REQUIRED (KIP-394), v5 static members (KIP-345), v7
-//! protocol type (KIP-559), v8 reason (not stored), v9 skip assignment (KIP-814).
+//! The request is parked until the join phase ends.
+//!
+//! Changes by version:
+//! - v1 adds the rebalance timeout. For v0, the session timeout is used instead.
+//! - v4 adds the error MEMBER_ID_REQUIRED (KIP-394).
+//! - v5 adds static members (KIP-345).
+//! - v7 adds the protocol type to the response (KIP-559).
+//! - v8 adds the reason for joining, which is not stored.
+//! - v9 can instruct the leader to skip the assignment (KIP-814).
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,5 +1,7 @@
-//! LeaveGroup (key 13), versions 0-5: v3 several members in one request, and
-//! static members by instance id alone (KIP-345), v5 reason (not stored).
+//! LeaveGroup (key 13), versions 0-5.
+//!
+//! From version 3, a request can remove several members, and can identify a static member by its instance id
+//! alone (KIP-345). Version 5 adds the reason for leaving, which is not stored.
 
 use coordinator::ResponseFuture;
 use coordinator::group::classic::{LeaveRequest, LeaveResult};

@@ -1,5 +1,7 @@
-//! ListGroups (key 16), versions 0-5: v4 state and a filter for
-//! states (KIP-518), v5 type and a filter for types (KIP-848).
+//! ListGroups (key 16), versions 0-5.
+//!
+//! Version 4 adds each group's state, and a filter by state (KIP-518). Version 5 adds each group's type, and
+//! a filter by type (KIP-848).
 
 use coordinator::ResponseFuture;
 use coordinator::group::{self, ClientContext, GroupCoordinator, wire_text};

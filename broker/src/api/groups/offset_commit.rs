@@ -1,8 +1,14 @@
 //! OffsetCommit (key 8), versions 2-10.
 //!
-//! One write commits the offsets of all partitions that exist and whose metadata is short enough. v2-4
-//! retention time, v6 leader epoch (KIP-320), v7 static members (KIP-345), v9 GROUP_ID_NOT_FOUND and member
-//! epochs (KIP-848), v10 topic ids.
+//! The offsets are committed in a single write. A partition is left out if it does not exist, or if its
+//! metadata string is too long.
+//!
+//! Changes by version:
+//! - Only v2 to v4 have a retention time.
+//! - v6 adds the leader epoch (KIP-320).
+//! - v7 adds static members (KIP-345).
+//! - v9 adds member epochs and the error GROUP_ID_NOT_FOUND (KIP-848).
+//! - v10 identifies topics by id.
 
 use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, CommitRequest, GroupCoordinator, PartitionCommit};

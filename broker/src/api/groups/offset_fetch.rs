@@ -1,8 +1,14 @@
 //! OffsetFetch (key 9), versions 1-10.
 //!
-//! A partition without a committed offset has offset -1 and no error, even if the group does not exist. v2
-//! all topics (null), and an error for the whole response, v5 leader epoch (KIP-320), v7 stable offsets
-//! only (KIP-447), v8 several groups (KIP-709), v9 member epochs (KIP-848), v10 topic ids.
+//! A partition without a committed offset has offset -1 and no error, even if the group does not exist.
+//!
+//! Changes by version:
+//! - v2 adds a top-level error code, and a null topic list, which requests all topics.
+//! - v5 adds the leader epoch (KIP-320).
+//! - v7 can request stable offsets only (KIP-447).
+//! - v8 can request several groups (KIP-709).
+//! - v9 adds member epochs (KIP-848).
+//! - v10 identifies topics by id.
 
 use std::iter::once;
 
@@ -39,8 +45,8 @@ pub(crate) fn handle(
     })
 }
 
-/// Returns all error codes in a response: the top-level code (before version 8) or one per group, and one per
-/// partition.
+/// Returns all error codes in a response: one for each partition, plus the top-level code (before version 8)
+/// or one for each group (from version 8).
 pub(crate) fn error_codes(response: &OffsetFetchResponse) -> impl Iterator<Item = i16> {
     let old =
         response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);

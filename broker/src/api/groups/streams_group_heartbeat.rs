@@ -43,8 +43,9 @@ const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_millis(500);
 const MISSING_INTERNAL_TOPICS: i8 = 3;
 const MISSING_CLIENT_TAGS: i8 = 6;
 
-/// Whether streams groups are enabled. This requires the `streams.version` feature, unless the metadata
-/// version is so old that some brokers may not know that feature.
+/// Whether streams groups are enabled. The coordinator's configuration must allow the streams protocol, and
+/// the `streams.version` feature must be on. The feature is not required if the metadata version is so old
+/// that some brokers may not know the feature.
 pub(crate) fn is_enabled(broker: &Context) -> bool {
     let features = &broker.metadata.image().features;
     let is_enabled =
@@ -58,13 +59,14 @@ pub(crate) fn handle(
     client: Client,
     request: StreamsGroupHeartbeatRequest,
 ) -> impl Future<Output = StreamsGroupHeartbeatResponse> + Send + use<> {
-    // First attempt. If internal topics are missing, the group changes nothing and only reports them.
+    // Pass the heartbeat to the group. If internal topics are missing, the group stays unchanged and only
+    // lists them. They are then created below, and the heartbeat is passed to the group again.
     let checked =
         if is_enabled(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
     let beat = checked.map(|()| broker.groups.streams_heartbeat(client.context(), &request, IfMissing::Wait));
 
-    // Forget the connection of a leaving member, so that it does not count as connected when a test advances
-    // the clock of `minikafka dev`.
+    // When a test advances the clock of `minikafka dev`, members with an open connection do not time out.
+    // A leaving member must not get that protection, so forget its connection.
     if request.member_epoch < 0 {
         broker.groups.record_connection(&request.group_id, &request.member_id, None);
     }
@@ -85,13 +87,15 @@ pub(crate) fn handle(
                 let missing = beat.missing.into_iter().map(creatable).collect();
                 let max_wait =
                     CREATE_TOPICS_TIMEOUT.min(millis(beat.response.heartbeat_interval_ms.into()) / 4);
-                // If creation takes longer, the members get their tasks with a later heartbeat.
+                // If creating the topics takes longer than `max_wait`, the members get their tasks with a later
+                // heartbeat.
                 let rejected = timeout(max_wait, topics.create_or_explain(client.requester(), missing)).await;
                 creation_failure(&rejected.unwrap_or_default())
             }
         };
 
-        // Second attempt. The group now processes the heartbeat, even if topics are still missing.
+        // Pass the heartbeat to the group again. This time the group processes it, even if some internal topics
+        // are still missing.
         let mut beat = groups.streams_heartbeat(client.context(), &request, IfMissing::GoOn).await?;
         if let Some(reason) = failure {
             add_creation_failure(&mut beat.response, &reason);

@@ -1,7 +1,8 @@
 //! SyncGroup (key 14), versions 0-5.
 //!
 //! The request is parked until the leader's assignment is written.
-//! v3 static members (KIP-345), v5 protocol type and name (KIP-559).
+//!
+//! Version 3 adds static members (KIP-345). Version 5 adds the protocol type and name (KIP-559).
 
 use std::sync::Arc;
 

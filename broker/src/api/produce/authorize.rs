@@ -12,8 +12,9 @@ use crate::context::Context;
 use crate::verification::permits::{Permit, Permits};
 use crate::wire::TopicKey;
 
-/// An internal marker for a partition whose injected error code is NONE. That fault acknowledges the records
-/// without writing them. NONE itself cannot be the marker, because here it means that the append is allowed.
+/// An internal code for a partition whose injected error is NONE. Injecting NONE makes the broker acknowledge
+/// the records without writing them. A separate code is needed, because in this module NONE means that the
+/// append is allowed.
 const DISCARDED: ErrorCode = ErrorCode(i16::MIN);
 
 /// The error code for each partition of a request, in order. Empty if there is neither an authorizer nor an

@@ -24,7 +24,8 @@ use crate::context::Context;
 use crate::replica::manager::ReplicaManager;
 use crate::share::{EndOffsets, SharePartitions, TopicPartition};
 
-/// The value of an unknown lag, and of the start offset of a partition that the group has not read yet.
+/// The value reported for an unknown lag. It is also the start offset of a partition that the group has not
+/// read yet.
 const UNKNOWN: i64 = -1;
 
 /// The broker components that are needed to build the response.

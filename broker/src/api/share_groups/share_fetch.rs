@@ -46,8 +46,8 @@ use crate::wire::TopicKey;
 /// The acquire mode in which `max_records` is a strict limit.
 const EXACT: i8 = 1;
 
-/// The maximum number of partitions in a session that this broker's metadata does not know. Some are allowed,
-/// because that metadata may be behind the client's.
+/// The maximum number of unknown partitions in a session. A partition is unknown if it is missing from this
+/// broker's metadata. Some are allowed, because the client's metadata may be newer.
 const MAX_UNKNOWN_PARTITIONS: usize = 1_000;
 
 /// A fetch in progress.
@@ -127,12 +127,12 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
     };
 
     // Apply the acknowledgements before fetching. A share partition limits its number of unacknowledged
-    // records, so they may make room for this fetch.
+    // records, so the acknowledgements may allow this fetch to acquire more.
     let fetch = ShareFetch::new(ctx, &request, member, partitions, max_response_bytes);
     let acknowledged = apply_acknowledgements(&ctx.shares, &fetch.member, fetch.acquisition.lock_ms, acks);
     let is_last = request.share_session_epoch == FINAL_EPOCH;
 
-    // Give the connection a handle to the wait, so that it can end the fetch if the client disconnects.
+    // The connection keeps a clone of `wait`, with which it ends the fetch if the client disconnects.
     connection.retained.wait = Some(fetch.wait.clone());
     let listener = connection.listener.clone();
     RequestOutcome::Exclusive(Box::pin(async move {
@@ -184,8 +184,8 @@ fn forbidden(ctx: &Context, access: &Access, partitions: &mut Vec<TopicPartition
 
 type Opened = (Member, Vec<TopicPartition>, Option<crate::share::SessionGuard>);
 
-/// Opens or updates the member's session. Returns the member, the partitions to fetch and, for a new session,
-/// its guard.
+/// Opens or updates the member's session. Returns the member and the partitions to fetch. For a new session,
+/// it also returns a guard that ties the session to the connection.
 fn open_session(
     ctx: &Context,
     request: &ShareFetchRequest,
@@ -264,8 +264,8 @@ impl ShareFetch {
         Self {
             ctx: ctx.clone(),
             partitions,
-            // Only the leader may hand out records. Setting `version` to 0 enforces that, because followers
-            // do not serve old Fetch versions.
+            // Only the leader may hand out records. Setting `version` to 0 enforces that, because the read is then
+            // treated as a Fetch of version 0, which followers do not serve.
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None, wants_records: true },
             min_bytes: bytes(request.min_bytes).min(max_bytes),
             is_first: request.share_session_epoch == INITIAL_EPOCH,
@@ -312,9 +312,9 @@ impl ShareFetch {
     }
 
     /// Compares the loaded share partitions with the share coordinator's state, and unloads those that are
-    /// stale. A partition is checked only if the session is new, or if nobody has fetched from it for a
-    /// while. In both cases the group may have been empty, and an administrator may then have changed its
-    /// offsets.
+    /// stale. The state can go stale while a group is empty, because an administrator may then change its
+    /// offsets. So a partition is checked only if the group may have been empty: if the session is new, or if
+    /// nobody has fetched from the partition for a while.
     async fn confirm(&self) {
         let (shares, mut checks) = (&self.ctx.shares, JoinSet::new());
         for (topic, partition) in self.partitions.iter().copied() {

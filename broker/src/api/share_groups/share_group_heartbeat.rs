@@ -121,8 +121,8 @@ async fn initialize_states(
     let done = send_all(&shares, &group, requests).await;
 
     // If one partition fails, treat its whole topic as failed. Otherwise the group would count as already
-    // reading the topic, and the retry would start the failed partitions at 0, as if they had just been
-    // added.
+    // reading the topic. The retry would then mistake the failed partitions for newly added ones, and start
+    // them at offset 0 instead of applying `share.auto.offset.reset`.
     let failed: BTreeSet<Uuid> =
         done.iter().filter(|(_, result)| result.is_err()).map(|(key, _)| key.0).collect();
     let (failed, begun) = partitions.split(|topic, _| failed.contains(&topic));

@@ -26,8 +26,8 @@ pub(crate) fn handle(
     version: i16,
     request: AddPartitionsToTxnRequest,
 ) -> ResponseFuture<AddPartitionsToTxnResponse> {
-    // A broker's request batches independent transactions. Start them all, and respond when the last has a
-    // result.
+    // From version 4, the request comes from a broker and may contain several independent transactions. Start
+    // handling all of them, and respond once each has a result.
     if version >= 4 {
         let replies = request
             .transactions
@@ -37,7 +37,8 @@ pub(crate) fn handle(
             .map(|results| AddPartitionsToTxnResponse::default().with_results_by_transaction(results));
     }
 
-    // Convert a client's request into a batch entry, so that both forms share one implementation.
+    // Before version 4, the request comes from a client and has one transaction. Convert it to the form that
+    // later versions use, so that all versions share one implementation.
     let requested = AddPartitionsToTxnTransaction::default()
         .with_transactional_id(request.v3_and_below_transactional_id)
         .with_producer_id(request.v3_and_below_producer_id)
@@ -93,8 +94,9 @@ fn add_or_verify(
         })));
     }
 
-    // Version 5 comes from a leader that adds partitions implicitly (transactions v2). Only a client's
-    // request may wait for the previous transaction to complete: `Adding::may_wait` explains why.
+    // A version 5 request comes from a partition leader that adds partitions on the producer's behalf
+    // (transactions v2). Only requests from clients (up to version 3) may wait for the producer's previous
+    // transaction to complete. `Adding::may_wait` explains why.
     let mut partitions = Partitions::new();
     for topic in &topics {
         partitions.entry(topic.name.as_str().into()).or_default().extend(&topic.partitions);

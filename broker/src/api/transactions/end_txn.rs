@@ -1,4 +1,5 @@
-//! EndTxn (key 26), versions 0-5: v5 returns the producer id and epoch for the next transaction (KIP-890).
+//! EndTxn (key 26), versions 0-5. Version 5 returns the producer id and epoch for the next transaction
+//! (KIP-890).
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
-//! ListTransactions (key 66), versions 0-2: v1 a filter for the duration (KIP-994), v2 a pattern for ids
+//! ListTransactions (key 66), versions 0-2.
+//!
+//! Version 1 adds a filter by duration (KIP-994). Version 2 adds a filter by a pattern for transactional ids
 //! (KIP-1152).
 
 use std::sync::Arc;
@@ -13,8 +15,8 @@ use protocol::{ErrorCode, StrBytes};
 
 use crate::clock;
 
-/// The time limit for matching all ids against a pattern. Only a few expensive requests run at a time, so a
-/// slow pattern could hold up the others.
+/// The time limit for matching all transactional ids against a request's pattern. The broker runs only a few
+/// expensive requests at a time, so a slow pattern could delay other expensive requests.
 const MATCHING_LIMIT: Duration = Duration::from_secs(2);
 
 /// Lists the transactional ids that this broker coordinates.

@@ -4,8 +4,12 @@
 //! written, the transaction coordinator must confirm that the group's partition of `__consumer_offsets` is in
 //! the transaction (KIP-890).
 //!
-//! v2 leader epoch, v3 member and generation (KIP-447), v4 TRANSACTION_ABORTABLE, v5 the broker adds the
-//! partition to the transaction, v6 topic ids and the error codes of the newer group protocols (KIP-1319).
+//! Changes by version:
+//! - v2 adds the leader epoch.
+//! - v3 adds the member id and the generation (KIP-447).
+//! - v4 adds the error TRANSACTION_ABORTABLE.
+//! - From v5, the broker adds the partition to the transaction on the producer's behalf.
+//! - v6 adds topic ids, and the error codes of the newer group protocols (KIP-1319).
 
 use std::sync::Arc;
 
@@ -97,8 +101,9 @@ impl OffsetsLog {
         Self { replicas: broker.replicas.clone(), verifier: broker.verifier.clone() }
     }
 
-    /// Returns the verification guard that the transaction needs to write to a partition. Contacts the
-    /// transaction coordinator if necessary.
+    /// Verifies that this partition of `__consumer_offsets` is in the transaction, and contacts the transaction
+    /// coordinator if necessary. Returns a guard, with which the append detects that the transaction has ended
+    /// since then.
     async fn guard(
         &self,
         partition: i32,

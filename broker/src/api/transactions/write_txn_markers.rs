@@ -149,8 +149,8 @@ impl MarkerWriter {
     }
 }
 
-/// Groups the results by producer and topic. A request may have several markers for one producer, but a
-/// coordinator reads only one result per producer.
+/// The partitions' results, keyed by producer id and then by topic name. The results of several markers for
+/// the same producer are merged, because the transaction coordinator reads only one entry per producer.
 #[derive(Default)]
 struct ResponseBuilder(BTreeMap<i64, BTreeMap<String, Vec<WritableTxnMarkerPartitionResult>>>);
 

@@ -39,10 +39,9 @@ impl DiagnosisFields {
     }
 
     pub(super) async fn write(self, response: &mut DescribeLogDirsResponse) {
-        // In ZooKeeper mode, the logs of a topic that was deleted while this broker was down keep their
-        // normal directory names, so they are not known as strays. Look those topics up in ZooKeeper, so that
-        // their logs can be reported as strays too. A topic whose znode is only damaged does not count as
-        // deleted.
+        // In ZooKeeper mode, also report logs as stray (no longer assigned to this broker) if their topic was
+        // deleted while this broker was down. Such logs keep their normal directory names, so only a lookup in
+        // ZooKeeper can identify them. A topic whose znode exists but is damaged does not count as deleted.
         let mut deleted = HashSet::new();
         if let Some(source) = self.zookeeper {
             let topics: HashSet<_> =
@@ -62,8 +61,9 @@ impl DiagnosisFields {
     }
 }
 
-/// Adds the reserved space and the stray logs to each online directory's result. The `deleted` topics are
-/// removed from the result's topic list, and their non-empty logs are listed as strays.
+/// Adds the reserved space and the stray logs (those no longer assigned to this broker) to each online
+/// directory's result. The `deleted` topics are removed from the result's topic list, and their non-empty logs
+/// are listed as stray logs instead.
 async fn add_details(
     replicas: &ReplicaManager,
     deleted: &HashSet<Arc<str>>,

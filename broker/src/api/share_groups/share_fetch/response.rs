@@ -68,7 +68,7 @@ pub(super) fn encode_error(correlation_id: i32, error: ErrorCode, out: &mut Outb
     out.end_frame(mark);
 }
 
-/// Writes the whole response frame. `head` is the correlation id and the acquisition lock timeout.
+/// Writes the whole response frame. `head` is the correlation id and the acquisition lock timeout in ms.
 pub(super) fn encode(
     leaders: &impl Leaders,
     head: (i32, i32),
