@@ -37,19 +37,21 @@ const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
     (SHARE_STATE_TOPIC, "share.coordinator.state.topic.replication.factor", "Consumers of share groups"),
 ];
 
-/// Creates topics, and tracks those that were requested from the controller but that this broker cannot serve
-/// yet.
+/// Creates topics, and tracks the pending ones. A topic is pending from the request to the controller until
+/// this broker can serve it or its creation has failed.
 pub(crate) struct AutoTopics {
     node_id: i32,
     fixed: Arc<StaticConfig>,
-    /// [`BrokerConfig::waits_for_auto_created_topics`].
+    /// Whether a request waits for the topics that it auto-creates
+    /// ([`BrokerConfig::waits_for_auto_created_topics`]).
     waits: bool,
     settings: Arc<ArcSwap<BrokerSettings>>,
     controller: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
     pending: Mutex<HashMap<String, Creation>>,
-    /// Rate limits for warnings, one for each row of [`INTERNAL_TOPICS`]. Clients look up their coordinator
-    /// several times a second, and each lookup could cause a warning.
+    /// Rate limits for the warning about an internal topic's replication factor, one for each topic in
+    /// [`INTERNAL_TOPICS`]. Clients look up their coordinator several times a second, and each lookup could
+    /// cause this warning.
     factor_warnings: [LogPause; INTERNAL_TOPICS.len()],
     lost_topic_warnings: LogPause,
 }
@@ -169,8 +171,8 @@ impl AutoTopics {
         own
     }
 
-    /// Starts one creation for all topics that are not pending yet. Returns that creation, together with the
-    /// creations that are already in progress for the pending topics.
+    /// Starts one CreateTopics request for those topics that are not being created yet. Returns the [`Creation`]
+    /// of that request, and those of the earlier requests that are creating the other topics.
     fn begin(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,

@@ -63,9 +63,9 @@ pub trait ControllerChannel: Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
-    /// The epoch of this broker's newest registration, or `None` if this channel never registers the broker
-    /// by itself. In ZooKeeper mode, the channel registers the broker again, for example after a session
-    /// expiry.
+    /// The broker epoch of this broker's newest registration. Only a channel in ZooKeeper mode has one, because
+    /// it registers the broker again by itself, for example after a session expiry. Other channels return
+    /// `None`.
     fn registered_epoch(&self) -> Option<i64> {
         None
     }
@@ -90,7 +90,8 @@ impl CallError {
     }
 }
 
-/// Sends a request of this broker and decodes the response. Also returns the committed offset.
+/// Sends a request to the controller and decodes the response. Also returns the metadata offset of the change
+/// that the request has made ([`ControllerResponse::committed_offset`]).
 pub(crate) async fn send<Req>(
     channel: &dyn ControllerChannel,
     origin: Origin,

@@ -38,8 +38,8 @@ const BROKER_REGISTRATION_VERSION: i16 = 4;
 const REGISTRATION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The minimum time between two heartbeats when the connection to the controller keeps closing.
 const MIN_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
-/// The minimum time between two regular heartbeats while the cluster tolerates slow nodes, as `dev` can. This
-/// is Kafka's default heartbeat interval.
+/// The minimum time between two regular heartbeats while the cluster tolerates slow nodes, which is an option
+/// of a `dev` cluster. The value is Kafka's default heartbeat interval.
 const LENIENT_HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// Why the broker was not registered.
@@ -67,7 +67,7 @@ pub(crate) struct Lifecycle {
     replicas: Arc<ReplicaManager>,
     node_id: i32,
     rules: Mutex<LifecycleRules>,
-    /// The origin of the millisecond times that are passed to `rules`.
+    /// The start of the clock for `rules`, which gets all times as milliseconds since this instant.
     began: Instant,
     state: watch::Sender<BrokerState>,
     epoch: AtomicI64,
@@ -153,9 +153,9 @@ impl Lifecycle {
         self.metadata.wait_until(|image| is_live(image, self.node_id)).await;
     }
 
-    /// Triggers an early heartbeat, which reports the applied metadata offset to the controller. This
-    /// shortens the wait of clients that create a topic, because they wait until every broker knows the
-    /// topic.
+    /// Triggers an early heartbeat, which reports the applied metadata offset to the controller. A client that
+    /// creates a topic gets its response only once every broker has reported that it knows the topic, so an
+    /// early report shortens that wait.
     pub(crate) fn notify_applied(&self) {
         self.applied.notify_one();
     }
@@ -212,8 +212,8 @@ impl Lifecycle {
         let _ = self.state.subscribe().wait_for(|state| *state == target).await;
     }
 
-    /// Runs the state machine and sends its requests. Returns when it has to wait for the metadata to catch
-    /// up, or has reached a final state.
+    /// Runs the state machine and sends its requests. Returns the broker's state once that state is final, or
+    /// once the broker has to wait for its metadata to catch up.
     async fn drive(&self, mut input: LifecycleInput) -> BrokerState {
         let mut dir_failures = self.replicas.dir_failures();
         loop {
@@ -284,8 +284,9 @@ impl Lifecycle {
         let (response, committed_offset) =
             send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
 
-        // The broker epoch is also the metadata offset of the registration. Take the higher of the two
-        // values, because `committed_offset` is not available if the controller is on another node.
+        // Store the metadata offset of the registration. `committed_offset` is that offset, but it is not
+        // available if the controller is on another node. The broker epoch is that offset too, so take the
+        // higher of the two values.
         self.registered_at.store(committed_offset.max(response.broker_epoch), Ordering::Relaxed);
         Ok(LifecycleInput::Registration(response))
     }
@@ -295,8 +296,8 @@ impl Lifecycle {
             .with_offline_log_dirs(self.replicas.offline_dirs())
             .with_cordoned_log_dirs(Some(self.replicas.cordoned_dirs()));
 
-        // If the metadata version supports cordoned directories, every controller accepts version 2 of the
-        // request.
+        // Send version 2 only if the metadata version supports cordoned directories, because every controller
+        // is then known to accept it. Otherwise send version 1.
         let version =
             1 + i16::from(self.metadata.image().features.metadata_version().is_cordoned_log_dirs_supported());
         let client_id = self.node_id.to_string();

@@ -49,7 +49,7 @@ impl Peer {
 }
 
 impl Peers {
-    /// `purpose` is the suffix of the client id.
+    /// Creates an empty pool. `purpose` is appended to the client id of its connections.
     pub(crate) fn new(
         me: PeerIdentity,
         purpose: &str,

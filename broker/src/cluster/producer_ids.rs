@@ -26,8 +26,9 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::cluster::lifecycle::Lifecycle;
 
-/// The maximum number of ids to skip. If an id in the logs is further ahead of the controller's counter, a
-/// client is assumed to have made it up, and the counter is not advanced past it.
+/// The maximum number of producer ids to skip. The broker normally advances the controller's id counter past
+/// every id in its logs. But an id that is more than this far ahead of the counter is ignored, because a
+/// client has probably made it up.
 const MAX_SKIPPED_IDS: i64 = 10_000_000;
 /// The pause after a failed attempt to skip ids.
 const SKIP_RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -48,7 +49,8 @@ pub(crate) struct ProducerIds {
     controller: Arc<dyn ControllerChannel>,
     block: Mutex<Block>,
     restore: Option<Restore>,
-    /// The blocks of ids that appear in the logs found at startup. Each block is represented by its last id.
+    /// The blocks of producer ids that are in use in the logs found at startup. The set holds the last id of
+    /// each such block.
     used: watch::Receiver<BTreeSet<i64>>,
 }
 
@@ -68,21 +70,24 @@ impl ProducerIds {
             return Ok(id);
         }
 
-        // The request continues in the background after a timeout, so the client's retry can use its block.
+        // If this wait times out, the request for a block continues in the background. The client's retry can
+        // then get an id from that block.
         let _ = timeout(self.lifecycle.request_wait(), self.request_block().cancelled()).await;
         self.take().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
     }
 
-    /// Advances the controller's counter past the ids in this broker's logs, even if no producer requests an
-    /// id here. `granted` is a lower bound of that counter. Runs until it is dropped.
+    /// Advances the controller's id counter past the producer ids in this broker's logs, even if no producer
+    /// requests an id from this broker. The counter is known to be at least `granted`. Runs until the future is
+    /// dropped.
     ///
-    /// The counter is advanced by allocating blocks, which are then discarded. Even the last block, which is
-    /// above the ids in this broker's logs, may contain ids that are in another broker's logs. That broker
-    /// may not have advanced the counter past them yet.
+    /// The counter is advanced by allocating blocks and discarding them. The last block is discarded too,
+    /// although it is above the ids in this broker's logs. Its ids may be in the logs of another broker, which
+    /// has not advanced the counter past them yet.
     pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
         let (mut used, mut counter) = (self.used.clone(), None);
         loop {
-            // Only a lower bound of the counter is known until the first block has been allocated.
+            // `counter` is the controller's next producer id. It is `None` until a block has been allocated, so
+            // the first check uses the lower bound `granted` instead.
             let may_reuse_ids = match counter {
                 None => {
                     self.restore.is_some() || self.used.borrow().last().is_some_and(|last| *last >= granted)
@@ -90,7 +95,8 @@ impl ProducerIds {
                 Some(next) => self.is_behind_logs(next),
             };
 
-            // Allocate blocks until the counter is safe. Then wait in case more used ids are found.
+            // Allocate blocks until the controller's counter is past all used ids. Then wait, in case more used
+            // ids are found in the logs.
             if may_reuse_ids {
                 match self.allocate().await {
                     Some((_, end)) => counter = Some(end),
@@ -143,9 +149,12 @@ impl ProducerIds {
         request_done
     }
 
-    /// Requests that the controller advance its counter to the id range of the restore. The request is an
-    /// AlterPartition with the restore's first leader epoch. It names no real partition, because this broker
-    /// may have none. The response is ignored, because the next block shows whether the counter has moved.
+    /// Notifies the controller of a restore from a backup, so that it advances its id counter to the range of
+    /// producer ids that belongs to this restore.
+    ///
+    /// The notification is an AlterPartition request that carries the restore's first leader epoch. It names no
+    /// real partition, because this broker may have none. The response is ignored, because the next allocated
+    /// block shows whether the counter has moved.
     async fn report(&self, restore: Restore) {
         let report =
             PartitionData::default().with_partition_epoch(-1).with_leader_epoch(restore.first_epoch());
@@ -171,7 +180,8 @@ impl ProducerIds {
 
         match sent.await {
             Ok((response, _)) if response.error_code == 0 && response.producer_id_len > 0 => {
-                // A block below the id range of the restore may already have been granted before the restore.
+                // After a restore from a backup, reject a block below the restore's id range. The controller may
+                // have granted the same block before the restore.
                 let next = response.producer_id_start.0;
                 if self.restore.is_some_and(|restore| next < restore.first_producer_id()) {
                     tracing::warn!(

@@ -309,8 +309,8 @@ fn batch_of(
         let headers = headers.map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
         let bare = RecordData { key: None, value: None, headers: &headers };
 
-        // There is no original if copying is disabled or the record is gone. Only the headers are written
-        // then.
+        // Look up the original record, to copy its key and value. If copying is disabled or the record is no
+        // longer in the log, the dead-letter record has only headers.
         let original =
             originals.binary_search_by_key(&offset, |(offset, ..)| *offset).ok().map(|at| &originals[at]);
         let whole = original.map_or(bare, |(_, key, value)| RecordData {
@@ -324,7 +324,8 @@ fn batch_of(
             break;
         }
 
-        // The first record is always written, however large it is, so that every call makes progress.
+        // A record that does not fit gets here only as the first of the batch. Write it anyway, so that every
+        // call makes progress, but drop its value and, if necessary, its key.
         let keyed = RecordData { value: None, ..whole };
         let is_key_small = builder.size() + record_size(builder.count(), 0, &keyed) <= max_bytes;
         builder.push(

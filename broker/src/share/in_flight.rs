@@ -38,9 +38,9 @@ pub(super) const ARCHIVING: i8 = 3;
 /// The limits of a share partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {
-    /// `share.partition.max.record.locks`.
+    /// The maximum number of records in flight (`share.partition.max.record.locks`).
     pub(crate) records: i64,
-    /// `share.delivery.count.limit`.
+    /// The maximum number of delivery attempts for a record (`share.delivery.count.limit`).
     pub(crate) deliveries: i16,
     pub(crate) has_dead_letter_queue: bool,
 }
@@ -53,9 +53,12 @@ impl Limits {
     }
 
     /// Returns the maximum number of records that a fetch may acquire if it starts at this record, or `None`
-    /// if the record is not throttled. A record is throttled once its delivery count reaches half the
-    /// delivery limit, and at least two. The maximum starts at half the size of the record's first delivery,
-    /// and halves with each further attempt. So a poison record uses up the attempts of fewer other records.
+    /// if the record is not throttled.
+    ///
+    /// Throttling delivers a record that keeps failing in ever smaller ranges, so that it uses up the delivery
+    /// attempts of fewer other records. It begins when the record's delivery count is at least two and at least
+    /// half the delivery limit. The first maximum is half the number of records in the range in which the
+    /// record was first delivered. Each further attempt halves the maximum again.
     fn portion_of(self, delivery: &Delivery) -> Option<i64> {
         let halvings =
             u32::try_from(delivery.count.saturating_sub((self.deliveries.saturating_add(1) / 2).max(2)))
@@ -78,12 +81,12 @@ pub(crate) struct FetchedBatch {
 /// How many records a member acquires in one fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AcquireLimit {
-    /// The number of records.
+    /// The number of records to acquire.
     pub(crate) records: i64,
     /// Whether `records` is a strict limit (KIP-1206). Otherwise the member gets whole batches.
     pub(crate) is_exact: bool,
-    /// The number of records after which an [`AcquiredRange`] ends and the next one begins. Where possible,
-    /// the member acknowledges each range with a single acknowledgement batch.
+    /// The number of records per [`AcquiredRange`]. Once a range has this many, a new range begins. Where
+    /// possible, the member acknowledges each range with a single acknowledgement batch.
     pub(crate) range: i64,
 }
 
@@ -111,7 +114,7 @@ pub(super) struct DeadLetters {
 pub(crate) struct Acknowledgement {
     pub(crate) first: i64,
     pub(crate) last: i64,
-    /// One outcome for all records, or one for each.
+    /// Either a single outcome that applies to the whole range, or one outcome for each offset.
     pub(crate) outcomes: Vec<Outcome>,
 }
 
@@ -318,7 +321,7 @@ impl InFlight {
 
         for batch in batches {
             // Once the in-flight limit is reached, only records that are already in flight may be acquired.
-            // They may cover just part of a batch.
+            // So `until`, the last offset to acquire, may be in the middle of the batch.
             let is_full = next - self.start >= self.limits.records;
             let until = if is_full { batch.last.min(self.records.last().unwrap_or(-1)) } else { batch.last };
             if taken >= portion.records || is_full && until < next {
@@ -341,8 +344,9 @@ impl InFlight {
                     until
                 };
                 self.records.update(next, end, |(first, last), old| {
-                    // Skip a record that is throttled or on its last attempt, unless this fetch starts at
-                    // such a record. A later fetch will start there, and will then acquire fewer records.
+                    // A record that keeps failing is throttled or on its last attempt, and must be delivered with
+                    // few or no other records. So skip it, unless this fetch starts at such a record and is
+                    // already limited. A later fetch will start at the skipped record.
                     let before = match old {
                         None => 0,
                         Some(delivery) if delivery.is_last_chance(limits) && !is_alone => {
@@ -537,8 +541,8 @@ impl InFlight {
             });
         }
 
-        // `expire` ignores records while they are persisting, so the expiry of a restored lock must be
-        // tracked again.
+        // If the write failed and locks were restored, schedule their expiry again. `expire` has ignored these
+        // records while they were in the persisting state.
         if let Some(expiry) = expiry {
             self.expect_expiry(expiry);
         }
@@ -566,8 +570,8 @@ impl InFlight {
             }
         }
 
-        // Apply the write before it is persisted, so that an unavailable coordinator cannot keep the records
-        // locked.
+        // Release the records in memory before the change is persisted, so that they do not stay locked while
+        // the share coordinator is unavailable.
         for (first, last) in expired {
             self.finish(first, last, &mut write, Stable::Available);
         }

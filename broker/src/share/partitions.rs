@@ -60,7 +60,7 @@ pub(crate) struct SharePartition {
     records: Mutex<Option<InFlight>>,
     /// When a fetch last began or ended.
     used_ms: AtomicI64,
-    /// The metadata offset at which the group's limits were last read.
+    /// The metadata offset of the image from which the group's [`Limits`] were last read.
     limits_of: AtomicI64,
     /// Held while dead-letter records are written.
     archiving: tokio::sync::Mutex<()>,
@@ -85,12 +85,14 @@ pub(crate) struct SharePartitions {
     metadata: Arc<MetadataCache>,
     settings: Arc<SettingsSource>,
     pub(crate) sessions: ShareSessions,
-    /// Receives the sessions whose connection has closed. Only [`SharePartitions::run`] uses this receiver.
+    /// Receives the member and the session number of each session whose connection has closed. Only
+    /// [`SharePartitions::run`] uses this receiver.
     abandoned: tokio::sync::Mutex<mpsc::UnboundedReceiver<(Member, u64)>>,
-    /// The share partitions by group. A group is removed with its last partition.
+    /// The loaded share partitions of each group, by group id. A group's entry is removed when its last
+    /// partition is unloaded.
     open: DashMap<Arc<str>, GroupPartitions>,
     started: Instant,
-    /// How far the control API has advanced the clock used for acquisition lock expiry.
+    /// The total time by which the control API has moved the clock for acquisition locks forward.
     advanced_ms: AtomicI64,
     /// When the next lock of each share partition expires.
     timers: Mutex<Timers<ShareKey>>,
@@ -307,11 +309,12 @@ impl SharePartitions {
         if matches!(state, Err(ErrorCode::FENCED_LEADER_EPOCH))
             && let Ok(stored) = self.persister.send(key, &StateRequest::Summary).await
         {
-            // Fencing usually means that there is a newer leader. But if the metadata was restored from a
-            // backup, the partition's leader epoch may stay below the epoch that the coordinator has stored.
-            // So request that the controller raise it above the stored epoch. After a reset of the group's
-            // offsets, the summary does not report the stored epoch, so assume at least the current epoch
-            // plus one.
+            // FENCED_LEADER_EPOCH usually means that there is a newer leader. But after the metadata is restored
+            // from a backup, the partition's leader epoch may stay below the one that the share coordinator has
+            // stored. So request that the controller raise the partition's epoch above the stored one.
+            //
+            // The summary does not report the stored epoch if the group's offsets were reset. But this leader was
+            // fenced, so the stored epoch is at least its own epoch plus one.
             let fencing = stored.leader_epoch.max(leader_epoch.saturating_add(1));
             self.replicas.raise_epoch_above(partition.clone(), fencing);
         }
@@ -351,8 +354,8 @@ impl SharePartitions {
     pub(crate) async fn confirm(self: Arc<Self>, partition: Arc<SharePartition>) {
         let Ok(state) = self.persister.send(&partition.key, &StateRequest::Summary).await else { return };
         let (state_epoch, leader_epoch) = partition.epochs;
-        // If the group was deleted and recreated, the state epoch can be the same. That case is detected by
-        // the missing start offset.
+        // A different state epoch shows that the state was replaced. But a group that was deleted and
+        // recreated can have the same state epoch as before, so also check for a missing start offset.
         let is_replaced =
             state.state_epoch != state_epoch || state.start_offset < 0 || state.leader_epoch > leader_epoch;
         if is_replaced {
@@ -495,8 +498,8 @@ impl SharePartitions {
         ShareSnapshot { sessions: self.sessions.size(), acknowledged, partitions }
     }
 
-    /// Ends a member's session, and releases its records. After a disconnect, `number` identifies the
-    /// session, so that a newer one is not ended.
+    /// Ends a member's session, and releases its records. If `number` is given, the session is ended only if it
+    /// has that number. This keeps the closing of an old connection from ending the member's newer session.
     pub(crate) fn end_session(self: &Arc<Self>, member: &Member, number: Option<u64>) {
         // Release the member's records in each partition of its session.
         let mut writes = Vec::new();
@@ -531,8 +534,8 @@ impl SharePartitions {
             };
             let _ = tokio::time::timeout(ARCHIVING_TIMEOUT, archived).await;
 
-            // Unload the group's partitions if it has no sessions left. An administrator can then change its
-            // offsets without this leader being notified, which would make the loaded state stale.
+            // If the group has no sessions left, unload its partitions. An administrator can change the offsets
+            // of an empty group without this leader being notified, so loaded state could become stale.
             this.sessions.if_unused(&group, || this.forget_of(&group, |_| true));
         });
     }

@@ -32,7 +32,7 @@ pub(crate) struct Persister {
     peers: Peers,
 }
 
-/// The high watermark of each partition.
+/// Maps a topic name and a partition index to the high watermark of that partition.
 pub(crate) type EndOffsets = HashMap<(TopicName, i32), i64>;
 
 impl Persister {

@@ -52,19 +52,20 @@ struct Session {
     number: u64,
     /// The epoch of the next request.
     epoch: i32,
-    /// The number of fetches after the first, used to rotate the partition order. The epoch is not suitable,
-    /// because ShareAcknowledge requests also advance it.
+    /// The number of ShareFetch requests in this session, not counting the first. It is used to rotate the
+    /// order of the partitions. The session epoch cannot be used for that, because ShareAcknowledge requests
+    /// also advance it.
     fetches: usize,
     partitions: Vec<TopicPartition>,
 }
 
 /// All share sessions of this broker.
 pub(crate) struct ShareSessions {
-    /// `group.share.max.share.sessions`.
+    /// The maximum number of open sessions (`group.share.max.share.sessions`).
     limit: usize,
     rejection_warnings: LogPause,
     open: Mutex<BTreeMap<Member, Session>>,
-    /// The number of the next session. Numbers are never reused.
+    /// The number that will identify the next session. Numbers are never reused.
     next_number: AtomicU64,
     abandoned: mpsc::UnboundedSender<(Member, u64)>,
 }
@@ -84,7 +85,8 @@ impl Drop for SessionGuard {
 }
 
 impl ShareSessions {
-    /// Creates an empty session cache, and a channel that reports each session whose connection has closed.
+    /// Creates an empty session cache. Also returns a channel that reports the member and the session number of
+    /// each session whose connection has closed.
     pub(crate) fn new(limit: usize) -> (Self, mpsc::UnboundedReceiver<(Member, u64)>) {
         let (abandoned, receiver) = mpsc::unbounded_channel();
         (

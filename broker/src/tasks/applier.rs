@@ -121,8 +121,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
 
     if !delta.changes.brokers.is_empty() {
         ctx.lifecycle.report_fencing(delta);
-        // The high watermark also waits for a follower that is about to join the ISR, unless its broker is
-        // fenced. So after a change to the brokers, high watermarks may be able to advance.
+        // A follower that is about to join the ISR holds back the high watermark, but only while its broker is
+        // not fenced. This change may have fenced such a broker, so try to advance the high watermarks.
         ctx.replicas.active().iter().for_each(|partition| partition.commit());
     }
 
@@ -152,9 +152,9 @@ pub(crate) fn propagate_settings(ctx: &Context) {
     }
 }
 
-/// Logs an error for each changed configuration that is invalid. Its logs get no retention and no compaction
-/// until it is corrected. Skips missing or unreadable configurations (`gaps`), which the metadata source has
-/// already logged.
+/// Logs an error for each changed configuration that is invalid. The logs that use such a configuration get no
+/// retention and no compaction until it is corrected. Skips missing or unreadable configurations (`gaps`),
+/// which the metadata source has already logged.
 fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
     let image = delta.after();
     for resource in delta.changes.configs.iter().filter(|resource| !image.gaps.configs.contains(*resource)) {
@@ -218,17 +218,19 @@ fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, ch
     };
 
     if !change.leads {
-        // The partition was deleted, has another leader, or must recover before this broker leads it. In the
-        // last case, the shard is loaded later in this same epoch, so resign with the previous epoch to allow
-        // that load. After a deletion, pass no epoch, because a new topic with the same name may start at
-        // epoch 0.
+        // There are three cases:
+        // - Another broker leads the partition. Resign with the current epoch.
+        // - This broker was elected, but must recover the partition first. It will then load the shard in the
+        //   current epoch. Resign with the previous epoch, so that this load is not rejected as stale.
+        // - The partition was deleted. Pass no epoch, because a new topic with the same name may start at 0.
         let last_epoch = if is_elected { epoch - 1 } else { epoch };
         let epoch_may_restart = change.is_deleted || epoch < 0;
         coordinator.resign(index, (!epoch_may_restart).then_some(last_epoch));
         return;
     }
 
-    // The coordinator responds to a write only once it is committed, so it must follow the high watermark.
+    // Notify the coordinator whenever the high watermark advances, because it responds to a request only once
+    // the request's records are committed.
     let weak_coordinator = Arc::downgrade(coordinator);
     partition.on_commit(move |high_watermark| {
         if let Some(coordinator) = weak_coordinator.upgrade() {

@@ -15,8 +15,8 @@ use crate::replica::manager::ReplicaManager;
 
 /// The time between two measurements while the free space does not change.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// The time between two measurements while the free space is changing. Counting appends is not enough,
-/// because other writers may share the volume.
+/// The time between two measurements while the free space is changing. The free space has to be measured, and
+/// not just computed from the appended bytes, because other programs may write to the same volume.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of stray directories that one log message lists. A stray directory holds the log of a
 /// removed replica, and is kept until an administrator deletes it.

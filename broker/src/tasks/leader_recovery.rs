@@ -12,9 +12,9 @@ use crate::context::Context;
 use crate::replica::partition::{Partition, RecoveryStep};
 use crate::tasks::applier;
 
-/// The pause between two checks of the followers' responses.
+/// The pause between two checks of whether the followers have fetched from a recovering leader.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// The maximum number of partitions that one call takes from the channel.
+/// The maximum number of partitions that [`run`] takes from its `elected` channel at once.
 const MAX_PARTITIONS_PER_RECEIVE: usize = 10_000;
 
 /// Advances the recovery of each partition received from `elected`, until cancelled.

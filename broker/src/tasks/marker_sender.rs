@@ -25,7 +25,7 @@ use crate::clock::millis;
 use crate::cluster::peers::connection_limits;
 use crate::context::Context;
 
-/// The versions of WriteTxnMarkers that this broker sends. Apache Kafka has version 2 since 4.2.
+/// The versions of WriteTxnMarkers that this broker sends. Apache Kafka supports version 2 from release 4.2.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=2;
 /// The backoff before a marker is sent again, or before writing a transaction's completion record is retried.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
@@ -123,7 +123,8 @@ impl Sender {
         self.markers.add(transaction, &|topic, partition| route(&self.ctx, topic, partition));
     }
 
-    /// Whether any markers or completion records are waiting for a retry, or for a slow request.
+    /// Whether anything is waiting to be sent or written: markers that need a retry or are queued behind a slow
+    /// request, or completion records that need a retry.
     fn has_work(&self) -> bool {
         self.markers.are_waiting() || !self.unwritten.is_empty()
     }

@@ -18,8 +18,9 @@ use tokio::runtime::Handle;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::stall_detector::{CHECK_INTERVAL, DirHealth, HUNG_AFTER};
 
-/// For this long after a directory stalls, each check wakes the waiting requests of the other directories. A
-/// thread that was about to wake them may now be blocked on the stalled disk.
+/// For this long after a directory stalls, every stall check wakes the requests that wait on the other
+/// directories. This is needed because the thread that should have woken them may be blocked on the stalled
+/// disk.
 const WAKE_OTHERS_FOR: Duration = Duration::from_millis(100);
 /// The spare threads keep running until nothing has hung for this long.
 const SPARE_WORKER_LINGER: Duration = Duration::from_secs(1);
@@ -40,8 +41,9 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
     let mut last_hang = last;
 
     loop {
-        // A probe task is spawned on the data runtime to test its workers. Until it has run, they may be
-        // hung, so check at a fixed interval. Otherwise let the stall detector schedule the next check.
+        // `spares` tests for hung workers by spawning a probe task on the data runtime. While that probe has not
+        // run, the workers may be hung, so check at a fixed interval. Once it has run, let the stall detector
+        // schedule the next check.
         tokio::select! {
             () = cancelled.cancelled() => return,
             () = tokio::time::sleep(CHECK_INTERVAL), if spares.may_be_missed() => {}

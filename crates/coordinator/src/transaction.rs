@@ -4,7 +4,7 @@
 //! Kafka.
 //!
 //! ```text
-//!   api/*.rs ──► coordinator (on the runtime of all coordinators)             async shell
+//!   api/*.rs ──► coordinator (on the runtime of all coordinators)             async: does the IO and waits
 //!                    │
 //!                  shard (the ids of one partition: writes, timeouts)        ┐ pure: time is an argument
 //!                   ├── state (the rules for one id)                         │

@@ -19,9 +19,12 @@ const SHUTDOWN_TIMEOUT_MS: i64 = 5_000;
 /// stopped too. If they are running, they move the broker's leaderships when they notice that its process has
 /// ended.
 const CONTROLLER_LOST_MS: i64 = 1_500;
-/// The time added to `SHUTDOWN_TIMEOUT_MS` for each replica on this broker, because the other brokers must
-/// apply the partition changes before this one may stop. A quarter of this time per replica is also added to
-/// `CONTROLLER_LOST_MS`, because the controller must write those changes before it responds.
+/// The extra time that a controlled shutdown may take for each replica on this broker. It extends two
+/// timeouts:
+/// - `SHUTDOWN_TIMEOUT_MS` grows by the full amount, because the other brokers must apply the partition
+///   changes before this broker may stop.
+/// - `CONTROLLER_LOST_MS` grows by a quarter of the amount, because the controller must write those changes
+///   before it responds.
 const SHUTDOWN_MS_PER_REPLICA: i64 = 2;
 /// The time between two heartbeats during a controlled shutdown.
 const SHUTDOWN_HEARTBEAT_MS: i64 = 20;
@@ -73,7 +76,7 @@ pub(crate) enum LifecycleInput {
 pub(crate) enum LifecycleRequest {
     /// BrokerRegistration.
     Registration {
-        /// The epoch of the last clean shutdown, or -1.
+        /// The broker epoch at the last clean shutdown, or -1 if there was none.
         previous_epoch: i64,
     },
     /// BrokerHeartbeat.
@@ -109,7 +112,7 @@ pub(crate) struct LifecycleRules {
 }
 
 impl LifecycleRules {
-    /// `previous_epoch` is the epoch of the last clean shutdown, or -1 after a crash.
+    /// `previous_epoch` is the broker epoch at the last clean shutdown, or -1 after a crash.
     pub(crate) fn new(id: i32, settings: &BrokerSettings, previous_epoch: i64, now_ms: i64) -> Self {
         Self {
             id,
@@ -137,8 +140,8 @@ impl LifecycleRules {
         self.epoch
     }
 
-    /// How long the controller has recently left heartbeats without a response: the time since its last
-    /// response, or the gap before that response if that is longer.
+    /// The length of the controller's most recent silence. This is the time since the last heartbeat response,
+    /// or the time between the last two responses, whichever is longer.
     pub(crate) fn recent_silence_ms(&self, now_ms: i64) -> i64 {
         self.last_gap_ms.max(now_ms - self.heard_ms)
     }

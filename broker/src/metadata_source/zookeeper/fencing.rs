@@ -12,7 +12,7 @@ use protocol::messages::{
 };
 use uuid::Uuid;
 
-/// The broker epoch in a request that is valid for any epoch.
+/// The value that a request has as its broker epoch if it is valid for any epoch of this broker.
 const ANY_BROKER_EPOCH: i64 = -1;
 /// An upper bound for partition indexes. ZooKeeper could not store a topic with this many partitions.
 const PARTITIONS_MAX: i32 = 1 << 20;
@@ -62,7 +62,7 @@ impl Stamp {
     /// before this broker does. Returns the sender of an accepted request.
     pub(super) fn check(self, newest: Sender, arrival: Arrival) -> Result<Sender, ErrorCode> {
         if self.is_kraft_controller {
-            // Only a migration to KRaft sends this.
+            // A KRaft controller sends control requests only during a migration from ZooKeeper to KRaft.
             return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
         }
         if self.broker_epoch != ANY_BROKER_EPOCH && self.broker_epoch < arrival.own_epoch {

@@ -37,9 +37,9 @@ impl SourceRules for ZnodeRules {
         self.read(paths).map(move |znodes| {
             let mut lost = Vec::new();
             for (name, znodes) in names.into_iter().zip(znodes.as_chunks().0) {
-                // A deletion removes both znodes, so a configuration znode without a topic znode suggests
-                // that the topic was lost. The topic counts as lost if, in addition, this broker saw it
-                // vanish from the metadata or the configuration is not empty.
+                // Deleting a topic removes both its topic znode and its configuration znode. So if only the
+                // configuration is left, the topic may have been lost. Count it as lost if this broker also saw
+                // it vanish from the metadata, or if the configuration is not empty.
                 let [(_, Some(config)), (_, None)] = znodes else { continue };
                 if gaps.vanished_topics.contains(&name)
                     || ConfigZnode::decode(&config.data) != Ok(ConfigZnode::default())

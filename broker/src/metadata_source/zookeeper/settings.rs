@@ -11,7 +11,7 @@ use metadata::zookeeper::{Znode, damage, diff};
 use protocol::records::Record;
 use uuid::Uuid;
 
-/// The znodes that are missing or unreadable, each with the error that has been logged for it.
+/// Tracks the znodes that are missing or unreadable. Maps the path of each to the error last logged for it.
 #[derive(Default)]
 pub(super) struct SettingZnodes {
     damaged: BTreeMap<String, String>,
@@ -38,8 +38,8 @@ impl SettingZnodes {
             _ => "Its unreadable credentials and quotas are ignored",
         };
 
-        // If the znode is unreadable, replay substitute records instead. `consequence` describes their
-        // effect.
+        // If the znode is unreadable, replay the fallback records from `damage::substitute` instead.
+        // `consequence` describes their effect in the logged error.
         let result = match diff::data(delta.after(), path, znode, &mut |_| Uuid::nil()) {
             Ok(difference) => replay(delta, &difference.records),
             Err(error) => {
@@ -78,8 +78,9 @@ impl SettingZnodes {
     }
 }
 
-/// Replays as much of a configuration as can be read. Fails if the result does not reliably determine
-/// retention and compaction.
+/// Replays as much of a configuration znode as can be read. Returns an error if the result cannot be trusted
+/// for retention and compaction: the znode is unreadable, a topic's znode is missing, or the retention and
+/// compaction properties are invalid.
 fn replay_config(
     delta: &mut MetadataDelta,
     resource: &ConfigResource,

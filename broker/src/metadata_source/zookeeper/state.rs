@@ -10,8 +10,9 @@
 //! - The partition has changed, but has the same leader and leader epoch. No LeaderAndIsr is sent for that.
 //! - The partition was deleted or reassigned, and this broker has missed the StopReplica.
 //!
-//! Invariants: the first delta contains all configurations and the brokers that the controller knows.
-//! Metadata offsets number the deltas from 0.
+//! Invariants:
+//! - The first delta contains all configurations, and all brokers that the controller knows.
+//! - The deltas are numbered from 0, and a delta's number is its metadata offset.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -47,7 +48,8 @@ pub(super) struct ZkState {
     controller: Sender,
     /// The roles of the local replicas.
     roles: HashMap<TopicPartition, LocalPartition>,
-    /// The prefetched configuration znodes of topics that are not in the image yet, by path.
+    /// The prefetched configurations of topics that are not in the image yet. Maps the path of a configuration
+    /// znode to the znode, or to `None` if it does not exist.
     configs: HashMap<String, Option<Znode>>,
     settings: SettingZnodes,
     /// The zxid of the last write to this broker's own configuration.
@@ -79,9 +81,11 @@ impl ZkState {
         &self.image
     }
 
-    /// Returns the image, or `None` if no znodes have been read yet. Before the first UpdateMetadata, the
-    /// image's offset is reported as 0 instead of -1, because its ACLs would otherwise not take effect. The
-    /// controller may need one of those ACLs to be allowed to send that UpdateMetadata.
+    /// Returns the image, or `None` if no znodes have been read yet.
+    ///
+    /// The ACLs in the image must take effect before the first UpdateMetadata, because the controller may need
+    /// one of them to send that request. ACLs do not take effect at metadata offset -1, so until then the
+    /// returned image has offset 0.
     pub(super) fn observed(&self) -> Option<MetadataImage> {
         let mut image = self.image.clone();
         image.provenance.last_offset = image.provenance.last_offset.max(0);
@@ -164,8 +168,8 @@ impl ZkState {
         let mut delta = self.replay(&decode::update_metadata(&self.image, self.me, request));
         mark_vanished_topics(&mut delta, request);
 
-        // Replicas take only the changes that no LeaderAndIsr or StopReplica will deliver: changes within a
-        // leader epoch, and removals that this broker has missed.
+        // Pass on to the local replicas only the changes that no LeaderAndIsr or StopReplica will deliver. These
+        // are changes that keep the leader epoch, and removals whose StopReplica this broker has missed.
         let changed = delta.local_changes(self.me);
         let mut local = self.within_epochs(changed.leads.into_iter().chain(changed.follows));
         if request.request_type == FULL {
@@ -177,10 +181,12 @@ impl ZkState {
         self.publish(delta, local)
     }
 
-    /// Removes the roles of replicas that were reassigned to other brokers, but whose StopReplica was lost in
-    /// a controller failover or when this broker registered again. This is safe because a full UpdateMetadata
-    /// is never ahead of ZooKeeper. The logs are not deleted, because ZooKeeper may have been restored from a
-    /// backup. They are kept as strays, in renamed directories that an administrator can recover.
+    /// Removes the roles of local replicas that were reassigned to other brokers without a StopReplica reaching
+    /// this broker. That request can be lost in a controller failover, or when this broker registers again.
+    ///
+    /// `image` comes from a full UpdateMetadata, which is safe to act on because it is never ahead of ZooKeeper.
+    /// The logs are not deleted, because ZooKeeper may have been restored from a backup. Their directories are
+    /// renamed as strays instead, so that an administrator can recover them.
     fn release_moved(&mut self, image: &MetadataImage, local: &mut LocalChanges) {
         self.roles.retain(|_, role| {
             let now =
@@ -279,8 +285,8 @@ impl ZkState {
                 });
 
                 if checked.is_ok() {
-                    // Even after an unclean election, the leader skips recovery and serves immediately. In
-                    // ZooKeeper mode, it could not hand its leadership over to another replica.
+                    // Skip leader recovery, even after an unclean election. Its purpose is to hand the leadership
+                    // to a replica with more records, and a leader cannot do that in ZooKeeper mode.
                     let leader_recovery_state = LeaderRecoveryState::Recovered;
                     let state = PartitionRegistration { leader_recovery_state, ..decode::role(state) };
                     let topic = StrBytes::from_string(topic.topic_name.clone());
@@ -389,7 +395,8 @@ impl ZkState {
             let Some(old) = self.roles.get(&replica) else { continue };
             let of = |role: &LocalPartition| (role.topic_id, role.state.leader, role.state.leader_epoch);
             if of(old) == of(&new) {
-                // Only LeaderAndIsr says which replicas a reassignment is adding and removing.
+                // Keep the replicas that a reassignment is adding and removing from the old role, because only
+                // LeaderAndIsr carries these lists.
                 let state = Arc::make_mut(&mut new.state);
                 state.directories = Vec::new();
                 state.adding_replicas.clone_from(&old.state.adding_replicas);

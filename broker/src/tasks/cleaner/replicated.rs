@@ -15,7 +15,8 @@
 
 use std::time::{Duration, Instant};
 
-/// The time allowed for an ISR change to reach a follower that can reach the controller.
+/// The longest time that an ISR change is assumed to take to arrive in a follower's metadata, provided that the
+/// follower is in contact with the controller.
 const METADATA_DELAY: Duration = Duration::from_secs(2);
 /// The replicated offset when no record is known to be in every replica.
 const NOTHING: i64 = 0;
@@ -33,11 +34,12 @@ pub(super) struct View {
     pub(super) at: Instant,
 }
 
-/// Tracks the fully replicated offset for one replica.
+/// Tracks, on one replica, the offset below which all replicas of the partition have every record.
 #[derive(Debug, Default)]
 pub(super) struct Replicated {
     offset: i64,
-    /// An earlier view. A follower trusts its high watermark once `METADATA_DELAY` has passed.
+    /// An earlier view, whose high watermark a follower does not trust yet. The follower can adopt that high
+    /// watermark as `offset` once `METADATA_DELAY` has passed.
     unconfirmed: Option<View>,
 }
 
@@ -49,8 +51,9 @@ impl Replicated {
             _ if !now.is_all_in_sync => (NOTHING, None),
             _ if now.is_leader => (now.high_watermark, Some(now)),
             None => (NOTHING, Some(now)),
-            // An accepted heartbeat shows that the controller was reachable after the earlier view was taken.
-            // Require two, because the controller may have responded to the first one before that view.
+            // Trust the earlier high watermark only if the controller has been reachable since that view was
+            // taken. This takes two more accepted heartbeats, because the controller may have sent its response to
+            // the first one before the view was taken.
             Some(before)
                 if now.at >= before.at + METADATA_DELAY && now.heartbeats >= before.heartbeats + 2 =>
             {

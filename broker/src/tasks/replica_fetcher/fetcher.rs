@@ -97,9 +97,9 @@ enum Link {
     Connecting,
     Up {
         version: i16,
-        /// Whether the leader may delay its response to the next request until records arrive. This is false
-        /// for the request that opens the fetch session. Until the session exists, the fetcher cannot end
-        /// that wait with a second request, so newly added partitions would be delayed.
+        /// Whether the next request is a long poll, which the leader may hold until records arrive. The request
+        /// that opens the fetch session is not. Without a session, the fetcher cannot interrupt a long poll by
+        /// sending a second request, so newly added partitions would have to wait for the poll to end.
         may_wait: bool,
     },
     /// The connection must be closed.
@@ -148,7 +148,7 @@ pub(super) struct Fetcher {
     was_short_of_space: bool,
     /// The earliest time at which a paused partition may be fetched again.
     resume_ms: Option<i64>,
-    /// The log directories whose checkpoints do not have the current log start offsets yet.
+    /// The indexes of the log directories whose checkpoints do not have the current log start offsets yet.
     trimmed: BTreeSet<usize>,
     /// Whether the fetcher has tried to write the checkpoints of the directories in `trimmed` since the last
     /// response. It tries only once per response, even if a disk was too slow to complete the write.

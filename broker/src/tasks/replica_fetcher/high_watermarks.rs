@@ -46,12 +46,13 @@ const RETRY_MIN_MS: i32 = 100;
 /// How long to wait for a response beyond the fetch's maximum wait. The connections are often idle, so a
 /// firewall may have dropped them silently.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long to stop sending requests to a leader that has responded with records. Such a leader treats the
-/// request as an ordinary fetch, as Apache Kafka does. The fetcher receives the same records, so they would
-/// be transferred twice.
+/// How long this task sends no requests to a leader that has responded with records instead of only a high
+/// watermark. Such a leader, for example Apache Kafka, treats the request as an ordinary fetch. Further requests
+/// would transfer records twice, because the fetcher receives them too.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
-/// The replicas of one request, each with its position at that time.
+/// The partitions in one request. Maps a topic id and partition number to the local replica, and to the fetch
+/// position that the request has for it.
 type RequestedPartitions = BTreeMap<Key, (Arc<Partition>, Position)>;
 
 /// The outcome of a request.
@@ -74,8 +75,8 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
     let peers = Arc::new(peers);
     let mut requests: JoinSet<(RequestedPartitions, Outcome)> = JoinSet::new();
     let mut in_flight: BTreeSet<Key> = BTreeSet::new();
-    // The partitions whose last request failed or found nothing committed. They are sent along with other
-    // partitions, so that they do not each use up one of the few requests in flight.
+    // The partitions whose last request failed or found no newly committed records. They are added to a request
+    // for other partitions, because only a few requests may be in flight and each could otherwise occupy one.
     let mut stuck = Partitions::new();
 
     loop {

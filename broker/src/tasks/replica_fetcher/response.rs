@@ -74,10 +74,10 @@ pub(super) fn take(
                 let step = repair(ctx, partition, &mut state, chosen);
 
                 let ends_at_hole = state.hole().is_none() && state.log.log_end_offset() == hole;
-                // A hole is a range of lost records in the middle of the log, and the request has fetched
-                // from its start. If the repair has truncated the log to that offset, the records in this
-                // response continue the log. Apply the response right away, because the session would not
-                // resend its high watermark.
+                // This request fetched from the start of a hole, which is a range of lost records in the middle
+                // of the log. If the repair has truncated the log to that offset, the fetched records continue
+                // the log. Append them now instead of fetching them again, because the leader does not send the
+                // same high watermark twice in a fetch session.
                 if ends_at_hole { append(ctx, partition, state, data) } else { step }
             }
             None => append(ctx, partition, state, data),
@@ -193,14 +193,14 @@ pub(super) fn is_followed(state: &PartitionState, leader_epoch: i32) -> bool {
     state.role.is_follower() && state.leader_epoch == leader_epoch
 }
 
-/// Whether the replica must not append records, because its log directory has reached its reserved space.
+/// Whether the replica must not append records, because its log directory has only its reserved space left.
 pub(super) fn is_short_of_space(ctx: &Context, partition: &Partition) -> bool {
     ctx.replicas.reserve_of(partition).blocks(&partition.name.topic)
 }
 
-/// Whether this replica is a reassignment's copy, and appending `bytes` would leave its disk nearly full. A
-/// replica counts as a copy (`is_copy`) from when it is outside the ISR during a reassignment until it joins
-/// the ISR.
+/// Whether a reassignment is still copying the partition to this replica, and appending `bytes` would leave its
+/// disk nearly full. The copying (`is_copy`) begins when the replica is outside the ISR during a reassignment,
+/// and ends when the replica joins the ISR.
 fn is_copy_without_space(ctx: &Context, partition: &Partition, state: &PartitionState, bytes: usize) -> bool {
     static WARNINGS: LogPause = LogPause::new();
     if bytes == 0 || !state.is_copy {

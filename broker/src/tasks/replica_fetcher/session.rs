@@ -22,13 +22,13 @@ pub(super) const FETCH_VERSIONS: std::ops::RangeInclusive<i16> = 13..=17;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Position {
     pub(super) leader_epoch: i32,
-    /// The end of the follower's log.
+    /// The fetch offset. This is normally the end of the follower's log (see [`Position::of`]).
     pub(super) offset: i64,
     /// The epoch of the last batch. -1 if the log is empty.
     pub(super) last_epoch: i32,
     pub(super) log_start: i64,
-    /// Whether the follower would discard the records for lack of disk space. It then requests as few bytes
-    /// as possible.
+    /// Whether the follower would discard the records for lack of disk space. It signals this to the leader
+    /// by requesting only [`FETCH_BYTES_WITHOUT_SPACE`] bytes of the partition.
     pub(super) is_short_of_space: bool,
 }
 
@@ -38,8 +38,8 @@ impl Position {
     pub(super) fn of(state: &PartitionState, log_start: i64, is_short_of_space: bool) -> Self {
         let (offset, last_epoch) = match state.hole() {
             // Send the epoch of the last record before the hole. If the hole is at the log start, there is no
-            // such record, so use the epoch of the records after the hole. This shows a leader with an empty
-            // log that this log is not empty.
+            // such record, so send the epoch of the records after the hole. A leader whose own log is empty can
+            // then see that this follower has records.
             Some(hole) => (hole, state.log.epoch_for_offset(state.log.log_start_offset().max(hole - 1))),
             None => (state.log.log_end_offset(), state.log.latest_epoch()),
         };
@@ -107,9 +107,10 @@ pub(super) struct FollowerSession {
     positions: BTreeMap<Key, Position>,
     /// The partitions that the next request must add, update or remove from the session.
     unsent: BTreeSet<Key>,
-    /// One map for each request in flight, because a response must be interpreted with the positions of its
-    /// own request. A map holds only the partitions whose position has changed since the request was sent,
-    /// each with its position in that request.
+    /// The positions that were sent in each request in flight, oldest request first. They are needed to
+    /// interpret the responses. Each map goes from a partition to its position in that request, or to `None` if
+    /// the request did not fetch it. A partition is in the map only if its entry in `positions` has changed
+    /// since the request was sent.
     in_flight: VecDeque<BTreeMap<Key, Option<Position>>>,
 }
 
@@ -153,7 +154,7 @@ impl FollowerSession {
         self.in_flight.pop_front();
     }
 
-    /// Builds the next request. Versions up to 12, which use topic names, are not supported.
+    /// Builds the next request. `version` must be at least 13, because the request identifies topics by id.
     pub(super) fn request(&mut self, version: i16, settings: &FetchSettings) -> FetchRequest {
         // A full fetch lists every partition, and an incremental one only those that have changed.
         let is_full = self.id == 0;

@@ -35,9 +35,10 @@ impl Subscriptions {
         if changes.iter().any(|change| matches!(change, GroupChange::Joined { .. })) {
             topics.former.clear();
         } else if changes.iter().any(|change| matches!(change, GroupChange::Left { .. })) {
-            // Remember all topics from before the leave, even those that are still in `current`. A static
-            // member stays subscribed after it leaves, so its topics are still in `current`, and this method
-            // is not called again when its session ends.
+            // Remember every topic that the group subscribed to before the leave, not only those that are now
+            // missing from `current`. This matters for a static member: its topics stay in `current` until its
+            // session expires, and this method is not called at that time. So this is the only chance to
+            // remember them.
             topics.former.extend(before);
         }
 

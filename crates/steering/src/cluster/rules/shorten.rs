@@ -48,8 +48,8 @@ impl Positions {
         let (_, start) = parse_response_header(ApiKey::FETCH, version, &frame).ok()?;
         let mut body = guard::decode_response::<FetchRequest>(version, frame.slice(start..)).ok()?;
 
-        // The first selected partition that has a record keeps only that record, and the later ones are
-        // emptied.
+        // Keep one record in total: the first record at or after the fetch offset, in the first selected
+        // partition that has one. Remove all records from the selected partitions that follow that partition.
         let mut has_record = false;
         for topic in &mut body.responses {
             let name = image.topics.by_id(topic.topic_id).map_or(&*topic.topic, |known| &known.name);
