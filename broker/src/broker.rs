@@ -223,8 +223,8 @@ struct OpenedLogs {
 #[derive(Default)]
 struct Backlog {
     last: Option<Arc<MetadataDelta>>,
-    /// Whether other deltas came before `last`. They are not kept, because the image of `last` includes their
-    /// changes.
+    /// Whether other deltas were read before `last`. Those earlier deltas are not kept, because the image in `last`
+    /// already includes their changes.
     has_earlier: bool,
 }
 
@@ -321,7 +321,7 @@ impl Broker {
         let OpenedLogs { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog } =
             opened;
 
-        // If the metadata was restored from a backup, register as after an unclean shutdown.
+        // If the metadata was restored from a backup, register as if the last shutdown had been unclean.
         let previous_epoch = if replicas.is_metadata_restored { -1 } else { previous_epoch };
         let probe = node.probe.clone();
 
@@ -363,8 +363,8 @@ impl Broker {
         let serving = tasks.serving.clone();
         background.spawn(marker_sender::run(ctx.clone(), pending_markers, background.cancelled()));
 
-        // Catch up with the metadata. Then rename the logs that it does not assign to this broker to stray
-        // directories, which are kept on disk but not served.
+        // Catch up with the metadata. Then set aside the logs of partitions that are not assigned to this broker:
+        // their directories are renamed as strays, which stay on disk but are not served.
         let listeners = if ctx.zk_metadata.is_some() {
             // The metadata arrives in control requests, so the listeners must open first. The logs of deleted
             // topics stay until the controller sends StopReplica for them.
@@ -445,7 +445,7 @@ impl Broker {
     pub async fn hand_over(&self) -> bool {
         self.probe.enter(Stage::Stopping);
 
-        // In ZooKeeper mode, the controller channel checks `controlled.shutdown.enable` itself.
+        // In ZooKeeper mode, ignore `controlled.shutdown.enable` here, because the controller channel checks it.
         let image = self.ctx.metadata.image();
         let is_alone = MetadataCache::alive(&image).all(|broker| broker.id == self.ctx.config.node_id);
         let is_enabled = self.ctx.zk_metadata.is_some() || self.ctx.settings().controlled_shutdown_enable;
@@ -577,8 +577,8 @@ fn transaction_coordinator(
     let (transactions, pending_markers) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
         // The metadata comes from a backup, so the controller may allocate producer ids that are already in
-        // use. Record the producer id of each loaded transactional id as used, because the partitions' logs
-        // may not contain it.
+        // use. To prevent their reuse, record each producer id that the transaction coordinator loads. The ids
+        // in the partitions' logs are not enough, because such a producer may have no records there.
         let replicas = replicas.clone();
         transactions.on_loaded_id(move |id| replicas.record_producer_id(id));
     }
@@ -802,7 +802,8 @@ fn start_background(
     background.spawn(ctx.shares.clone().run(background.cancelled()));
 }
 
-/// Starts serving the bound listeners. Does nothing for `None`, which means that they are served already.
+/// Starts serving the bound listeners. Does nothing if `bound` is `None`, which means that they are already
+/// being served.
 fn serve(ctx: &Arc<Context>, bound: Option<BoundListeners>, serving: &Tasks) {
     let Some(BoundListeners { listeners, front }) = bound else { return };
     let service = Arc::new(BrokerService { ctx: ctx.clone() });
@@ -865,9 +866,9 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
 fn remove_shutdown_markers(replicas: &ReplicaManager) {
     in_each_dir(replicas, LogDir::remove_clean_shutdown);
     if replicas.has_lost_records {
-        // Some logs have lost records, and now end below their checkpointed recovery points. Write the lower
-        // recovery points now. Otherwise, after a crash, new records at those offsets would be assumed to be
-        // synced.
+        // Some logs have lost records, so they now end below the recovery points in the checkpoint file. Rewrite
+        // the checkpoints now. Otherwise, new records would be appended below the old recovery points, and
+        // recovery after a crash would wrongly assume that they had been synced.
         replicas.write_checkpoints();
     }
 }

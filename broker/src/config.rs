@@ -79,7 +79,8 @@ pub struct BrokerConfig {
     pub memory: Arc<MemoryBudget>,
     /// The log directory options that Kafka's properties do not cover.
     pub log_dirs: LogDirOptions,
-    /// `auto.create.topics.wait.enable`. Under `dev`, the cluster-wide value overrides it.
+    /// `auto.create.topics.wait.enable`: whether a request that auto-creates a topic waits until the topic is ready.
+    /// Under `dev`, the cluster-wide value overrides it.
     pub waits_for_auto_created_topics: bool,
 }
 
@@ -98,7 +99,7 @@ pub struct LogDirOptions {
 #[derive(Clone)]
 pub(crate) struct PeerIdentity {
     pub(crate) node_id: i32,
-    /// The security settings for those connections.
+    /// The security settings for connections to other brokers.
     pub(crate) security: ClientSecurity,
 }
 
@@ -161,9 +162,9 @@ pub(crate) struct TopicSettings {
     pub(crate) log: Arc<LogConfig>,
     /// `replica.lag.time.max.ms`: a follower that lags longer leaves the ISR.
     pub(crate) replica_lag_max_ms: i64,
-    /// The replicas that, as leaders, send records to followers at a limited rate.
+    /// The replicas whose replication traffic is throttled while they are leaders.
     pub(crate) leader_throttled: ThrottledReplicas,
-    /// The replicas that, as followers, fetch at a limited rate.
+    /// The replicas whose replication traffic is throttled while they are followers.
     pub(crate) follower_throttled: ThrottledReplicas,
 }
 
@@ -198,9 +199,9 @@ impl SettingsSource {
             TopicSettings::new(TopicConfig::of(&overrides, layers), &BrokerSettings::of(layers))
         });
 
-        // Suspend retention and compaction if the topic, broker or cluster-wide configuration is missing from
-        // the metadata or has an invalid cleanup value. Falling back to defaults could delete records that
-        // should be kept.
+        // Suspend retention and compaction if their settings are uncertain. That is the case if the metadata lacks
+        // the topic, broker or cluster-wide configuration, or if one of those has an invalid retention or
+        // compaction value. Falling back to defaults could delete records that should be kept.
         let is_unknown =
             |layer| image.gaps.configs.contains(layer) || self.validate_cleanup(image, layer).is_err();
         let layers = [own, ConfigResource::broker(self.node_id), ConfigResource::cluster_default()];

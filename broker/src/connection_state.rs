@@ -35,8 +35,8 @@ pub struct ConnectionState {
     /// The address to report to this client for this broker, if it replaces the advertised address.
     pub(crate) reached: Option<Arc<Reached>>,
     pub(crate) produced: Produced,
-    /// The request memory that the latest request keeps reserved while it is parked. Most Produce requests
-    /// keep none, because their records are already in the log.
+    /// The part of the request memory budget that the latest request keeps reserved while it is parked. Most
+    /// Produce requests keep nothing reserved, because their records are already in the log.
     pub(crate) retained: RetainedMemory,
     /// Whether the connection is muted because the client has exceeded a quota.
     pub(crate) muting: Arc<Muting>,
@@ -58,8 +58,8 @@ pub(crate) const WHOLE_TOPIC: i32 = -1;
 /// An error that fault injection has chosen for a request.
 pub(crate) struct InjectedError {
     pub(crate) code: ErrorCode,
-    /// The partitions that fail. Each topic is listed under both its name and its id. `None` if the whole
-    /// request fails.
+    /// Maps each topic to the indexes of its partitions that get the error. A topic is listed under both its name
+    /// and its id. `None` if the whole request fails.
     pub(crate) only: Option<HashMap<TopicKey, HashSet<i32>>>,
 }
 

@@ -40,10 +40,10 @@ pub(crate) const FINAL_EPOCH: i32 = -1;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PartitionRequest {
     pub(crate) key: PartitionKey,
-    /// -1 if the client does not know it.
+    /// The leader epoch that the client knows for the partition, or -1 if it knows none.
     pub(crate) current_leader_epoch: i32,
     pub(crate) fetch_offset: i64,
-    /// -1 if the client does not know it.
+    /// The leader epoch of the last batch that the client has fetched, or -1 if it is unknown.
     pub(crate) last_fetched_epoch: i32,
     pub(crate) log_start_offset: i64,
     pub(crate) max_bytes: i32,
@@ -57,7 +57,7 @@ struct CachedPartition {
     /// The high watermark and the log start offset that were last sent to the client. If this is `None`, the
     /// next response must include the partition.
     sent_offsets: Option<(i64, i64)>,
-    /// `None` while the partition is due.
+    /// `Some` while the partition is idle, so that requests skip it. `None` if the next request must read it.
     idle: Option<IdleRegistration>,
 }
 
@@ -80,8 +80,9 @@ pub(crate) struct FoundInPartition {
     pub(crate) has_records: bool,
     /// Whether there are records, an error, a diverging epoch or a preferred replica.
     pub(crate) is_noteworthy: bool,
-    /// Whether there is an error or a diverging epoch. In that case the offsets do not count as sent: a
-    /// follower ignores the high watermark, and must first truncate its log.
+    /// Whether the result has an error or a diverging epoch. If so, the session does not record the high watermark
+    /// and the log start offset as sent. A follower ignores the high watermark of such a result, and after a
+    /// diverging epoch it must first truncate its log.
     pub(crate) invalidates_offsets: bool,
 }
 
@@ -109,8 +110,8 @@ pub(crate) struct SessionReader {
 pub(crate) struct FetchSession {
     state: Mutex<SessionState>,
     pub(crate) idle: Arc<IdlePartitions>,
-    /// The time of the session's last fetch. Fetches skip idle partitions, so the leader of such a partition
-    /// uses this time to check that the follower is still fetching.
+    /// The time of the session's last fetch, in milliseconds. A follower's fetches do not read its idle partitions.
+    /// For those partitions, the leader uses this time to check that the follower is still fetching.
     pub(crate) last_fetch_ms: Arc<AtomicI64>,
 }
 
@@ -138,7 +139,7 @@ pub(crate) struct SessionState {
     /// The timer of the previous wait, kept for reuse. Resetting a timer to a later time is cheap, whereas
     /// creating one wakes the runtime's timer thread.
     pub(crate) timer: Option<Pin<Box<Sleep>>>,
-    /// The number of partitions in all sessions.
+    /// The number of partitions in all sessions of the broker. All sessions share this counter.
     total: Arc<AtomicUsize>,
 }
 
@@ -185,8 +186,8 @@ impl SessionState {
         self.partitions.values().map(|cached| &cached.request)
     }
 
-    /// Registers the wait of a request that is being parked. Returns the session's reusable timer, if it has
-    /// one.
+    /// Stores the handle that wakes a request which is about to be parked. Returns the session's reusable timer,
+    /// if it has one.
     pub(crate) fn park(&mut self, wait: &Arc<Wait>) -> Option<Pin<Box<Sleep>>> {
         self.parked = Some(wait.clone());
         self.timer.take()
@@ -280,8 +281,8 @@ pub(crate) struct FetchContext {
     pub(crate) incremental: bool,
     /// Whether the session has idle partitions.
     pub(crate) has_idle: bool,
-    /// The session's epoch after this request. If the session's current epoch differs, a later request has
-    /// arrived.
+    /// The epoch that this request has advanced the session to. If the session has another epoch by now, a later
+    /// request has arrived.
     epoch: i32,
 }
 
@@ -356,7 +357,7 @@ pub(crate) struct FetchSessions {
 pub(crate) struct SessionRequest {
     pub(crate) id: i32,
     pub(crate) epoch: i32,
-    /// True from version 13.
+    /// Whether the request identifies topics by id, which it does from Fetch version 13.
     pub(crate) uses_ids: bool,
     pub(crate) reader: SessionReader,
     pub(crate) partitions: Vec<PartitionRequest>,
@@ -437,8 +438,8 @@ impl FetchSessions {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
 
-        // Close the session if its new partitions would exceed the limit for all sessions together. If there
-        // is room for every partition of the request, the new ones do not have to be counted.
+        // Close the session if the partitions that this request adds would exceed the limit for all sessions
+        // together. The first check is a shortcut: if all of the request's partitions fit, the added ones do too.
         let is_new = |partition: &&PartitionRequest| !locked.partitions.contains_key(&partition.key);
         if !self.has_room(request.partitions.len())
             && !self.has_room(request.partitions.iter().filter(is_new).count())

@@ -45,9 +45,10 @@ pub(crate) struct MetadataCache {
     applied: watch::Sender<i64>,
     /// The current controller in ZooKeeper mode, where it is one of the brokers. `None` in KRaft mode.
     controller: Option<watch::Receiver<Option<ControllerNode>>>,
-    /// The behavior that depends on the metadata source, which is the metadata log or control requests.
+    /// The behavior that differs between the two metadata sources: KRaft's metadata log, and the control requests
+    /// of ZooKeeper mode.
     pub(crate) rules: Arc<dyn SourceRules>,
-    /// Whether, and for how long, requests wait for the rest of the cluster.
+    /// The `dev` settings that make this broker wait for slow nodes and for auto-created topics.
     pub(crate) leniency: Leniency,
 }
 
@@ -72,7 +73,7 @@ impl MetadataCache {
         Self { controller, ..self }
     }
 
-    /// Sets the rules of the metadata source.
+    /// Sets the behavior that is specific to the metadata source (KRaft or ZooKeeper).
     pub(crate) fn with_rules(self, rules: Arc<dyn SourceRules>) -> Self {
         Self { rules, ..self }
     }
@@ -88,9 +89,10 @@ impl MetadataCache {
         self.next_image.store(image);
     }
 
-    /// Whether a partition that is known to have existed has been deleted. This also checks the image that is
-    /// being applied. Otherwise a partition that is just being created, and is not published yet, would look
-    /// deleted.
+    /// Whether a partition has been deleted. The caller must know that the partition has existed.
+    ///
+    /// This checks the image that is being applied as well as the published one. A partition that is just being
+    /// created is not in the published image yet, and would otherwise look deleted.
     pub(crate) fn is_deleted(&self, topic: &str, partition: i32) -> bool {
         let lacks = |image: &MetadataImage| {
             image.topics.by_name(topic).is_none_or(|topic| topic.partition(partition).is_none())
@@ -173,9 +175,9 @@ impl MetadataCache {
 
     /// Whether a leader that has lost records can hand its leadership to another replica.
     ///
-    /// In KRaft mode, the leader gives up its leadership by reporting its log directory as lost, which
-    /// requires a metadata version that supports directory assignment. In ZooKeeper mode, its broker
-    /// registers again instead.
+    /// In KRaft mode, the leader steps down by reporting the replica's log directory as lost. That requires a
+    /// metadata version that supports directory assignment. In ZooKeeper mode it is always possible, because the
+    /// leader steps down by registering its broker again.
     pub(crate) fn can_hand_over(&self) -> bool {
         let version = self.image.load().features.metadata_version();
         self.is_zookeeper_mode() || version.is_directory_assignment_supported()

@@ -78,7 +78,7 @@ impl Metrics {
         }
     }
 
-    /// Whether requests are watched.
+    /// Whether requests are counted and timed.
     pub(crate) fn is_watched(&self) -> bool {
         self.is_watched
     }
@@ -111,7 +111,7 @@ impl Metrics {
         self.requests.wait(api_key, change);
     }
 
-    /// The parked requests of one API, such as fetches that wait for records.
+    /// The number of parked requests of one API, such as fetches that wait for records.
     pub(crate) fn waiting(&self, api_key: i16) -> u64 {
         self.requests.waiting(api_key)
     }

@@ -85,10 +85,9 @@ impl Protocol {
 
     /// The guard that the append must present after the coordinator has accepted a partition.
     ///
-    /// Returns `None` for transactions v2. There, the marker that ends a transaction has a higher producer
-    /// epoch, so the log rejects a delayed batch without a guard. A guard could even reject a valid batch,
-    /// because the previous transaction's marker invalidates it if that marker arrives during the
-    /// verification.
+    /// Returns `None` for transactions v2, which need no guard: the marker that ends a transaction has a higher
+    /// producer epoch, so the log already rejects a delayed batch. A guard could even cause a valid batch to be
+    /// rejected. If the previous transaction's marker arrived during the verification, it would invalidate the guard.
     pub(crate) fn guard_after_verification(
         self,
         guard: Option<VerificationGuard>,
@@ -149,7 +148,7 @@ pub(crate) struct TransactionVerifier {
     settings: Arc<ArcSwap<BrokerSettings>>,
     /// The coordinator in this broker.
     transactions: Arc<TransactionCoordinator>,
-    /// The queue of verifications for each other broker.
+    /// Maps the id of each other broker to the verifications that are waiting to be sent to it.
     queues: Mutex<HashMap<i32, mpsc::UnboundedSender<Pending>>>,
     pub(crate) verifications: Arc<Verifications>,
 }
@@ -349,8 +348,8 @@ impl Peer {
         let queued = sent.iter().map(|sent| sent.verification.for_broker()).collect();
         let request = |_| AddPartitionsToTxnRequest::default().with_transactions(queued);
 
-        // The connection is reused only after a successful exchange. Stop waiting if the broker is declared
-        // dead.
+        // Return the connection to the pool only if the request succeeds. Stop waiting for the response if the broker
+        // leaves the cluster.
         let exchange = async {
             let peer = self.peers.acquire(broker).await?;
             let (_, response) = peer.connection.request(VERSIONS, request).await?;

@@ -33,7 +33,7 @@ pub(crate) struct NodeEndpoint {
     pub(crate) rack: Option<String>,
 }
 
-/// Finds the leaders for the hints in a response.
+/// Looks up partition leaders and their addresses, which a response includes to redirect the client.
 pub(crate) trait Leaders {
     /// The leader of a partition. The topic is given by name or id.
     fn leader_of(&self, name: Option<&str>, id: Option<Uuid>, partition: i32) -> Option<LeaderHint>;
@@ -51,8 +51,8 @@ pub(crate) fn begin_response(out: &mut Outbox, correlation_id: i32, flexible: bo
     mark
 }
 
-/// Writes the tagged fields that end a Produce or Fetch response. They hold the addresses of the leaders that
-/// the response's leader hints refer to.
+/// Writes the tagged fields that end a Produce or Fetch response. They hold the addresses of the partition
+/// leaders that the response redirects the client to.
 pub(crate) fn put_node_endpoints(w: &mut FieldWriter<'_>, endpoints: &[NodeEndpoint]) {
     if endpoints.is_empty() {
         w.no_tags();

@@ -31,7 +31,7 @@ pub enum Stage {
     LoadingLogs,
     /// The broker is registering with the controller.
     Registering,
-    /// The broker is applying the metadata up to its registration.
+    /// The broker is applying the metadata log up to the record of its own registration.
     CatchingUp,
     /// The broker is waiting for the controller to unfence it.
     Unfencing,
@@ -83,11 +83,12 @@ pub struct Snapshot {
     pub fetch_session_evictions: u64,
     /// The number of fetch sessions that were not created because the cache was full.
     pub fetch_session_rejections: u64,
-    /// The number of groups by type and state. Empty while a partition with groups is being loaded.
+    /// Maps a group type and a group state to the number of such groups. Groups in a partition of
+    /// `__consumer_offsets` that is still being loaded are not counted.
     pub groups: BTreeMap<(&'static str, &'static str), u64>,
-    /// Transactions.
+    /// The metrics of transactions.
     pub transactions: TransactionSnapshot,
-    /// Share groups.
+    /// The metrics of share groups.
     pub shares: ShareSnapshot,
     /// The number of Produce requests that are waiting for replication.
     pub waiting_produces: u64,
@@ -225,7 +226,7 @@ impl Probe {
             reasons.push(format!("the broker is {}", stage.name()));
         }
 
-        // The broker's current registration must be the one that this process made.
+        // Check that the registration in the metadata is the one that this process made.
         let Some(ctx) = self.ctx() else { return reasons };
         let image = ctx.metadata.image();
         match image.cluster.broker(ctx.config.node_id) {

@@ -33,7 +33,7 @@ struct State {
     saved: SavedAges,
     /// A copy of `saved.advances` that all logs can share.
     advances: Advances,
-    /// Whether the latest advance also expires the transactional ids of producers that are still running.
+    /// Whether a producer that is still running loses its transactional id when a clock advance expires the id.
     expires_producers: bool,
     holds_sessions: bool,
     released: Option<Instant>,
@@ -44,30 +44,36 @@ struct State {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedAges {
-    /// See [`Advances`].
+    /// The clock advances, oldest first. Each is a pair of the time of the advance and the sum of that advance
+    /// and all later ones, both in milliseconds. See [`Advances`].
     advances: Vec<(i64, i64)>,
-    /// The log end offsets at the advances, by topic id and partition.
+    /// The log end offsets that each partition had when the clock was advanced. The outer key is the topic id,
+    /// and the inner key is the partition index.
     logs: BTreeMap<u128, BTreeMap<i32, EndOffsetsAtAdvances>>,
-    /// The transactional ids that have expired only because of an advance.
+    /// Maps each transactional id that has expired only because of a clock advance to its last producer.
     expired_ids: BTreeMap<String, ExpiredId>,
-    /// By how much each delegation token's lifetime has been shortened, in milliseconds, by token id.
+    /// Maps the id of a delegation token to the milliseconds by which its lifetime has been shortened so far.
     tokens: BTreeMap<String, i64>,
 }
 
 /// The log end offsets that the replicas of a partition had at clock advances.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct EndOffsetsAtAdvances {
-    /// For each node, the sum of all advances at the time when it last recorded its log end offset.
+    /// Maps a node id to the total clock advance, in milliseconds, that the node's replica has accounted for.
+    /// A replica accounts for all advances so far each time it records its log end offset.
     noted_at: BTreeMap<i32, i64>,
-    /// Each entry is `((leader epoch, log end offset), before_ms)`. `before_ms` is the sum of the advances
-    /// that were made before the records below that offset were written, so only advances beyond it make
-    /// those records older. The entries are in ascending order of both the log end and `before_ms`.
+    /// The recorded log ends, each as `((leader epoch, log end offset), before_ms)`.
+    ///
+    /// The clock had already been advanced by `before_ms` when the records below that offset were written. They
+    /// are therefore treated as older by the current total advance minus `before_ms`. The list is sorted by log
+    /// end, which also sorts it by `before_ms`.
     ends: Vec<((i32, i64), i64)>,
 }
 
 impl EndOffsetsAtAdvances {
-    /// Records the log end of the replica on `node`. `advanced_ms` is the sum of all advances so far. The
-    /// advances since that node's previous call apply to all records below `end`.
+    /// Records `end`, the leader epoch and log end offset of the replica on `node`. `advanced_ms` is the total
+    /// clock advance so far. If the total has grown since the previous call for this node, all records below
+    /// `end` become older by the difference.
     fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
         let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
         let Some(end) = end.filter(|_| before_ms < advanced_ms) else { return };
@@ -91,7 +97,8 @@ impl EndOffsetsAtAdvances {
 }
 
 impl Ages {
-    /// Ages everything that existed at `at_ms` by `by_ms`.
+    /// Records a clock advance of `by_ms`, made at the time `at_ms`. Everything that existed at that time is
+    /// then treated as `by_ms` older.
     pub(crate) fn advance(&self, at_ms: i64, by_ms: i64) {
         let state = &mut *self.state.lock();
         let advances = &mut state.saved.advances;
@@ -138,7 +145,8 @@ impl Ages {
         self.state.lock().saved.clone()
     }
 
-    /// Restores saved ages. This also lifts any hold on sessions.
+    /// Restores the clock advances of a snapshot. If group sessions were being kept from expiring
+    /// ([`Self::hold_sessions`]), they can expire again.
     pub(crate) fn restore(&self, saved: SavedAges) {
         let advances = Advances(saved.advances[..].into());
         *self.state.lock() = State { saved, advances, ..State::default() };

@@ -53,13 +53,14 @@ pub struct ListenerStores {
     pub is_controller_listener: bool,
     /// For incoming connections. `None` if only other nodes have this listener.
     pub incoming: Option<Arc<TlsListener>>,
-    /// For outgoing connections to this listener on other nodes.
+    /// The TLS client with which this node connects to the same listener on other nodes.
     pub outgoing: Option<TlsClient>,
-    /// Whether new stores are accepted only if brokers can use them to connect to each other. This is true
-    /// for the inter-broker listener, provided that its stores at startup passed the same check. Those may
-    /// fail it in a cluster with a single broker, which does not need to trust its own certificate.
+    /// Whether a new keystore or truststore is accepted only if brokers can use it to connect to each other.
+    ///
+    /// This is true for the inter-broker listener, unless the stores that it started with fail that check too. They
+    /// may do so in a single-broker cluster, because a lone broker does not need to trust its own certificate.
     pub joins_brokers: bool,
-    /// Shared by all clones, and locked during a reload.
+    /// The properties that the stores are loaded from. All clones share them, and a reload holds the lock.
     pub sources: Arc<Mutex<StoreSources>>,
 }
 
@@ -124,8 +125,8 @@ impl ListenerStores {
     fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
         let new = self.validated_settings(changed)?;
 
-        // The other brokers still use stores like the old ones, so the old and new stores must accept each
-        // other. Skip this check if the old files are missing or damaged.
+        // The other brokers still use certificates like the old ones, so a broker with the new stores must be able to
+        // connect to one with the old stores, and vice versa. Skip this check if the old files are missing or damaged.
         match self.settings(now) {
             Ok(old) if self.joins_brokers && rehearse(&old, &old).is_ok() => {
                 rehearse(&old, &new).and_then(|()| rehearse(&new, &old))
@@ -204,8 +205,8 @@ pub(crate) async fn check(
         return Ok(());
     }
 
-    // The blocking thread owns the permit. If a read hangs, no further validation starts, even after the
-    // timeout below has expired.
+    // The blocking thread holds the `CHECKING` permit until it finishes. So if a read hangs, no further
+    // validation starts, even after the timeout below has expired.
     let checked = async move {
         let permit = CHECKING.acquire().await.map_err(|error| error.to_string())?;
         let checked = tokio::task::spawn_blocking(move || {

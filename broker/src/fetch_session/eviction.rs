@@ -23,11 +23,11 @@ pub(super) struct Candidate {
     pub(super) idle_ms: i64,
 }
 
-/// Chooses the sessions to evict in order to free one slot and room for `lacking_partitions`. Stale sessions
-/// are evicted first, and then those with the lowest [`Priority`].
+/// Chooses the sessions to evict so that one cache slot is free and `lacking_partitions` more partitions fit.
+/// Stale sessions are evicted first, and then those with the lowest [`Priority`].
 ///
-/// Returns `None` unless the new session has a higher priority than the sessions that it would evict, with
-/// their partitions added together. Stale sessions do not count in this comparison.
+/// The chosen sessions that are not stale are ranked as if they were one session with all their partitions.
+/// Returns `None` unless the `new` session has a higher priority than that combined session.
 pub(super) fn choose(
     mut cached: Vec<Candidate>,
     new: Priority,

@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use protocol::throttle::rate::{Rate, Window};
 use tokio::time::Instant;
 
-/// Once this many rates are being tracked, those of idle clients are removed. The number can grow without
-/// limit, because clients choose their own ids.
+/// Once this many client rates are being tracked, the rates of idle clients are removed. Clients choose their
+/// own ids, so without this cleanup the number of rates could grow without limit.
 const RATES_BEFORE_CLEANUP: usize = 10_000;
 
 /// The resource that a quota limits.
@@ -24,8 +24,8 @@ const RATES_BEFORE_CLEANUP: usize = 10_000;
 pub(crate) enum QuotaKind {
     ProducedBytes,
     FetchedBytes,
-    /// The bytes of a ShareFetch. They count as fetched bytes, but are sent even above the quota, because the
-    /// member has already acquired the records.
+    /// The bytes of a ShareFetch response. They count against the fetch quota. The records are sent even if that
+    /// quota is exceeded, because the member has already acquired them.
     AcquiredBytes,
     RequestTime,
 }
@@ -78,7 +78,7 @@ pub(crate) struct ClientQuotas {
 
 #[derive(Default)]
 struct Rates {
-    /// The rates, by quota name and by the clients that share the quota.
+    /// The measured rates. The key is the quota's name and the set of clients that share the quota.
     all: HashMap<(&'static str, Sharers), Rate>,
     /// When `all` reaches this size, the rates of idle clients are removed.
     cleanup_threshold: usize,
@@ -140,7 +140,7 @@ impl ClientQuotas {
         quota.map_or(usize::MAX, |quota| (quota.limit * self.window.shortest_ms() as f64 / 1000.0) as usize)
     }
 
-    /// Milliseconds since the start. Never 0.
+    /// The milliseconds since the broker started, plus 1, because 0 means that a connection was never muted.
     fn now_ms(&self) -> u64 {
         1 + u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX - 1)
     }

@@ -23,8 +23,8 @@ pub struct Capacity {
     pub process_memory: ProcessMemory,
     /// The maximum number of file descriptors for this broker's connections.
     pub files: usize,
-    /// The maximum number of file descriptors for the connections of all brokers together, if the process can
-    /// run several brokers.
+    /// If the process can run several brokers, the maximum number of file descriptors for the connections of all
+    /// of them together.
     pub shared_files: Option<usize>,
 }
 
@@ -44,8 +44,8 @@ pub fn memory_budget(layers: &Layers<'_>, capacity: Capacity) -> Arc<MemoryBudge
     MemoryBudget::new(MemoryShares::new(capacity.memory_bytes, layers).request_bytes)
 }
 
-/// The connection and memory limits for the listeners with these names. `exempt` names the inter-broker
-/// listener, if it is among them.
+/// The connection and memory limits for the named `listeners`. If one of them is the inter-broker listener,
+/// `exempt` is its name, because the broker-wide connection limits do not apply to it.
 pub fn bounds(
     layers: &Layers<'_>,
     listeners: &[String],
@@ -94,8 +94,8 @@ pub(crate) fn connection_quotas(
         per_ip: count(settings.max_connections_per_ip.into()),
         per_ip_overrides: per_ip_overrides(&settings.max_connections_per_ip_overrides),
         listeners: listeners.iter().map(|listener| (listener.clone(), own(listener))).collect(),
-        // Exempt the inter-broker listener only if there is another listener whose connections can be closed
-        // to make room.
+        // The exempt listener makes room for its connections by closing those of other listeners. So if the
+        // inter-broker listener is the only one, the broker-wide limits apply to it too.
         exempt: exempt.filter(|_| listeners.len() > 1).map(str::to_owned),
     }
 }

@@ -12,11 +12,11 @@
 use protocol::batch::{OpenRecordsError, RawBatch, batches};
 use protocol::compress::DecompressError;
 
-/// A light conversion has at most this many bytes of records, both compressed and decompressed.
+/// A conversion is light if its records fit in this many bytes, both before and after decompression.
 pub(crate) const LIGHT_BYTES: usize = 2 * 1024 * 1024;
 
-/// Whether converting the message sets of a request is light. [`LIGHT_BYTES`] is divided among the messages
-/// in proportion to their part of `request_bytes`, and each message must fit in its part when decompressed.
+/// Whether the message sets of a request are small enough for a light conversion. Each message may expand by a
+/// factor of at most [`LIGHT_BYTES`] / `request_bytes`, which keeps the whole request within [`LIGHT_BYTES`].
 pub(crate) fn are_light<'a>(sets: impl Iterator<Item = &'a [u8]>, request_bytes: usize) -> bool {
     let ratio = LIGHT_BYTES / request_bytes.max(1);
     let mut messages = sets.flat_map(|set| batches(set).map_while(Result::ok));
@@ -35,9 +35,10 @@ pub(crate) fn light_part(log: &[u8]) -> &[u8] {
     &log[..len]
 }
 
-/// Returns the decompressed size of the records, or `None` if it exceeds `limit`. Records that cannot be
-/// parsed count as `limit` bytes. They may still be valid, because old producers can give their messages
-/// arbitrary offsets.
+/// Returns the decompressed size of the records in bytes, or `None` if it exceeds `limit`.
+///
+/// If the records cannot be parsed, this returns `limit` and leaves it to the conversion to judge them. They may
+/// be valid, because old producers can give their messages arbitrary offsets.
 fn decompressed_size(batch: RawBatch<'_>, limit: usize) -> Option<usize> {
     let mut scratch = Vec::new();
     match batch.open_records(limit, &mut scratch).map(drop) {

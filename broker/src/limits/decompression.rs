@@ -15,15 +15,19 @@ use tokio::time::Instant;
 
 use crate::blocking::run_blocking;
 
-/// The maximum work that runs on the thread that serves the connection. One unit of work is the time to
-/// decompress one byte of lz4 or snappy, which run at 1 to 5 GB/s.
+/// The maximum decompression work for a batch that is validated inline, on the thread that serves the
+/// connection.
+///
+/// This module measures work in bytes of decompressed lz4 or snappy, which run at 1 to 5 GB/s. Slower
+/// operations count as more bytes, according to the weights below.
 const INLINE_BYTES: usize = 1024 * 1024;
-/// After this much work, a connection yields to others before its next request.
+/// Once a connection has done this many bytes of decompression work, it yields to other connections before
+/// its next request.
 const TURN_BYTES: usize = INLINE_BYTES / 2;
 /// Decompressing gzip or zstd takes this many times longer than decompressing lz4 or snappy.
 const SLOW_CODEC_WEIGHT: usize = 3;
-/// The work for each compressed byte of gzip or zstd. Their blocks can be slow to decode even if they produce
-/// no output.
+/// Each compressed byte of gzip or zstd counts as this many bytes of work. The input is counted because these
+/// codecs can be slow to decode a block even if it produces no output.
 const SLOW_INPUT_WEIGHT: usize = 16;
 /// Compressing a record takes this many times longer than checking it.
 const REWRITE_WEIGHT: usize = 8;
@@ -45,13 +49,14 @@ impl DecompressionSlots {
         Self { free: Mutex::new(slots), freed: Condvar::new(), memory, warnings: LogPause::default() }
     }
 
-    /// The memory that one batch may use now. It is at least [`ALWAYS_ALLOWED`], so ordinary batches are
-    /// never rejected.
+    /// The memory that one batch may use now, in bytes. It is at least [`ALWAYS_ALLOWED`], so a batch of ordinary
+    /// size is never rejected for lack of memory.
     pub(crate) fn free_memory(&self) -> usize {
         self.memory.free_bytes().max(ALWAYS_ALLOWED)
     }
 
-    /// Waits for a slot, and validates large batches within the memory that is free at that point.
+    /// Waits for a slot, and then validates large batches. Their decompression may use only the memory that is
+    /// free once the slot has been taken.
     fn validate(&self, records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated, ValidateError> {
         let validated = self.run(|| {
             validate::validate(records, &ValidateArgs { free_memory_bytes: self.free_memory(), ..*args })
@@ -97,13 +102,15 @@ impl Drop for Slot<'_> {
 /// The recent decompression work of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct DecompressionBudget {
-    /// The work since the connection last yielded to other connections.
+    /// The number of bytes that the connection has decompressed since it last yielded to other connections.
+    /// Bytes that are slow to process, such as those of gzip or zstd, count several times.
     used: usize,
     is_heavy: bool,
 }
 
 impl DecompressionBudget {
-    /// Whether the last batch alone exceeded [`INLINE_BYTES`]. The next one probably does too.
+    /// Whether the work for the last batch alone exceeded [`INLINE_BYTES`]. If so, the connection's next batch is
+    /// probably just as expensive.
     pub(crate) fn is_heavy(&self) -> bool {
         self.is_heavy
     }
@@ -118,7 +125,7 @@ impl DecompressionBudget {
         self.used >= TURN_BYTES
     }
 
-    /// Renews the allowance after the connection has yielded.
+    /// Resets the count of decompressed bytes after the connection has yielded to other connections.
     pub(crate) fn turn_ended(&mut self) {
         self.used = 0;
     }
@@ -131,9 +138,9 @@ impl DecompressionBudget {
         args: &ValidateArgs<'_>,
         slots: &DecompressionSlots,
     ) -> Result<Validated, ValidateError> {
-        // If the batch looks light, validate it on this thread. If it then expands beyond `INLINE_BYTES`,
-        // start again in a slot. That limit is not reduced by `self.used`, because every restart wastes what
-        // was decompressed.
+        // If the batch looks cheap, validate it on this thread. If it then expands beyond `INLINE_BYTES`, start
+        // again in a slot. Each batch gets the full `INLINE_BYTES`, without subtracting `self.used`. A lower limit
+        // would cause more restarts, and each restart discards the bytes decompressed so far.
         let expected = expected_work(records, args.compression);
         let is_light = !self.is_heavy && self.used < INLINE_BYTES && expected <= INLINE_BYTES;
         let inline_args =
@@ -172,8 +179,8 @@ fn expected_work(records: &[u8], topic: CompressionType) -> usize {
     let Some(source) = BatchHeader::parse(records).ok().and_then(|header| header.codec()) else { return 0 };
 
     let weight = match (source, topic) {
-        // A slow compression level makes every batch heavy. Even a batch that already has the topic's codec
-        // is compressed again if its offset deltas are not consecutive.
+        // If the topic has a slow compression level, treat every batch as heavy. That includes a batch that
+        // already has the topic's codec, because it is compressed again if its offset deltas are not consecutive.
         (_, CompressionType::Codec { codec, level: Some(level) }) if is_slow_level(codec, level) => {
             usize::MAX
         }

@@ -9,7 +9,7 @@ use std::fmt;
 
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
 
-/// The shares of the node's memory. A share of `n` is the fraction `n` / [`WHOLE`].
+/// The share of the node's memory for requests. This share and those below are counted in parts of [`WHOLE`].
 const REQUESTS: usize = 8;
 const GROUP_MEMBERS: usize = 8;
 const CLEANER: usize = 4;
@@ -20,10 +20,10 @@ const FETCH_SESSIONS: usize = 2;
 const REST: usize = 7;
 const WHOLE: usize = REQUESTS + GROUP_MEMBERS + CLEANER + REPLICA_FETCHES + FETCH_SESSIONS + REST;
 
-/// The memory that one partition in a fetch session uses.
+/// The memory that one partition in a fetch session uses, in bytes.
 const SESSION_PARTITION_BYTES: usize = 400;
-/// Enough memory for 100,000 partitions in fetch sessions. The sessions may use this or a tenth of the
-/// request memory, whichever is larger, but never more than the [`FETCH_SESSIONS`] share.
+/// Enough memory for 100,000 partitions in fetch sessions. The memory limit for all sessions is the larger of
+/// this value and a tenth of the request memory, capped at the [`FETCH_SESSIONS`] share.
 const AMPLE_SESSION_BYTES: usize = 100_000 * SESSION_PARTITION_BYTES;
 /// The expected memory use for decompressing one large batch.
 const DECOMPRESSION_BYTES: usize = 16 << 20;
@@ -39,8 +39,8 @@ pub(crate) struct MemoryShares {
     pub(crate) request_bytes: usize,
     /// `log.cleaner.dedupe.buffer.size`.
     pub(crate) cleaner_bytes: usize,
-    /// The memory for the fetch responses from all leaders together. `None` if
-    /// `replica.fetch.response.max.bytes` is set.
+    /// The memory for the responses that this broker's replica fetchers receive, from all leaders together. `None`
+    /// if `replica.fetch.response.max.bytes` is set, in which case that property is the limit.
     replica_fetch_bytes: Option<usize>,
     /// The maximum number of partitions in all fetch sessions together.
     pub(crate) session_partitions: usize,
@@ -76,8 +76,8 @@ impl MemoryShares {
         }
     }
 
-    /// The maximum response size for each of `fetchers` fetchers. It allows for two requests in flight per
-    /// fetcher.
+    /// The maximum size of one replica fetch response, in bytes. The memory for these responses is divided evenly
+    /// among `fetchers` fetchers, each with two requests in flight.
     pub(crate) fn bytes_per_replica_fetch(&self, fetchers: usize) -> i32 {
         let bytes = self.replica_fetch_bytes.map(|bytes| bytes / fetchers.max(1) / 2);
         bytes.and_then(|bytes| i32::try_from(bytes).ok()).unwrap_or(i32::MAX)

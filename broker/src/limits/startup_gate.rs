@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use net::RequestOutcome;
 use tokio_util::sync::CancellationToken;
 
-/// Closed until the broker is ready.
+/// Holds back client requests until the broker is ready.
 #[derive(Default)]
 pub(crate) struct Gate {
     /// Mirrors `opened`, but is cheaper to read for every request.

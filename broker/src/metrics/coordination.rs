@@ -60,7 +60,7 @@ impl Acknowledged {
     }
 }
 
-/// The verifications of transactions since the start.
+/// The counts of transaction verifications since the broker started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VerificationCounts {
     /// The number of completed verifications.
@@ -76,8 +76,8 @@ pub struct VerificationCounts {
 pub struct TransactionSnapshot {
     /// The number of producers that have state in this broker's replicas.
     pub producers: usize,
-    /// The number of partitions that this broker leads and that have a transaction that should have timed out
-    /// long ago.
+    /// The number of partitions, among those that this broker leads, with an open transaction that should have
+    /// timed out long ago.
     pub late: usize,
     /// The number of transaction markers that are waiting for a leader or a retry, and the number of
     /// transactions whose final state has not been written to the transaction log yet.
@@ -91,7 +91,7 @@ pub struct TransactionSnapshot {
 pub struct ShareSnapshot {
     /// The number of share sessions, and of partitions in them.
     pub sessions: (usize, usize),
-    /// Records that members have accepted, released, rejected and renewed.
+    /// The numbers of records that members have accepted, released, rejected and renewed, in that order.
     pub acknowledged: [u64; 4],
     /// The partitions that share groups read from this broker, sorted by group, topic and partition.
     pub partitions: Vec<SharePartitionSnapshot>,
@@ -106,9 +106,9 @@ pub struct SharePartitionSnapshot {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The number of records from the first unfinished one to the last one that was delivered to a member.
+    /// The number of records in the in-flight window. The window runs from the first unfinished record to the last
+    /// record that was delivered to a member.
     pub records: i64,
-    /// The number of ranges that those records form. A range is a run of consecutive records in the same
-    /// state.
+    /// The number of ranges in the in-flight window. A range is a run of consecutive records in the same state.
     pub ranges: usize,
 }

@@ -9,12 +9,12 @@ use std::cell::{Cell, RefCell};
 use bytes::Bytes;
 use protocol::{Decodable, ErrorCode, request};
 
-/// The codes of one response.
+/// Counts how often each error code occurs in one response.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
-    /// The number of fields with NONE.
+    /// The number of error code fields in the response that contain NONE.
     pub(crate) none: u64,
-    /// Each other code with the number of fields that contain it, in order of first occurrence.
+    /// Each error code other than NONE, with the number of fields that contain it, in order of first occurrence.
     pub(crate) errors: Vec<(i16, u64)>,
 }
 
@@ -40,10 +40,10 @@ thread_local! {
     static FIRST: Cell<Option<ErrorCode>> = const { Cell::new(None) };
 }
 
-/// Runs `write`, and also returns the first error in the response that it has written, or NONE.
+/// Runs `write`. Returns its result, and the first error code in the response that it wrote, or NONE.
 ///
-/// `write` is a call into the broker, or one poll of a pending response. Only the call that completes the
-/// response returns the error.
+/// `write` is a call into the broker, or one poll of a pending response. If a response takes several polls, only
+/// the poll that completes it returns the error.
 pub fn with_first_error<T>(write: impl FnOnce() -> T) -> (T, ErrorCode) {
     let outer = FIRST.replace(Some(ErrorCode::NONE));
     let written = write();

@@ -45,7 +45,7 @@ struct ApiCounters {
     local_ns: AtomicU64,
     /// The time spent waiting for records, other group members or the controller, in ns.
     remote_ns: AtomicU64,
-    /// The number of sent responses. `sent_ns` is the time for sending them.
+    /// The number of sent responses. `sent_ns` is the total time spent sending them, in ns.
     sent: AtomicU64,
     sent_ns: AtomicU64,
     succeeded: AtomicU64,
@@ -60,7 +60,7 @@ struct Shard(Vec<ApiCounters>);
 /// The request counters of a broker.
 pub(super) struct Requests {
     shards: Vec<Shard>,
-    /// The index of each API in a shard, by its key. [`NOT_SERVED`] for unknown keys.
+    /// Maps an API key to the index of that API's counters within a shard. Unknown keys map to [`NOT_SERVED`].
     api_indexes: [u8; KEYS],
 }
 
@@ -73,14 +73,14 @@ pub struct ApiSnapshot {
     pub key: i16,
     /// The name of the API, such as `Produce`.
     pub name: &'static str,
-    /// (version, requests) for the versions that were used.
+    /// Each API version that was used, with its number of requests.
     pub versions: Vec<(i16, u64)>,
     /// A histogram of request durations, from the start of the handling until the response is ready. The
     /// buckets are [`BUCKETS_MS`] and one for longer times. They are not cumulative.
     pub times: [u64; BUCKETS_MS.len() + 1],
-    /// The total time spent working.
+    /// The total time spent processing the requests.
     pub local: Duration,
-    /// The total time spent waiting.
+    /// The total time that the requests spent waiting, for example for records or for the controller.
     pub remote: Duration,
     /// The number of sent responses.
     pub sent: u64,
@@ -89,7 +89,7 @@ pub struct ApiSnapshot {
     pub sending: Duration,
     /// The number of error code fields with NONE in responses.
     pub succeeded: u64,
-    /// The requests that are parked now.
+    /// The number of requests that are parked now.
     pub waiting: u64,
 }
 
@@ -178,7 +178,7 @@ impl Requests {
         u64::try_from(self.shards.iter().map(of).sum::<i64>()).unwrap_or(0)
     }
 
-    /// All APIs that have requests.
+    /// The counters of every API that has received a request.
     pub(super) fn snapshot(&self) -> Vec<ApiSnapshot> {
         let mut all: Vec<ApiSnapshot> =
             versions::APIS.iter().enumerate().filter_map(|(index, api)| self.api(index, api.key)).collect();

@@ -14,14 +14,14 @@ pub enum Flow {
     BytesRejected,
     /// Appended records.
     MessagesIn,
-    /// Partitions in Produce requests.
+    /// Produce requests, counted once for each partition that they write to.
     ProduceRequests,
-    /// Partitions in Produce requests that failed. As in Kafka, errors that are expected in normal operation
-    /// are not counted.
+    /// Failed Produce requests, counted once for each partition that fails. As in Kafka, errors that are expected in
+    /// normal operation are not counted.
     ProduceFailures,
-    /// Reads of a partition for Fetch requests. A parked fetch reads several times.
+    /// How often a Fetch request has read the partition. A parked fetch reads it several times.
     FetchRequests,
-    /// Reads for Fetch requests that failed. Errors that are expected in normal operation are not counted.
+    /// How often a read for a Fetch request has failed. Errors that are expected in normal operation are not counted.
     FetchFailures,
     /// Syncs of the log.
     Flushes,

@@ -42,7 +42,7 @@ pub enum RequestError {
     /// The request cannot be encoded, or the response cannot be decoded.
     #[error("{0}")]
     Codec(String),
-    /// The broker would have closed the connection for this reason.
+    /// The broker would have closed the connection instead of responding. The string says why.
     #[error("{0}")]
     Closed(String),
     /// The request was forwarded to the controller, and got no response.

@@ -33,9 +33,11 @@ impl BrokerService {
         Ok(copy(&mut state.log, leader_epoch))
     }
 
-    /// Whether this broker is serving every partition that it leads according to its metadata. A partition of
-    /// a coordinator's topic is served only once it is loaded. Other partitions can lag too, because in
-    /// ZooKeeper mode the metadata may arrive before the request that makes this broker the leader.
+    /// Whether this broker is already serving every partition that its metadata says it leads.
+    ///
+    /// A partition of a coordinator's internal topic is served only once the coordinator has loaded it. In ZooKeeper
+    /// mode, any partition may be unserved for a while, because the metadata may arrive before the request that makes
+    /// this broker the leader.
     pub fn serves_all_it_leads(&self) -> bool {
         let (ctx, image) = (&self.ctx, self.image());
         let serves = |topic: &str, index: i32| match topic {

@@ -11,8 +11,8 @@ use crate::verification::{Protocol, Retries};
 /// Whether the batch for one partition may be appended.
 #[derive(Clone, Debug)]
 pub(crate) enum Permit {
-    /// The batch may be appended if this verification guard is still valid. `None` if no guard has to be
-    /// checked.
+    /// The batch may be appended. If there is a verification guard, it must still be valid at the time of the
+    /// append.
     Append(Option<VerificationGuard>),
     /// The batch is rejected with this error, and optionally a custom error message.
     Rejected(ErrorCode, Option<String>),

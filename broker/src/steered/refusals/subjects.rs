@@ -22,7 +22,7 @@ use crate::context::Context;
 use crate::share::Member;
 use crate::wire::TopicKey;
 
-/// A resource that a request names, or a detail of the preceding one.
+/// A resource that a request names, or a detail (an offset or a member id) of the resource reported before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject<'a> {
     /// A topic for which the request names no partitions.
@@ -42,20 +42,20 @@ pub enum Subject<'a> {
 /// The kinds of subjects that the requests of an API can have.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SubjectKinds {
-    /// [`Subject::Group`].
+    /// Whether a request can contain a [`Subject::Group`].
     pub groups: bool,
-    /// [`Subject::Topic`] or [`Subject::Partition`].
+    /// Whether a request can contain a [`Subject::Topic`] or a [`Subject::Partition`].
     pub topics: bool,
-    /// [`Subject::Partition`].
+    /// Whether a request can contain a [`Subject::Partition`].
     pub partitions: bool,
-    /// [`Subject::Member`].
+    /// Whether a request can contain a [`Subject::Member`].
     pub members: bool,
-    /// [`Subject::Transaction`].
+    /// Whether a request can contain a [`Subject::Transaction`].
     pub transactions: bool,
 }
 
-/// The maximum length of a valid topic name. Longer names are not reported. A name is reported once for each
-/// of its partitions, so a very long one would be expensive.
+/// The maximum length of a valid topic name. Topics with longer names are skipped. A topic's name is passed to
+/// the callback once for each of its partitions, so a very long name would be expensive.
 const MAX_TOPIC_NAME_BYTES: usize = 249;
 /// Parsing stops if a fetch removes more partitions than this from its session. This bounds the memory for
 /// the set of removed partitions.
@@ -234,8 +234,8 @@ impl Finder<'_> {
             if form.version >= 7 { (fields.i32().ok()?, fields.i32().ok()?) } else { (0, -1) };
 
         self.in_place(fields, form, |fields| {
-            // Skip the current leader epoch before the offset. After it, skip the last fetched epoch, the log
-            // start offset and `partition_max_bytes`.
+            // Read only the fetch offset. The skipped field before it is the current leader epoch. The skipped fields
+            // after it are the last fetched epoch, the log start offset and `partition_max_bytes`.
             fields.bytes(since(9, 4)).ok()?;
             let offset = fields.i64().ok()?;
             fields.bytes(since(12, 4) + since(5, 8) + 4).ok().map(|_| Some(offset))
