@@ -557,9 +557,9 @@ impl Api {
         };
 
         // While a request waits, its memory is charged to the request memory budget. When that budget runs
-        // short, the broker frees memory by completing waiting requests early. That is impossible for JoinGroup
-        // and SyncGroup, which must wait for the rebalance, so they are charged to the memory budget for group
-        // members instead.
+        // short, the broker frees memory by completing waiting requests early. That is impossible for
+        // JoinGroup and SyncGroup, which must wait for the rebalance, so they are charged to the memory
+        // budget for group members instead.
         let is_rebalance = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
         connection.retained = RetainedMemory::bytes(if is_rebalance { 0 } else { retained_bytes });
 

@@ -223,8 +223,8 @@ struct OpenedLogs {
 #[derive(Default)]
 struct Backlog {
     last: Option<Arc<MetadataDelta>>,
-    /// Whether other deltas were read before `last`. Those earlier deltas are not kept, because the image in `last`
-    /// already includes their changes.
+    /// Whether other deltas were read before `last`. Those earlier deltas are not kept, because the image in
+    /// `last` already includes their changes.
     has_earlier: bool,
 }
 
@@ -363,8 +363,8 @@ impl Broker {
         let serving = tasks.serving.clone();
         background.spawn(marker_sender::run(ctx.clone(), pending_markers, background.cancelled()));
 
-        // Catch up with the metadata. Then set aside the logs of partitions that are not assigned to this broker:
-        // their directories are renamed as strays, which stay on disk but are not served.
+        // Catch up with the metadata. Then set aside the logs of partitions that are not assigned to this
+        // broker: their directories are renamed as strays, which stay on disk but are not served.
         let listeners = if ctx.zk_metadata.is_some() {
             // The metadata arrives in control requests, so the listeners must open first. The logs of deleted
             // topics stay until the controller sends StopReplica for them.
@@ -445,7 +445,8 @@ impl Broker {
     pub async fn hand_over(&self) -> bool {
         self.probe.enter(Stage::Stopping);
 
-        // In ZooKeeper mode, ignore `controlled.shutdown.enable` here, because the controller channel checks it.
+        // In ZooKeeper mode, ignore `controlled.shutdown.enable` here, because the controller channel checks
+        // it.
         let image = self.ctx.metadata.image();
         let is_alone = MetadataCache::alive(&image).all(|broker| broker.id == self.ctx.config.node_id);
         let is_enabled = self.ctx.zk_metadata.is_some() || self.ctx.settings().controlled_shutdown_enable;
@@ -577,8 +578,8 @@ fn transaction_coordinator(
     let (transactions, pending_markers) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
         // The metadata comes from a backup, so the controller may allocate producer ids that are already in
-        // use. To prevent their reuse, record each producer id that the transaction coordinator loads. The ids
-        // in the partitions' logs are not enough, because such a producer may have no records there.
+        // use. To prevent their reuse, record each producer id that the transaction coordinator loads. The
+        // ids in the partitions' logs are not enough, because such a producer may have no records there.
         let replicas = replicas.clone();
         transactions.on_loaded_id(move |id| replicas.record_producer_id(id));
     }
@@ -866,9 +867,9 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
 fn remove_shutdown_markers(replicas: &ReplicaManager) {
     in_each_dir(replicas, LogDir::remove_clean_shutdown);
     if replicas.has_lost_records {
-        // Some logs have lost records, so they now end below the recovery points in the checkpoint file. Rewrite
-        // the checkpoints now. Otherwise, new records would be appended below the old recovery points, and
-        // recovery after a crash would wrongly assume that they had been synced.
+        // Some logs have lost records, so they now end below the recovery points in the checkpoint file.
+        // Rewrite the checkpoints now. Otherwise, new records would be appended below the old recovery
+        // points, and recovery after a crash would wrongly assume that they had been synced.
         replicas.write_checkpoints();
     }
 }

@@ -79,8 +79,8 @@ pub struct BrokerConfig {
     pub memory: Arc<MemoryBudget>,
     /// The log directory options that Kafka's properties do not cover.
     pub log_dirs: LogDirOptions,
-    /// `auto.create.topics.wait.enable`: whether a request that auto-creates a topic waits until the topic is ready.
-    /// Under `dev`, the cluster-wide value overrides it.
+    /// `auto.create.topics.wait.enable`: whether a request that auto-creates a topic waits until the topic is
+    /// ready. Under `dev`, the cluster-wide value overrides it.
     pub waits_for_auto_created_topics: bool,
 }
 
@@ -199,9 +199,9 @@ impl SettingsSource {
             TopicSettings::new(TopicConfig::of(&overrides, layers), &BrokerSettings::of(layers))
         });
 
-        // Suspend retention and compaction if their settings are uncertain. That is the case if the metadata lacks
-        // the topic, broker or cluster-wide configuration, or if one of those has an invalid retention or
-        // compaction value. Falling back to defaults could delete records that should be kept.
+        // Suspend retention and compaction if their settings are uncertain. That is the case if the metadata
+        // lacks the topic, broker or cluster-wide configuration, or if one of those has an invalid retention
+        // or compaction value. Falling back to defaults could delete records that should be kept.
         let is_unknown =
             |layer| image.gaps.configs.contains(layer) || self.validate_cleanup(image, layer).is_err();
         let layers = [own, ConfigResource::broker(self.node_id), ConfigResource::cluster_default()];

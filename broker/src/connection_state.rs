@@ -58,8 +58,8 @@ pub(crate) const WHOLE_TOPIC: i32 = -1;
 /// An error that fault injection has chosen for a request.
 pub(crate) struct InjectedError {
     pub(crate) code: ErrorCode,
-    /// Maps each topic to the indexes of its partitions that get the error. A topic is listed under both its name
-    /// and its id. `None` if the whole request fails.
+    /// Maps each topic to the indexes of its partitions that get the error. A topic is listed under both its
+    /// name and its id. `None` if the whole request fails.
     pub(crate) only: Option<HashMap<TopicKey, HashSet<i32>>>,
 }
 

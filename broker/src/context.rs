@@ -54,8 +54,8 @@ pub(crate) struct Context {
     pub(crate) decompressions: DecompressionSlots,
     /// How the node's memory is divided among its uses, including any overrides from the properties file.
     pub(crate) memory_shares: MemoryShares,
-    /// Runs cheap message format conversions for old clients. It is used only while all slots of `decompressors` are
-    /// taken.
+    /// Runs cheap message format conversions for old clients. It is used only while all slots of
+    /// `decompressors` are taken.
     pub(crate) converters: Heavy,
     pub(crate) metadata: Arc<MetadataCache>,
     /// The state from LeaderAndIsr, UpdateMetadata and ZooKeeper. `None` in KRaft mode.
@@ -111,8 +111,8 @@ impl Context {
         Access::new(authorizer, requester, api_key)
     }
 
-    /// Re-evaluates a client's permissions after its request has been parked for a while. Returns `None` if no ACL
-    /// has changed in the meantime.
+    /// Re-evaluates a client's permissions after its request has been parked for a while. Returns `None` if
+    /// no ACL has changed in the meantime.
     pub(crate) fn changed_access(&self, before: &Access) -> Option<Access> {
         before.under(self.authorizer.as_ref()?.at(&self.security_image()))
     }

@@ -80,9 +80,9 @@ pub(crate) struct FoundInPartition {
     pub(crate) has_records: bool,
     /// Whether there are records, an error, a diverging epoch or a preferred replica.
     pub(crate) is_noteworthy: bool,
-    /// Whether the result has an error or a diverging epoch. If so, the session does not record the high watermark
-    /// and the log start offset as sent. A follower ignores the high watermark of such a result, and after a
-    /// diverging epoch it must first truncate its log.
+    /// Whether the result has an error or a diverging epoch. If so, the session does not record the high
+    /// watermark and the log start offset as sent. A follower ignores the high watermark of such a result,
+    /// and after a diverging epoch it must first truncate its log.
     pub(crate) invalidates_offsets: bool,
 }
 
@@ -110,8 +110,9 @@ pub(crate) struct SessionReader {
 pub(crate) struct FetchSession {
     state: Mutex<SessionState>,
     pub(crate) idle: Arc<IdlePartitions>,
-    /// The time of the session's last fetch, in milliseconds. A follower's fetches do not read its idle partitions.
-    /// For those partitions, the leader uses this time to check that the follower is still fetching.
+    /// The time of the session's last fetch, in milliseconds. A follower's fetches do not read its idle
+    /// partitions. For those partitions, the leader uses this time to check that the follower is still
+    /// fetching.
     pub(crate) last_fetch_ms: Arc<AtomicI64>,
 }
 
@@ -186,8 +187,8 @@ impl SessionState {
         self.partitions.values().map(|cached| &cached.request)
     }
 
-    /// Stores the handle that wakes a request which is about to be parked. Returns the session's reusable timer,
-    /// if it has one.
+    /// Stores the handle that wakes a request which is about to be parked. Returns the session's reusable
+    /// timer, if it has one.
     pub(crate) fn park(&mut self, wait: &Arc<Wait>) -> Option<Pin<Box<Sleep>>> {
         self.parked = Some(wait.clone());
         self.timer.take()
@@ -281,8 +282,8 @@ pub(crate) struct FetchContext {
     pub(crate) incremental: bool,
     /// Whether the session has idle partitions.
     pub(crate) has_idle: bool,
-    /// The epoch that this request has advanced the session to. If the session has another epoch by now, a later
-    /// request has arrived.
+    /// The epoch that this request has advanced the session to. If the session has another epoch by now, a
+    /// later request has arrived.
     epoch: i32,
 }
 
@@ -439,7 +440,8 @@ impl FetchSessions {
         }
 
         // Close the session if the partitions that this request adds would exceed the limit for all sessions
-        // together. The first check is a shortcut: if all of the request's partitions fit, the added ones do too.
+        // together. The first check is a shortcut: if all of the request's partitions fit, the added ones do
+        // too.
         let is_new = |partition: &&PartitionRequest| !locked.partitions.contains_key(&partition.key);
         if !self.has_room(request.partitions.len())
             && !self.has_room(request.partitions.iter().filter(is_new).count())

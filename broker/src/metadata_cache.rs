@@ -45,8 +45,8 @@ pub(crate) struct MetadataCache {
     applied: watch::Sender<i64>,
     /// The current controller in ZooKeeper mode, where it is one of the brokers. `None` in KRaft mode.
     controller: Option<watch::Receiver<Option<ControllerNode>>>,
-    /// The behavior that differs between the two metadata sources: KRaft's metadata log, and the control requests
-    /// of ZooKeeper mode.
+    /// The behavior that differs between the two metadata sources: KRaft's metadata log, and the control
+    /// requests of ZooKeeper mode.
     pub(crate) rules: Arc<dyn SourceRules>,
     /// The `dev` settings that make this broker wait for slow nodes and for auto-created topics.
     pub(crate) leniency: Leniency,
@@ -91,8 +91,8 @@ impl MetadataCache {
 
     /// Whether a partition has been deleted. The caller must know that the partition has existed.
     ///
-    /// This checks the image that is being applied as well as the published one. A partition that is just being
-    /// created is not in the published image yet, and would otherwise look deleted.
+    /// This checks the image that is being applied as well as the published one. A partition that is just
+    /// being created is not in the published image yet, and would otherwise look deleted.
     pub(crate) fn is_deleted(&self, topic: &str, partition: i32) -> bool {
         let lacks = |image: &MetadataImage| {
             image.topics.by_name(topic).is_none_or(|topic| topic.partition(partition).is_none())
@@ -176,8 +176,8 @@ impl MetadataCache {
     /// Whether a leader that has lost records can hand its leadership to another replica.
     ///
     /// In KRaft mode, the leader steps down by reporting the replica's log directory as lost. That requires a
-    /// metadata version that supports directory assignment. In ZooKeeper mode it is always possible, because the
-    /// leader steps down by registering its broker again.
+    /// metadata version that supports directory assignment. In ZooKeeper mode it is always possible, because
+    /// the leader steps down by registering its broker again.
     pub(crate) fn can_hand_over(&self) -> bool {
         let version = self.image.load().features.metadata_version();
         self.is_zookeeper_mode() || version.is_directory_assignment_supported()

@@ -107,8 +107,8 @@ impl Service for BrokerService {
 
     /// Called after a turn, which is a run of buffered requests that the connection handles without yielding.
     ///
-    /// Wakes the fetches that are waiting for the records appended during the turn. Because this happens only at the
-    /// end of the turn, a fetch wakes once and reads all new batches together.
+    /// Wakes the fetches that are waiting for the records appended during the turn. Because this happens only
+    /// at the end of the turn, a fetch wakes once and reads all new batches together.
     fn turn_ended(&self, connection: &mut ConnectionState) {
         let Produced { appended_partitions, decompression, .. } = &mut connection.produced;
         decompression.turn_ended();

@@ -37,8 +37,8 @@ pub trait Front: Send + Sync {
         tasks: &Tasks,
     );
 
-    /// The settings that make brokers wait for slow nodes and for auto-created topics. All brokers of the cluster
-    /// share them.
+    /// The settings that make brokers wait for slow nodes and for auto-created topics. All brokers of the
+    /// cluster share them.
     fn leniency(&self) -> net::Leniency;
 
     /// The clock that all brokers of the cluster share.

@@ -85,9 +85,10 @@ impl Protocol {
 
     /// The guard that the append must present after the coordinator has accepted a partition.
     ///
-    /// Returns `None` for transactions v2, which need no guard: the marker that ends a transaction has a higher
-    /// producer epoch, so the log already rejects a delayed batch. A guard could even cause a valid batch to be
-    /// rejected. If the previous transaction's marker arrived during the verification, it would invalidate the guard.
+    /// Returns `None` for transactions v2, which need no guard: the marker that ends a transaction has a
+    /// higher producer epoch, so the log already rejects a delayed batch. A guard could even cause a valid
+    /// batch to be rejected. If the previous transaction's marker arrived during the verification, it would
+    /// invalidate the guard.
     pub(crate) fn guard_after_verification(
         self,
         guard: Option<VerificationGuard>,
@@ -348,8 +349,8 @@ impl Peer {
         let queued = sent.iter().map(|sent| sent.verification.for_broker()).collect();
         let request = |_| AddPartitionsToTxnRequest::default().with_transactions(queued);
 
-        // Return the connection to the pool only if the request succeeds. Stop waiting for the response if the broker
-        // leaves the cluster.
+        // Return the connection to the pool only if the request succeeds. Stop waiting for the response if
+        // the broker leaves the cluster.
         let exchange = async {
             let peer = self.peers.acquire(broker).await?;
             let (_, response) = peer.connection.request(VERSIONS, request).await?;

@@ -74,7 +74,8 @@ enum Stage {
     New,
     Idle,
     Open,
-    /// The outcome is unknown until the coordinator responds, so the commit cannot become an abort before that.
+    /// The outcome is unknown until the coordinator responds, so the commit cannot become an abort before
+    /// that.
     Committing,
     Aborting,
     Rewinding,
@@ -119,9 +120,9 @@ impl Processor {
     /// Waits for up to `max.poll.records` records, and calls `write` with them inside a transaction. Returns
     /// the number of records once that is committed.
     ///
-    /// `write` can drop each [`Delivery`](crate::Delivery), because the commit checks them. It must not begin, commit or abort
-    /// a transaction. If a rebalance or an outage fails the transaction, this call aborts it, rewinds the
-    /// consumer, logs a warning and tries again.
+    /// `write` can drop each [`Delivery`](crate::Delivery), because the commit checks them. It must not
+    /// begin, commit or abort a transaction. If a rebalance or an outage fails the transaction, this call
+    /// aborts it, rewinds the consumer, logs a warning and tries again.
     ///
     /// # Cancellation safety
     ///

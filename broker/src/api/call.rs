@@ -222,9 +222,9 @@ impl<Req, Res> Decoded<Req, Res> {
         self.and(|request| take(&injected_error, request))
     }
 
-    /// Calls `last` on the request. `last` returns a `Completion`: a function that modifies the response after
-    /// the handler has run. Completions run in the order in which they were added. None of them runs if the
-    /// whole request is denied.
+    /// Calls `last` on the request. `last` returns a `Completion`: a function that modifies the response
+    /// after the handler has run. Completions run in the order in which they were added. None of them runs if
+    /// the whole request is denied.
     fn and(mut self, last: impl FnOnce(&mut Req) -> Completion<Res>) -> Self
     where
         Res: 'static,

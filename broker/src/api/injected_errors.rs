@@ -39,8 +39,8 @@ macro_rules! error_responses {
 pub(super) const PRODUCE: ErrorResponder = None;
 pub(super) const FETCH: ErrorResponder = None;
 
-/// The Metadata response with an injected error. Every topic gets the error, but the brokers are still listed.
-/// No topic is auto-created.
+/// The Metadata response with an injected error. Every topic gets the error, but the brokers are still
+/// listed. No topic is auto-created.
 pub(super) const METADATA: ErrorResponder = Some(|call, code, out| {
     call.check(|_, _, _| Checked::Allowed).deferred(
         |b, client, request: MetadataRequest| {

@@ -72,9 +72,9 @@ pub(crate) async fn handle(
                 forbidden.extend(split_off(topics, |topic| !is_missing(topic) || may_create(topic)));
             }
 
-            // `create_for_request` returns false if it is configured not to wait for the new topics. In that case
-            // keep the old metadata image, even if the topics exist by now. The client then gets the error for a
-            // missing topic, as it would from Kafka.
+            // `create_for_request` returns false if it is configured not to wait for the new topics. In that
+            // case keep the old metadata image, even if the topics exist by now. The client then gets the
+            // error for a missing topic, as it would from Kafka.
             let missing = topics.iter().filter(|t| is_missing(t)).filter_map(|t| t.name.as_ref());
             let missing: Vec<_> = missing.map(ToString::to_string).collect();
             if !missing.is_empty() {

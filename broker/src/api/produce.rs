@@ -414,8 +414,8 @@ impl Appending<'_> {
         };
 
         // Count the appended bytes against the free disk space. If followers in the ISR have no space for the
-        // new records, propose to the controller that they leave the ISR. Otherwise one of them could be elected
-        // leader without those records.
+        // new records, propose to the controller that they leave the ISR. Otherwise one of them could be
+        // elected leader without those records.
         reserve.record_write(info.bytes);
         if let Some(proposal) = partition.shrink_isr_for_space(&mut state) {
             ctx.replicas.propose_isr(proposal);

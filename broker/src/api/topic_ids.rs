@@ -37,8 +37,9 @@ fn name_of(image: &MetadataImage, id: Uuid) -> TopicName {
 
 /// Returns the id for a topic name in a response.
 ///
-/// If the request had an unknown topic id, `name` is a placeholder that encodes the id. In that case, this also
-/// sets the partitions' error `codes` to UNKNOWN_TOPIC_ID, except for errors that apply to the whole request.
+/// If the request had an unknown topic id, `name` is a placeholder that encodes the id. In that case, this
+/// also sets the partitions' error `codes` to UNKNOWN_TOPIC_ID, except for errors that apply to the whole
+/// request.
 fn id_of<'a>(image: &MetadataImage, name: &str, codes: impl Iterator<Item = &'a mut i16>) -> Option<Uuid> {
     const TOPIC_LEVEL_CODES: [ErrorCode; 3] =
         [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::TOPIC_AUTHORIZATION_FAILED];

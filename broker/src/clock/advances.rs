@@ -33,7 +33,8 @@ struct State {
     saved: SavedAges,
     /// A copy of `saved.advances` that all logs can share.
     advances: Advances,
-    /// Whether a producer that is still running loses its transactional id when a clock advance expires the id.
+    /// Whether a producer that is still running loses its transactional id when a clock advance expires the
+    /// id.
     expires_producers: bool,
     holds_sessions: bool,
     released: Option<Instant>,
@@ -44,11 +45,11 @@ struct State {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedAges {
-    /// The clock advances, oldest first. Each is a pair of the time of the advance and the sum of that advance
-    /// and all later ones, both in milliseconds. See [`Advances`].
+    /// The clock advances, oldest first. Each is a pair of the time of the advance and the sum of that
+    /// advance and all later ones, both in milliseconds. See [`Advances`].
     advances: Vec<(i64, i64)>,
-    /// The log end offsets that each partition had when the clock was advanced. The outer key is the topic id,
-    /// and the inner key is the partition index.
+    /// The log end offsets that each partition had when the clock was advanced. The outer key is the topic
+    /// id, and the inner key is the partition index.
     logs: BTreeMap<u128, BTreeMap<i32, EndOffsetsAtAdvances>>,
     /// Maps each transactional id that has expired only because of a clock advance to its last producer.
     expired_ids: BTreeMap<String, ExpiredId>,
@@ -64,16 +65,16 @@ struct EndOffsetsAtAdvances {
     noted_at: BTreeMap<i32, i64>,
     /// The recorded log ends, each as `((leader epoch, log end offset), before_ms)`.
     ///
-    /// The clock had already been advanced by `before_ms` when the records below that offset were written. They
-    /// are therefore treated as older by the current total advance minus `before_ms`. The list is sorted by log
-    /// end, which also sorts it by `before_ms`.
+    /// The clock had already been advanced by `before_ms` when the records below that offset were written.
+    /// They are therefore treated as older by the current total advance minus `before_ms`. The list is sorted
+    /// by log end, which also sorts it by `before_ms`.
     ends: Vec<((i32, i64), i64)>,
 }
 
 impl EndOffsetsAtAdvances {
-    /// Records `end`, the leader epoch and log end offset of the replica on `node`. `advanced_ms` is the total
-    /// clock advance so far. If the total has grown since the previous call for this node, all records below
-    /// `end` become older by the difference.
+    /// Records `end`, the leader epoch and log end offset of the replica on `node`. `advanced_ms` is the
+    /// total clock advance so far. If the total has grown since the previous call for this node, all records
+    /// below `end` become older by the difference.
     fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
         let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
         let Some(end) = end.filter(|_| before_ms < advanced_ms) else { return };

@@ -171,8 +171,8 @@ impl AutoTopics {
         own
     }
 
-    /// Starts one CreateTopics request for those topics that are not being created yet. Returns the [`Creation`]
-    /// of that request, and those of the earlier requests that are creating the other topics.
+    /// Starts one CreateTopics request for those topics that are not being created yet. Returns the
+    /// [`Creation`] of that request, and those of the earlier requests that are creating the other topics.
     fn begin(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,

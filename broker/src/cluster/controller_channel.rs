@@ -63,9 +63,9 @@ pub trait ControllerChannel: Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
-    /// The broker epoch of this broker's newest registration. Only a channel in ZooKeeper mode has one, because
-    /// it registers the broker again by itself, for example after a session expiry. Other channels return
-    /// `None`.
+    /// The broker epoch of this broker's newest registration. Only a channel in ZooKeeper mode has one,
+    /// because it registers the broker again by itself, for example after a session expiry. Other channels
+    /// return `None`.
     fn registered_epoch(&self) -> Option<i64> {
         None
     }

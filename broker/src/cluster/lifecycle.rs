@@ -153,9 +153,9 @@ impl Lifecycle {
         self.metadata.wait_until(|image| is_live(image, self.node_id)).await;
     }
 
-    /// Triggers an early heartbeat, which reports the applied metadata offset to the controller. A client that
-    /// creates a topic gets its response only once every broker has reported that it knows the topic, so an
-    /// early report shortens that wait.
+    /// Triggers an early heartbeat, which reports the applied metadata offset to the controller. A client
+    /// that creates a topic gets its response only once every broker has reported that it knows the topic, so
+    /// an early report shortens that wait.
     pub(crate) fn notify_applied(&self) {
         self.applied.notify_one();
     }

@@ -77,17 +77,17 @@ impl ProducerIds {
     }
 
     /// Advances the controller's id counter past the producer ids in this broker's logs, even if no producer
-    /// requests an id from this broker. The counter is known to be at least `granted`. Runs until the future is
-    /// dropped.
+    /// requests an id from this broker. The counter is known to be at least `granted`. Runs until the future
+    /// is dropped.
     ///
     /// The counter is advanced by allocating blocks and discarding them. The last block is discarded too,
-    /// although it is above the ids in this broker's logs. Its ids may be in the logs of another broker, which
-    /// has not advanced the counter past them yet.
+    /// although it is above the ids in this broker's logs. Its ids may be in the logs of another broker,
+    /// which has not advanced the counter past them yet.
     pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
         let (mut used, mut counter) = (self.used.clone(), None);
         loop {
-            // `counter` is the controller's next producer id. It is `None` until a block has been allocated, so
-            // the first check uses the lower bound `granted` instead.
+            // `counter` is the controller's next producer id. It is `None` until a block has been allocated,
+            // so the first check uses the lower bound `granted` instead.
             let may_reuse_ids = match counter {
                 None => {
                     self.restore.is_some() || self.used.borrow().last().is_some_and(|last| *last >= granted)
@@ -95,8 +95,8 @@ impl ProducerIds {
                 Some(next) => self.is_behind_logs(next),
             };
 
-            // Allocate blocks until the controller's counter is past all used ids. Then wait, in case more used
-            // ids are found in the logs.
+            // Allocate blocks until the controller's counter is past all used ids. Then wait, in case more
+            // used ids are found in the logs.
             if may_reuse_ids {
                 match self.allocate().await {
                     Some((_, end)) => counter = Some(end),
@@ -152,9 +152,9 @@ impl ProducerIds {
     /// Notifies the controller of a restore from a backup, so that it advances its id counter to the range of
     /// producer ids that belongs to this restore.
     ///
-    /// The notification is an AlterPartition request that carries the restore's first leader epoch. It names no
-    /// real partition, because this broker may have none. The response is ignored, because the next allocated
-    /// block shows whether the counter has moved.
+    /// The notification is an AlterPartition request that carries the restore's first leader epoch. It names
+    /// no real partition, because this broker may have none. The response is ignored, because the next
+    /// allocated block shows whether the counter has moved.
     async fn report(&self, restore: Restore) {
         let report =
             PartitionData::default().with_partition_epoch(-1).with_leader_epoch(restore.first_epoch());
@@ -180,8 +180,8 @@ impl ProducerIds {
 
         match sent.await {
             Ok((response, _)) if response.error_code == 0 && response.producer_id_len > 0 => {
-                // After a restore from a backup, reject a block below the restore's id range. The controller may
-                // have granted the same block before the restore.
+                // After a restore from a backup, reject a block below the restore's id range. The controller
+                // may have granted the same block before the restore.
                 let next = response.producer_id_start.0;
                 if self.restore.is_some_and(|restore| next < restore.first_producer_id()) {
                     tracing::warn!(

@@ -57,8 +57,9 @@ pub struct ListenerStores {
     pub outgoing: Option<TlsClient>,
     /// Whether a new keystore or truststore is accepted only if brokers can use it to connect to each other.
     ///
-    /// This is true for the inter-broker listener, unless the stores that it started with fail that check too. They
-    /// may do so in a single-broker cluster, because a lone broker does not need to trust its own certificate.
+    /// This is true for the inter-broker listener, unless the stores that it started with fail that check
+    /// too. They may do so in a single-broker cluster, because a lone broker does not need to trust its own
+    /// certificate.
     pub joins_brokers: bool,
     /// The properties that the stores are loaded from. All clones share them, and a reload holds the lock.
     pub sources: Arc<Mutex<StoreSources>>,
@@ -125,8 +126,9 @@ impl ListenerStores {
     fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
         let new = self.validated_settings(changed)?;
 
-        // The other brokers still use certificates like the old ones, so a broker with the new stores must be able to
-        // connect to one with the old stores, and vice versa. Skip this check if the old files are missing or damaged.
+        // The other brokers still use certificates like the old ones, so a broker with the new stores must be
+        // able to connect to one with the old stores, and vice versa. Skip this check if the old files are
+        // missing or damaged.
         match self.settings(now) {
             Ok(old) if self.joins_brokers && rehearse(&old, &old).is_ok() => {
                 rehearse(&old, &new).and_then(|()| rehearse(&new, &old))

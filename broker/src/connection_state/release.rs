@@ -11,8 +11,8 @@ use protocol::messages::ApiVersionsResponse;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release(&'static (&'static str, &'static [i8]));
 
-/// One pair for each Kafka release: its name, and the highest version that it supports of each API. The versions
-/// are indexed by API key, and -1 means that the release lacks the API.
+/// One pair for each Kafka release: its name, and the highest version that it supports of each API. The
+/// versions are indexed by API key, and -1 means that the release lacks the API.
 static RELEASES: [(&str, &[i8]); 16] = [
     (
         "2.8",
@@ -171,8 +171,8 @@ impl Release {
         });
 
         // Hide the features for releases before 4.0. A producer that sees `transaction.version` would use
-        // transactions v2 and stop sending AddPartitionsToTxn. But those releases offer only older versions of
-        // Produce, with which the producer must add its partitions itself.
+        // transactions v2 and stop sending AddPartitionsToTxn. But those releases offer only older versions
+        // of Produce, with which the producer must add its partitions itself.
         if self.0.0.starts_with(['2', '3']) {
             response.supported_features.clear();
             response.finalized_features.clear();

@@ -24,8 +24,8 @@ const RATES_BEFORE_CLEANUP: usize = 10_000;
 pub(crate) enum QuotaKind {
     ProducedBytes,
     FetchedBytes,
-    /// The bytes of a ShareFetch response. They count against the fetch quota. The records are sent even if that
-    /// quota is exceeded, because the member has already acquired them.
+    /// The bytes of a ShareFetch response. They count against the fetch quota. The records are sent even if
+    /// that quota is exceeded, because the member has already acquired them.
     AcquiredBytes,
     RequestTime,
 }

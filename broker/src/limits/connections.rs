@@ -23,8 +23,8 @@ pub struct Capacity {
     pub process_memory: ProcessMemory,
     /// The maximum number of file descriptors for this broker's connections.
     pub files: usize,
-    /// If the process can run several brokers, the maximum number of file descriptors for the connections of all
-    /// of them together.
+    /// If the process can run several brokers, the maximum number of file descriptors for the connections of
+    /// all of them together.
     pub shared_files: Option<usize>,
 }
 

@@ -15,8 +15,9 @@ use protocol::compress::DecompressError;
 /// A conversion is light if its records fit in this many bytes, both before and after decompression.
 pub(crate) const LIGHT_BYTES: usize = 2 * 1024 * 1024;
 
-/// Whether the message sets of a request are small enough for a light conversion. Each message may expand by a
-/// factor of at most [`LIGHT_BYTES`] / `request_bytes`, which keeps the whole request within [`LIGHT_BYTES`].
+/// Whether the message sets of a request are small enough for a light conversion. Each message may expand by
+/// a factor of at most [`LIGHT_BYTES`] / `request_bytes`, which keeps the whole request within
+/// [`LIGHT_BYTES`].
 pub(crate) fn are_light<'a>(sets: impl Iterator<Item = &'a [u8]>, request_bytes: usize) -> bool {
     let ratio = LIGHT_BYTES / request_bytes.max(1);
     let mut messages = sets.flat_map(|set| batches(set).map_while(Result::ok));
@@ -37,8 +38,8 @@ pub(crate) fn light_part(log: &[u8]) -> &[u8] {
 
 /// Returns the decompressed size of the records in bytes, or `None` if it exceeds `limit`.
 ///
-/// If the records cannot be parsed, this returns `limit` and leaves it to the conversion to judge them. They may
-/// be valid, because old producers can give their messages arbitrary offsets.
+/// If the records cannot be parsed, this returns `limit` and leaves it to the conversion to judge them. They
+/// may be valid, because old producers can give their messages arbitrary offsets.
 fn decompressed_size(batch: RawBatch<'_>, limit: usize) -> Option<usize> {
     let mut scratch = Vec::new();
     match batch.open_records(limit, &mut scratch).map(drop) {

@@ -49,14 +49,14 @@ impl DecompressionSlots {
         Self { free: Mutex::new(slots), freed: Condvar::new(), memory, warnings: LogPause::default() }
     }
 
-    /// The memory that one batch may use now, in bytes. It is at least [`ALWAYS_ALLOWED`], so a batch of ordinary
-    /// size is never rejected for lack of memory.
+    /// The memory that one batch may use now, in bytes. It is at least [`ALWAYS_ALLOWED`], so a batch of
+    /// ordinary size is never rejected for lack of memory.
     pub(crate) fn free_memory(&self) -> usize {
         self.memory.free_bytes().max(ALWAYS_ALLOWED)
     }
 
-    /// Waits for a slot, and then validates large batches. Their decompression may use only the memory that is
-    /// free once the slot has been taken.
+    /// Waits for a slot, and then validates large batches. Their decompression may use only the memory that
+    /// is free once the slot has been taken.
     fn validate(&self, records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated, ValidateError> {
         let validated = self.run(|| {
             validate::validate(records, &ValidateArgs { free_memory_bytes: self.free_memory(), ..*args })
@@ -109,8 +109,8 @@ pub(crate) struct DecompressionBudget {
 }
 
 impl DecompressionBudget {
-    /// Whether the work for the last batch alone exceeded [`INLINE_BYTES`]. If so, the connection's next batch is
-    /// probably just as expensive.
+    /// Whether the work for the last batch alone exceeded [`INLINE_BYTES`]. If so, the connection's next
+    /// batch is probably just as expensive.
     pub(crate) fn is_heavy(&self) -> bool {
         self.is_heavy
     }
@@ -138,9 +138,9 @@ impl DecompressionBudget {
         args: &ValidateArgs<'_>,
         slots: &DecompressionSlots,
     ) -> Result<Validated, ValidateError> {
-        // If the batch looks cheap, validate it on this thread. If it then expands beyond `INLINE_BYTES`, start
-        // again in a slot. Each batch gets the full `INLINE_BYTES`, without subtracting `self.used`. A lower limit
-        // would cause more restarts, and each restart discards the bytes decompressed so far.
+        // If the batch looks cheap, validate it on this thread. If it then expands beyond `INLINE_BYTES`,
+        // start again in a slot. Each batch gets the full `INLINE_BYTES`, without subtracting `self.used`. A
+        // lower limit would cause more restarts, and each restart discards the bytes decompressed so far.
         let expected = expected_work(records, args.compression);
         let is_light = !self.is_heavy && self.used < INLINE_BYTES && expected <= INLINE_BYTES;
         let inline_args =
@@ -180,7 +180,8 @@ fn expected_work(records: &[u8], topic: CompressionType) -> usize {
 
     let weight = match (source, topic) {
         // If the topic has a slow compression level, treat every batch as heavy. That includes a batch that
-        // already has the topic's codec, because it is compressed again if its offset deltas are not consecutive.
+        // already has the topic's codec, because it is compressed again if its offset deltas are not
+        // consecutive.
         (_, CompressionType::Codec { codec, level: Some(level) }) if is_slow_level(codec, level) => {
             usize::MAX
         }

@@ -14,7 +14,8 @@ use tokio::sync::futures::OwnedNotified;
 /// A fixed number of slots, each of which lets one expensive request run.
 ///
 /// When a slot is freed, all waiting requests compete for it. The slot is not reserved for one particular
-/// request, because that request's connection may be blocked by a slow peer, and the slot would then sit unused.
+/// request, because that request's connection may be blocked by a slow peer, and the slot would then sit
+/// unused.
 pub(crate) struct Heavy {
     free: AtomicUsize,
     freed: Arc<Notify>,
@@ -25,8 +26,8 @@ impl Heavy {
         Self { free: AtomicUsize::new(slots), freed: Arc::default() }
     }
 
-    /// Runs `handler` in a slot. Meanwhile, another thread takes over serving the other connections. If no slot is
-    /// free, the request waits for one.
+    /// Runs `handler` in a slot. Meanwhile, another thread takes over serving the other connections. If no
+    /// slot is free, the request waits for one.
     pub(crate) fn run(&self, handler: impl FnOnce() -> RequestOutcome) -> RequestOutcome {
         match self.take() {
             Ok(_slot) => run_blocking(handler),

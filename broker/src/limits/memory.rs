@@ -39,8 +39,8 @@ pub(crate) struct MemoryShares {
     pub(crate) request_bytes: usize,
     /// `log.cleaner.dedupe.buffer.size`.
     pub(crate) cleaner_bytes: usize,
-    /// The memory for the responses that this broker's replica fetchers receive, from all leaders together. `None`
-    /// if `replica.fetch.response.max.bytes` is set, in which case that property is the limit.
+    /// The memory for the responses that this broker's replica fetchers receive, from all leaders together.
+    /// `None` if `replica.fetch.response.max.bytes` is set, in which case that property is the limit.
     replica_fetch_bytes: Option<usize>,
     /// The maximum number of partitions in all fetch sessions together.
     pub(crate) session_partitions: usize,
@@ -76,8 +76,8 @@ impl MemoryShares {
         }
     }
 
-    /// The maximum size of one replica fetch response, in bytes. The memory for these responses is divided evenly
-    /// among `fetchers` fetchers, each with two requests in flight.
+    /// The maximum size of one replica fetch response, in bytes. The memory for these responses is divided
+    /// evenly among `fetchers` fetchers, each with two requests in flight.
     pub(crate) fn bytes_per_replica_fetch(&self, fetchers: usize) -> i32 {
         let bytes = self.replica_fetch_bytes.map(|bytes| bytes / fetchers.max(1) / 2);
         bytes.and_then(|bytes| i32::try_from(bytes).ok()).unwrap_or(i32::MAX)

@@ -238,8 +238,8 @@ impl ZkMetadata {
         self.shared.begun.cancelled().await;
     }
 
-    /// Applies UpdateMetadata: the live brokers and the changed partitions. Returns the metadata offset of the
-    /// change, so that the caller can wait until the broker has applied it.
+    /// Applies UpdateMetadata: the live brokers and the changed partitions. Returns the metadata offset of
+    /// the change, so that the caller can wait until the broker has applied it.
     pub(crate) fn update_metadata(
         &self,
         arrival: Arrival,
@@ -258,8 +258,8 @@ impl ZkMetadata {
         inner.map(|(offset, ())| offset)
     }
 
-    /// Applies LeaderAndIsr. Returns the response, and the metadata offset of the change, so that the caller can
-    /// wait until the broker has applied it.
+    /// Applies LeaderAndIsr. Returns the response, and the metadata offset of the change, so that the caller
+    /// can wait until the broker has applied it.
     pub(crate) fn leader_and_isr(
         &self,
         arrival: Arrival,
@@ -269,8 +269,8 @@ impl ZkMetadata {
         self.apply_control_request(Stamp::from(request), arrival, |state| state.leader_and_isr(request, logs))
     }
 
-    /// Applies StopReplica. Returns the response, and the metadata offset of the change, so that the caller can
-    /// wait until the broker has applied it.
+    /// Applies StopReplica. Returns the response, and the metadata offset of the change, so that the caller
+    /// can wait until the broker has applied it.
     pub(crate) fn stop_replica(
         &self,
         arrival: Arrival,

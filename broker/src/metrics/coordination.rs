@@ -76,8 +76,8 @@ pub struct VerificationCounts {
 pub struct TransactionSnapshot {
     /// The number of producers that have state in this broker's replicas.
     pub producers: usize,
-    /// The number of partitions, among those that this broker leads, with an open transaction that should have
-    /// timed out long ago.
+    /// The number of partitions, among those that this broker leads, with an open transaction that should
+    /// have timed out long ago.
     pub late: usize,
     /// The number of transaction markers that are waiting for a leader or a retry, and the number of
     /// transactions whose final state has not been written to the transaction log yet.
@@ -106,9 +106,10 @@ pub struct SharePartitionSnapshot {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The number of records in the in-flight window. The window runs from the first unfinished record to the last
-    /// record that was delivered to a member.
+    /// The number of records in the in-flight window. The window runs from the first unfinished record to the
+    /// last record that was delivered to a member.
     pub records: i64,
-    /// The number of ranges in the in-flight window. A range is a run of consecutive records in the same state.
+    /// The number of ranges in the in-flight window. A range is a run of consecutive records in the same
+    /// state.
     pub ranges: usize,
 }

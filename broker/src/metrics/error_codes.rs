@@ -14,7 +14,8 @@ use protocol::{Decodable, ErrorCode, request};
 pub(crate) struct Tally {
     /// The number of error code fields in the response that contain NONE.
     pub(crate) none: u64,
-    /// Each error code other than NONE, with the number of fields that contain it, in order of first occurrence.
+    /// Each error code other than NONE, with the number of fields that contain it, in order of first
+    /// occurrence.
     pub(crate) errors: Vec<(i16, u64)>,
 }
 
@@ -42,8 +43,8 @@ thread_local! {
 
 /// Runs `write`. Returns its result, and the first error code in the response that it wrote, or NONE.
 ///
-/// `write` is a call into the broker, or one poll of a pending response. If a response takes several polls, only
-/// the poll that completes it returns the error.
+/// `write` is a call into the broker, or one poll of a pending response. If a response takes several polls,
+/// only the poll that completes it returns the error.
 pub fn with_first_error<T>(write: impl FnOnce() -> T) -> (T, ErrorCode) {
     let outer = FIRST.replace(Some(ErrorCode::NONE));
     let written = write();

@@ -60,7 +60,8 @@ struct Shard(Vec<ApiCounters>);
 /// The request counters of a broker.
 pub(super) struct Requests {
     shards: Vec<Shard>,
-    /// Maps an API key to the index of that API's counters within a shard. Unknown keys map to [`NOT_SERVED`].
+    /// Maps an API key to the index of that API's counters within a shard. Unknown keys map to
+    /// [`NOT_SERVED`].
     api_indexes: [u8; KEYS],
 }
 

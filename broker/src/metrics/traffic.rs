@@ -16,12 +16,13 @@ pub enum Flow {
     MessagesIn,
     /// Produce requests, counted once for each partition that they write to.
     ProduceRequests,
-    /// Failed Produce requests, counted once for each partition that fails. As in Kafka, errors that are expected in
-    /// normal operation are not counted.
+    /// Failed Produce requests, counted once for each partition that fails. As in Kafka, errors that are
+    /// expected in normal operation are not counted.
     ProduceFailures,
     /// How often a Fetch request has read the partition. A parked fetch reads it several times.
     FetchRequests,
-    /// How often a read for a Fetch request has failed. Errors that are expected in normal operation are not counted.
+    /// How often a read for a Fetch request has failed. Errors that are expected in normal operation are not
+    /// counted.
     FetchFailures,
     /// Syncs of the log.
     Flushes,

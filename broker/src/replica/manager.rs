@@ -122,8 +122,8 @@ pub(crate) struct ReplicaManager {
     pub(super) future_logs: Mutex<HashMap<TopicPartition, ClosedLog>>,
     /// The replicas that are moving to another log directory, by topic id and partition number.
     pub(super) moves: Mutex<HashMap<(Uuid, i32), Arc<Move>>>,
-    /// The index of the log directory that AlterReplicaLogDirs has requested, for each partition whose replica
-    /// is not on this node yet.
+    /// The index of the log directory that AlterReplicaLogDirs has requested, for each partition whose
+    /// replica is not on this node yet.
     pub(super) preferred_dirs: Mutex<HashMap<TopicPartition, usize>>,
     /// The traffic of replicas that have been removed, and of requests for partitions that are not on this
     /// node.

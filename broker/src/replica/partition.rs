@@ -107,8 +107,8 @@ pub(crate) struct PartitionState {
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
     sync: SyncState,
-    /// The offset up to which the log must be synced because of fetched tombstones or transaction markers that
-    /// the cleaner may remove soon ([`syncing`]). It is the end of the last batch that contains any.
+    /// The offset up to which the log must be synced because of fetched tombstones or transaction markers
+    /// that the cleaner may remove soon ([`syncing`]). It is the end of the last batch that contains any.
     expiring_end: i64,
     /// Whether the first records of each leader epoch must be synced ([`syncing`]).
     syncs_epochs: bool,
@@ -705,8 +705,8 @@ impl Partition {
         self.try_commit(state.without_activating());
     }
 
-    /// Tries to advance the high watermark over records that were appended earlier. If the high watermark moves,
-    /// this wakes the delayed fetches.
+    /// Tries to advance the high watermark over records that were appended earlier. If the high watermark
+    /// moves, this wakes the delayed fetches.
     fn try_commit(&self, state: &mut PartitionState) {
         // A change of role or of `flush.messages` may have made a sync necessary.
         self.request_sync(state);
@@ -829,10 +829,10 @@ impl PartitionState {
 
 /// The recovery point to write to the checkpoint file for a log.
 ///
-/// This is normally the log's own recovery point. But if the log is fully synced, has lost records at its end,
-/// and its replica could still be elected, the result is deliberately the log end offset plus one. The next
-/// startup then finds the log shorter than its recovery point, concludes that records are missing, and reports
-/// an unclean shutdown. That keeps the controller from electing the replica before it has caught up.
+/// This is normally the log's own recovery point. But if the log is fully synced, has lost records at its
+/// end, and its replica could still be elected, the result is deliberately the log end offset plus one. The
+/// next startup then finds the log shorter than its recovery point, concludes that records are missing, and
+/// reports an unclean shutdown. That keeps the controller from electing the replica before it has caught up.
 pub(crate) fn recovery_point(log: &Log, loss: Loss, may_be_elected: bool) -> i64 {
     let on_disk = log.recovery_point();
     let must_report = loss == Loss::Tail && may_be_elected && on_disk == log.log_end_offset();
@@ -850,8 +850,8 @@ impl Offsets {
     }
 }
 
-/// Which of a partition's two epochs a metadata update has changed. If it has changed both the leader epoch and
-/// the partition epoch, the value is `Leader`.
+/// Which of a partition's two epochs a metadata update has changed. If it has changed both the leader epoch
+/// and the partition epoch, the value is `Leader`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum NewEpoch {
     None,

@@ -54,8 +54,8 @@ impl Reserve {
         self.setting.bytes_of(capacity)
     }
 
-    /// Whether a move between log directories may copy `bytes` more bytes to this volume. No client depends on
-    /// the copy yet, so the copy must not use space that the other replicas need.
+    /// Whether a move between log directories may copy `bytes` more bytes to this volume. No client depends
+    /// on the copy yet, so the copy must not use space that the other replicas need.
     pub(crate) fn admits_copy(&self, space: VolumeSpace, bytes: usize) -> bool {
         let margin = (space.total / 100 * COPY_MARGIN_PERCENT).min(COPY_MARGIN_MAX);
         space.usable >= self.bytes(space).saturating_add(margin + bytes as u64)

@@ -37,8 +37,8 @@ const STALLED_AFTER_US: u64 = STALLED_AFTER.as_micros() as u64;
 /// A directory that is stalled for this long counts as hung. Until then, its requests wait instead of getting
 /// errors.
 pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(4);
-/// If this many threads are using one log directory at once, the directory is marked as stalled without waiting
-/// for the next periodic check. Otherwise all threads of the process could end up hung on its disk.
+/// If this many threads are using one log directory at once, the directory is marked as stalled without
+/// waiting for the next periodic check. Otherwise all threads of the process could end up hung on its disk.
 const MAX_THREADS_PER_DIR: usize = 256;
 /// The maximum number of threads that may block in [`StallDetector::responds_soon`] at once. The limit keeps
 /// threads free for the healthy directories.
@@ -51,15 +51,15 @@ const QUIET_CHECKS: u32 = 1;
 const ASLEEP: u8 = 0;
 /// A value of `StallDetector::activity`: no thread has started to use a log directory since the last check.
 const QUIET: u8 = 1;
-/// A value of `StallDetector::activity`: since the last check, a thread has started to use a log directory, or
-/// has begun a long file operation.
+/// A value of `StallDetector::activity`: since the last check, a thread has started to use a log directory,
+/// or has begun a long file operation.
 const BUSY: u8 = 2;
 
 /// The state of one directory.
 #[derive(Default)]
 struct DirProgress {
-    /// `inside` has two counters of the threads that are using the directory. This is the index, 0 or 1, of the
-    /// counter to which newly arriving threads add themselves.
+    /// `inside` has two counters of the threads that are using the directory. This is the index, 0 or 1, of
+    /// the counter to which newly arriving threads add themselves.
     generation: AtomicUsize,
     inside: [AtomicUsize; 2],
     /// How long a thread has been blocked in the directory, in microseconds. 0 if none is.
@@ -334,8 +334,8 @@ impl StallDetector {
             return false;
         }
 
-        // Pause the stall checks, unless a thread has started to use a directory since `is_idle` was computed.
-        // In that case `activity` is not `QUIET` any more, so the compare-and-swap fails.
+        // Pause the stall checks, unless a thread has started to use a directory since `is_idle` was
+        // computed. In that case `activity` is not `QUIET` any more, so the compare-and-swap fails.
         self.activity.compare_exchange(QUIET, ASLEEP, Ordering::SeqCst, Ordering::SeqCst).is_ok()
     }
 

@@ -242,8 +242,9 @@ impl Waiters {
         }
     }
 
-    /// Reports that `bytes` more bytes are readable, and wakes the consumer fetches that have now reached their
-    /// `min_bytes`. Pass `i64::MAX` if the number of bytes is unknown, which wakes all consumer fetches.
+    /// Reports that `bytes` more bytes are readable, and wakes the consumer fetches that have now reached
+    /// their `min_bytes`. Pass `i64::MAX` if the number of bytes is unknown, which wakes all consumer
+    /// fetches.
     pub(crate) fn readable(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
             for wait in self.fetches.lock().iter() {

@@ -108,8 +108,8 @@ impl QuotaCharge {
         INTER_BROKER_APIS.contains(&key) || (key == ApiKey::FETCH && self.muting.is_follower())
     }
 
-    /// Charges `amount` to a quota, and mutes the connection if the quota is exceeded. Returns the throttle time in
-    /// milliseconds.
+    /// Charges `amount` to a quota, and mutes the connection if the quota is exceeded. Returns the throttle
+    /// time in milliseconds.
     fn count(&self, limited: QuotaKind, amount: f64) -> u64 {
         let client = QuotaClient { user: &self.principal.name, client_id: &self.client_id };
         self.mute(self.ctx.client_quotas.record(&self.ctx.metadata.image(), limited, client, amount))
@@ -122,8 +122,8 @@ impl QuotaCharge {
         throttle_ms
     }
 
-    /// Charges the processing time of the request, and for Produce also its size. Returns the throttle time in
-    /// milliseconds.
+    /// Charges the processing time of the request, and for Produce also its size. Returns the throttle time
+    /// in milliseconds.
     fn count_request(&self, nanos: f64) -> u64 {
         if self.is_exempt() {
             return 0;
@@ -154,9 +154,9 @@ impl QuotaCharge {
         let body = 8 + usize::from(versions::response_header_version(key, version) == 1);
         let body = frame.get_mut(body..).unwrap_or_default();
 
-        // The response may already have a throttle time: the Fetch handler sets one for the fetched bytes, and the
-        // controller sets one for metadata changes. Mute the connection for that time too, and report either that
-        // time or `throttle_ms`, whichever is longer.
+        // The response may already have a throttle time: the Fetch handler sets one for the fetched bytes,
+        // and the controller sets one for metadata changes. Mute the connection for that time too, and report
+        // either that time or `throttle_ms`, whichever is longer.
         if let Some(at) = throttle::position(key, version, body)
             && let Some(field) = body.get_mut(at..).and_then(|rest| rest.first_chunk_mut::<4>())
         {

@@ -55,10 +55,10 @@ impl Limits {
     /// Returns the maximum number of records that a fetch may acquire if it starts at this record, or `None`
     /// if the record is not throttled.
     ///
-    /// Throttling delivers a record that keeps failing in ever smaller ranges, so that it uses up the delivery
-    /// attempts of fewer other records. It begins when the record's delivery count is at least two and at least
-    /// half the delivery limit. The first maximum is half the number of records in the range in which the
-    /// record was first delivered. Each further attempt halves the maximum again.
+    /// Throttling delivers a record that keeps failing in ever smaller ranges, so that it uses up the
+    /// delivery attempts of fewer other records. It begins when the record's delivery count is at least two
+    /// and at least half the delivery limit. The first maximum is half the number of records in the range in
+    /// which the record was first delivered. Each further attempt halves the maximum again.
     fn portion_of(self, delivery: &Delivery) -> Option<i64> {
         let halvings =
             u32::try_from(delivery.count.saturating_sub((self.deliveries.saturating_add(1) / 2).max(2)))
@@ -344,9 +344,9 @@ impl InFlight {
                     until
                 };
                 self.records.update(next, end, |(first, last), old| {
-                    // A record that keeps failing is throttled or on its last attempt, and must be delivered with
-                    // few or no other records. So skip it, unless this fetch starts at such a record and is
-                    // already limited. A later fetch will start at the skipped record.
+                    // A record that keeps failing is throttled or on its last attempt, and must be delivered
+                    // with few or no other records. So skip it, unless this fetch starts at such a record and
+                    // is already limited. A later fetch will start at the skipped record.
                     let before = match old {
                         None => 0,
                         Some(delivery) if delivery.is_last_chance(limits) && !is_alone => {
@@ -541,8 +541,8 @@ impl InFlight {
             });
         }
 
-        // If the write failed and locks were restored, schedule their expiry again. `expire` has ignored these
-        // records while they were in the persisting state.
+        // If the write failed and locks were restored, schedule their expiry again. `expire` has ignored
+        // these records while they were in the persisting state.
         if let Some(expiry) = expiry {
             self.expect_expiry(expiry);
         }

@@ -309,12 +309,13 @@ impl SharePartitions {
         if matches!(state, Err(ErrorCode::FENCED_LEADER_EPOCH))
             && let Ok(stored) = self.persister.send(key, &StateRequest::Summary).await
         {
-            // FENCED_LEADER_EPOCH usually means that there is a newer leader. But after the metadata is restored
-            // from a backup, the partition's leader epoch may stay below the one that the share coordinator has
-            // stored. So request that the controller raise the partition's epoch above the stored one.
+            // FENCED_LEADER_EPOCH usually means that there is a newer leader. But after the metadata is
+            // restored from a backup, the partition's leader epoch may stay below the one that the share
+            // coordinator has stored. So request that the controller raise the partition's epoch above the
+            // stored one.
             //
-            // The summary does not report the stored epoch if the group's offsets were reset. But this leader was
-            // fenced, so the stored epoch is at least its own epoch plus one.
+            // The summary does not report the stored epoch if the group's offsets were reset. But this leader
+            // was fenced, so the stored epoch is at least its own epoch plus one.
             let fencing = stored.leader_epoch.max(leader_epoch.saturating_add(1));
             self.replicas.raise_epoch_above(partition.clone(), fencing);
         }
@@ -498,8 +499,9 @@ impl SharePartitions {
         ShareSnapshot { sessions: self.sessions.size(), acknowledged, partitions }
     }
 
-    /// Ends a member's session, and releases its records. If `number` is given, the session is ended only if it
-    /// has that number. This keeps the closing of an old connection from ending the member's newer session.
+    /// Ends a member's session, and releases its records. If `number` is given, the session is ended only if
+    /// it has that number. This keeps the closing of an old connection from ending the member's newer
+    /// session.
     pub(crate) fn end_session(self: &Arc<Self>, member: &Member, number: Option<u64>) {
         // Release the member's records in each partition of its session.
         let mut writes = Vec::new();
@@ -534,8 +536,9 @@ impl SharePartitions {
             };
             let _ = tokio::time::timeout(ARCHIVING_TIMEOUT, archived).await;
 
-            // If the group has no sessions left, unload its partitions. An administrator can change the offsets
-            // of an empty group without this leader being notified, so loaded state could become stale.
+            // If the group has no sessions left, unload its partitions. An administrator can change the
+            // offsets of an empty group without this leader being notified, so loaded state could become
+            // stale.
             this.sessions.if_unused(&group, || this.forget_of(&group, |_| true));
         });
     }

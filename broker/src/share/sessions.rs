@@ -85,8 +85,8 @@ impl Drop for SessionGuard {
 }
 
 impl ShareSessions {
-    /// Creates an empty session cache. Also returns a channel that reports the member and the session number of
-    /// each session whose connection has closed.
+    /// Creates an empty session cache. Also returns a channel that reports the member and the session number
+    /// of each session whose connection has closed.
     pub(crate) fn new(limit: usize) -> (Self, mpsc::UnboundedReceiver<(Member, u64)>) {
         let (abandoned, receiver) = mpsc::unbounded_channel();
         (

@@ -36,8 +36,8 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct ClusterClock {
     ages: Arc<Ages>,
     survivors: Arc<Survivors>,
-    /// Maps each node id to the node's replica manager. With these direct references, a clock advance also reaches
-    /// a node that is frozen or not ready.
+    /// Maps each node id to the node's replica manager. With these direct references, a clock advance also
+    /// reaches a node that is frozen or not ready.
     nodes: Mutex<BTreeMap<i32, Weak<ReplicaManager>>>,
 }
 
@@ -84,7 +84,8 @@ impl ClusterClock {
         self.ages.holds_sessions()
     }
 
-    /// Sets whether members stay in their groups even after their timeouts expire. See [`Self::holds_sessions`].
+    /// Sets whether members stay in their groups even after their timeouts expire. See
+    /// [`Self::holds_sessions`].
     pub fn hold_sessions(&self, holds: bool) {
         self.ages.hold_sessions(holds);
     }
@@ -105,9 +106,9 @@ impl ClusterClock {
 /// A job that applies a clock advance. All brokers finish one job before any of them starts the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AgeJob {
-    /// Waits up to this long for pending transaction markers to be written, and for group members to reconnect.
-    /// This runs first because, if the skipped time had really passed, both would have finished before any timeout
-    /// expired.
+    /// Waits up to this long for pending transaction markers to be written, and for group members to
+    /// reconnect. This runs first because, if the skipped time had really passed, both would have finished
+    /// before any timeout expired.
     Prepare(Duration),
     /// Expires the sessions of disconnected group members.
     Sessions,
@@ -147,10 +148,11 @@ pub struct AgeReport {
     pub groups: usize,
     /// Delegation tokens that were removed.
     pub tokens: usize,
-    /// For each coordinator shard, the milliseconds until the next timeout of a transaction or of a disconnected
-    /// group member.
+    /// For each coordinator shard, the milliseconds until the next timeout of a transaction or of a
+    /// disconnected group member.
     pub timeouts_ms: Vec<i64>,
-    /// Maps a topic id and partition index to the new log start offset, if retention has deleted segments there.
+    /// Maps a topic id and partition index to the new log start offset, if retention has deleted segments
+    /// there.
     log_starts: HashMap<(Uuid, i32), i64>,
 }
 
@@ -250,8 +252,8 @@ async fn age_transactions(ctx: &Context, report: &Report) {
 /// Applies retention and expires producer ids in one log. Returns the numbers of deleted segments and of
 /// expired producer ids.
 fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
-    // Update how old the log's records are considered to be. Another replica may have recorded a higher log end
-    // offset at a clock advance, in which case that advance applies to more records.
+    // Update how old the log's records are considered to be. Another replica may have recorded a higher log
+    // end offset at a clock advance, in which case that advance applies to more records.
     replicas.record_ages(partition);
 
     let files = partition.files.try_lock_for(JOB_TIMEOUT);
@@ -285,9 +287,9 @@ fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
 
 /// Waits until this broker's in-sync replicas have reached the log start offsets of their leaders.
 ///
-/// Without this wait, a follower might not know yet that its last records are committed. Its retention deletes
-/// only committed records, so the follower would keep records that the leader has deleted. They would reappear if
-/// the follower became the leader.
+/// Without this wait, a follower might not know yet that its last records are committed. Its retention
+/// deletes only committed records, so the follower would keep records that the leader has deleted. They would
+/// reappear if the follower became the leader.
 async fn wait_for_log_starts(ctx: &Context, report: &Report) {
     let listener = ChangeListener::subscribe();
     let log_starts = report.lock().log_starts.clone();
@@ -326,8 +328,8 @@ async fn age_tokens(ctx: &Context, report: &Report) {
     let image = ctx.metadata.image();
 
     for token in image.tokens.values() {
-        // Find by how much to shorten the token's lifetime: the clock advances since it was issued, minus what
-        // earlier calls have already taken off.
+        // Find by how much to shorten the token's lifetime: the clock advances since it was issued, minus
+        // what earlier calls have already taken off.
         let (id, older_by) = (&token.token_id, ages.advances().older_by(token.issue_timestamp));
         let earlier_by = older_by.saturating_sub(ages.token_shortened_ms(id));
         let Some(owner) = Principal::parse(&token.owner).filter(|_| earlier_by > 0) else { continue };

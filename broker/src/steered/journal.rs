@@ -57,8 +57,8 @@ pub struct Ending {
     pub took: Duration,
     /// The first error in the response, even if the response was never sent.
     pub error: ErrorCode,
-    /// The size of the response in bytes. 0 if the request needs no response, and `None` if the connection closed
-    /// before the response was ready.
+    /// The size of the response in bytes. 0 if the request needs no response, and `None` if the connection
+    /// closed before the response was ready.
     pub response_bytes: Option<usize>,
 }
 
@@ -130,8 +130,8 @@ impl Entry {
     /// The id of the rule that affected the selected parts of the request, if any.
     pub fn rule(&self, selector: &Selector) -> Option<u64> {
         let Fired { rule, error } = self.fired?;
-        // A rule that injects an error may have failed only some partitions of the request. If none of the selected
-        // partitions got that error, the rule does not count.
+        // A rule that injects an error may have failed only some partitions of the request. If none of the
+        // selected partitions got that error, the rule does not count.
         let is_unaffected = selector.names_partitions()
             && error.is_some()
             && !self.errors(selector).any(|found| Some(found) == error);
@@ -220,8 +220,8 @@ impl Ring {
 pub struct Journal {
     ring: Mutex<Ring>,
     changed: Arc<Notify>,
-    /// One instant, read from both the monotonic clock and the wall clock (in ms since 1970). A request reads only
-    /// the monotonic clock, and this pair converts its arrival time to wall-clock time.
+    /// One instant, read from both the monotonic clock and the wall clock (in ms since 1970). A request reads
+    /// only the monotonic clock, and this pair converts its arrival time to wall-clock time.
     origin: (Instant, i64),
 }
 
@@ -242,8 +242,8 @@ impl Journal {
     fn copy(&self, mut since: u64) -> (Vec<Entry>, u64) {
         let (mut entries, next) = (Vec::new(), self.ring.lock().next);
 
-        // Copy `COPY_STEP` entries at a time, and release the lock in between so that requests can add their entries.
-        // Allocate the memory for each step before taking the lock.
+        // Copy `COPY_STEP` entries at a time, and release the lock in between so that requests can add their
+        // entries. Allocate the memory for each step before taking the lock.
         while since < next {
             entries.reserve(COPY_STEP);
             let ring = self.ring.lock();
@@ -322,8 +322,8 @@ impl Journal {
 
     /// Stores the outcomes of requests in their entries, and notifies the tasks that wait on `changed`.
     ///
-    /// The tasks are notified even if `ends` is empty. Some requests get no entry, such as a follower's fetch, but
-    /// can still cause the change that a task is waiting for.
+    /// The tasks are notified even if `ends` is empty. Some requests get no entry, such as a follower's
+    /// fetch, but can still cause the change that a task is waiting for.
     fn end(&self, ends: &[Completion]) {
         if !ends.is_empty() {
             let (now, mut ring) = (Instant::now(), self.ring.lock());
@@ -383,8 +383,8 @@ pub struct Recorder {
     /// See [`Entry::connection`].
     connection: Arc<()>,
     /// Whether any request was handled in this turn, in which case `Journal::changed` must be notified. This
-    /// includes requests that get no entry in the request log, such as a follower's fetch, because that fetch can
-    /// commit records that a task is waiting for.
+    /// includes requests that get no entry in the request log, such as a follower's fetch, because that fetch
+    /// can commit records that a task is waiting for.
     has_served: bool,
     /// The arrival time that all requests of this turn share.
     arrived: Option<Instant>,
@@ -559,8 +559,9 @@ struct Parked {
     /// `None` once the entry is complete.
     journal: Option<Arc<Journal>>,
     open: OpenEntry,
-    /// The first error in the response so far. It is kept between polls, because a fault injection rule may delay a
-    /// response that is already built. The error is then reported by an earlier poll than the last one.
+    /// The first error in the response so far. It is kept between polls, because a fault injection rule may
+    /// delay a response that is already built. The error is then reported by an earlier poll than the last
+    /// one.
     error: ErrorCode,
     response: PendingResponse,
 }
@@ -595,8 +596,8 @@ impl Drop for Parked {
 /// The `acks` of a Produce request. `None` for `acks=all`, for other APIs, and for transactional requests,
 /// which always use `acks=all`.
 pub fn weak_acks(header: &HeaderView, frame: &[u8]) -> Option<i16> {
-    // From version 3, `acks` follows the transactional id. A transactional request returns `None` anyway, so do not
-    // parse the id. Only check for the bytes that encode a null id in this version.
+    // From version 3, `acks` follows the transactional id. A transactional request returns `None` anyway, so
+    // do not parse the id. Only check for the bytes that encode a null id in this version.
     let no_transactional_id: &[u8] = match (header.api_key, header.api_version) {
         (ApiKey::PRODUCE, ..3) => &[],
         (ApiKey::PRODUCE, 3..9) => &[0xff, 0xff],

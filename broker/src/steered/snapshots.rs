@@ -35,9 +35,9 @@ impl BrokerService {
 
     /// Whether this broker is already serving every partition that its metadata says it leads.
     ///
-    /// A partition of a coordinator's internal topic is served only once the coordinator has loaded it. In ZooKeeper
-    /// mode, any partition may be unserved for a while, because the metadata may arrive before the request that makes
-    /// this broker the leader.
+    /// A partition of a coordinator's internal topic is served only once the coordinator has loaded it. In
+    /// ZooKeeper mode, any partition may be unserved for a while, because the metadata may arrive before the
+    /// request that makes this broker the leader.
     pub fn serves_all_it_leads(&self) -> bool {
         let (ctx, image) = (&self.ctx, self.image());
         let serves = |topic: &str, index: i32| match topic {

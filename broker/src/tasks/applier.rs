@@ -121,8 +121,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
 
     if !delta.changes.brokers.is_empty() {
         ctx.lifecycle.report_fencing(delta);
-        // A follower that is about to join the ISR holds back the high watermark, but only while its broker is
-        // not fenced. This change may have fenced such a broker, so try to advance the high watermarks.
+        // A follower that is about to join the ISR holds back the high watermark, but only while its broker
+        // is not fenced. This change may have fenced such a broker, so try to advance the high watermarks.
         ctx.replicas.active().iter().for_each(|partition| partition.commit());
     }
 
@@ -152,8 +152,8 @@ pub(crate) fn propagate_settings(ctx: &Context) {
     }
 }
 
-/// Logs an error for each changed configuration that is invalid. The logs that use such a configuration get no
-/// retention and no compaction until it is corrected. Skips missing or unreadable configurations (`gaps`),
+/// Logs an error for each changed configuration that is invalid. The logs that use such a configuration get
+/// no retention and no compaction until it is corrected. Skips missing or unreadable configurations (`gaps`),
 /// which the metadata source has already logged.
 fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
     let image = delta.after();

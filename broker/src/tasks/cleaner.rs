@@ -96,8 +96,8 @@ pub(crate) fn roll_and_clean(
 ) -> Option<u64> {
     let cleaner = Cleaner::new(ctx, cancel);
 
-    // Check that the log can be cleaned before rolling it, because a log that is being moved or recovered must
-    // not be rolled either.
+    // Check that the log can be cleaned before rolling it, because a log that is being moved or recovered
+    // must not be rolled either.
     cleaner.wait_for_cleanable(partition)?;
     let rolled = partition.lock_unless_offline().ok()?.log.roll(clock::now_ms());
     if let Err(error) = rolled {
@@ -281,8 +281,9 @@ impl Cleaner {
             self.cancel.is_cancelled() || partition.is_deleted() || is_moving(replicas, partition)
         };
 
-        // Compaction calls `free_memory` before each large allocation. The callback claims the requested bytes
-        // from the process's memory budget, and `memory` holds that claim until the next call or the next batch.
+        // Compaction calls `free_memory` before each large allocation. The callback claims the requested
+        // bytes from the process's memory budget, and `memory` holds that claim until the next call or the
+        // next batch.
         let space = SpaceGuard::new(&replicas.dirs()[partition.log_dir()], &partition.name);
         let memory = Cell::new(MemoryClaim::default());
         let args = CleanArgs {
@@ -364,8 +365,8 @@ impl Cleaner {
                 self.ctx.metrics.cleaning.gave_up();
                 return;
             }
-            // Report an IO error as a storage failure, unless the disk is full. After a full disk, the cleaning
-            // is only retried.
+            // Report an IO error as a storage failure, unless the disk is full. After a full disk, the
+            // cleaning is only retried.
             CleanError::Io(error) if !error.is_disk_full() => {
                 self.ctx.replicas.storage_failed(partition, error);
             }

@@ -114,8 +114,8 @@ fn handle_result(proposal: &IsrProposal, result: &PartitionResponse) -> bool {
     let partition = &proposal.partition;
     let epoch = proposal.leader_epoch;
     if partition.is_stalled() {
-        // The log directory is stalled, so locking the partition could block. Retry later, or drop the proposal
-        // if the directory has gone offline.
+        // The log directory is stalled, so locking the partition could block. Retry later, or drop the
+        // proposal if the directory has gone offline.
         return partition.is_offline();
     }
 

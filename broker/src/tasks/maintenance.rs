@@ -63,8 +63,8 @@ impl PendingRemovals {
     }
 }
 
-/// Runs the maintenance task until cancelled. `removed` delivers the files and directories to delete, each with
-/// the time to wait first (`file.delete.delay.ms`).
+/// Runs the maintenance task until cancelled. `removed` delivers the files and directories to delete, each
+/// with the time to wait first (`file.delete.delay.ms`).
 pub(crate) async fn run(
     ctx: Arc<Context>,
     mut flushes: mpsc::Receiver<FlushRequest>,
@@ -197,8 +197,8 @@ pub(crate) fn sync_log<Guard>(
     up_to: i64,
     watch: impl Fn(usize) -> Guard,
 ) -> Result<(), ErrorCode> {
-    // Allow only one sync of this log at a time. Waiting for another thread's sync means waiting for the disk,
-    // so `watch` monitors this wait for stalls too.
+    // Allow only one sync of this log at a time. Waiting for another thread's sync means waiting for the
+    // disk, so `watch` monitors this wait for stalls too.
     let _only_sync = {
         let _watched = watch(partition.log_dir());
         partition.syncing.lock()
@@ -284,9 +284,9 @@ pub(crate) fn apply_retention_locked(
     let log = &mut state.without_activating().log;
     let mut removed = log.release_idle().and_then(|()| match files {
         Some(_) => {
-            // When the disk has only its reserved space left, appends are rejected, so no append will roll the
-            // active segment. If all records are below the log start offset, roll the segment here, so that
-            // retention can delete it.
+            // When the disk has only its reserved space left, appends are rejected, so no append will roll
+            // the active segment. If all records are below the log start offset, roll the segment here, so
+            // that retention can delete it.
             if replicas.reserve_of(partition).is_reached() && log_start == log.log_end_offset() {
                 log.roll(clock::now_ms())?;
             }
@@ -306,8 +306,8 @@ pub(crate) fn apply_retention_locked(
     }
     if state.log.log_start_offset() != log_start {
         partition.waiters.wake_all();
-        // Moving the log start offset also moves the start of the oldest leader epoch. If that epoch now starts
-        // beyond the recovery point, none of its records are synced, so the log may need a sync.
+        // Moving the log start offset also moves the start of the oldest leader epoch. If that epoch now
+        // starts beyond the recovery point, none of its records are synced, so the log may need a sync.
         partition.request_sync(state.without_activating());
     }
     drop((state, files));

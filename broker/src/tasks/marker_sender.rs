@@ -123,8 +123,8 @@ impl Sender {
         self.markers.add(transaction, &|topic, partition| route(&self.ctx, topic, partition));
     }
 
-    /// Whether anything is waiting to be sent or written: markers that need a retry or are queued behind a slow
-    /// request, or completion records that need a retry.
+    /// Whether anything is waiting to be sent or written: markers that need a retry or are queued behind a
+    /// slow request, or completion records that need a retry.
     fn has_work(&self) -> bool {
         self.markers.are_waiting() || !self.unwritten.is_empty()
     }

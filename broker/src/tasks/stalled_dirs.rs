@@ -41,9 +41,9 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
     let mut last_hang = last;
 
     loop {
-        // `spares` tests for hung workers by spawning a probe task on the data runtime. While that probe has not
-        // run, the workers may be hung, so check at a fixed interval. Once it has run, let the stall detector
-        // schedule the next check.
+        // `spares` tests for hung workers by spawning a probe task on the data runtime. While that probe has
+        // not run, the workers may be hung, so check at a fixed interval. Once it has run, let the stall
+        // detector schedule the next check.
         tokio::select! {
             () = cancelled.cancelled() => return,
             () = tokio::time::sleep(CHECK_INTERVAL), if spares.may_be_missed() => {}

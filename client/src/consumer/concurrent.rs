@@ -107,8 +107,8 @@ impl fmt::Debug for PendingRecord {
 pub struct ConcurrentConsumer(Consumer);
 
 /// A consumer that returns a [`PartitionStream`] for each partition that it is assigned. Create one with
-/// [`Consumer::by_partition`]. One task for each stream processes the partitions in parallel, and each of them
-/// in order.
+/// [`Consumer::by_partition`]. One task for each stream processes the partitions in parallel, and each of
+/// them in order.
 ///
 /// ```no_run
 /// # async fn book(payment: &minikafka_client::Received) {}

@@ -83,7 +83,8 @@ impl ConfigChanges {
     }
 
     /// If `advertised.listeners` has changed, waits until Metadata responses have the new addresses. Test
-    /// libraries connect as soon as their configuration request returns, and would otherwise get the old ones.
+    /// libraries connect as soon as their configuration request returns, and would otherwise get the old
+    /// ones.
     async fn wait_for_addresses(&self, before: &MetadataImage) {
         let node_id = self.settings.node_id;
         let values = alter::merged(&self.metadata.image().configs.of(&ConfigResource::broker(node_id)), &[]);

@@ -1,5 +1,5 @@
-//! DescribeLogDirs (key 35), versions 1-5. Version 3 adds a top-level error code, and version 4 adds the sizes
-//! of the volumes (KIP-827).
+//! DescribeLogDirs (key 35), versions 1-5. Version 3 adds a top-level error code, and version 4 adds the
+//! sizes of the volumes (KIP-827).
 //!
 //! `minikafka cluster` also requests [optional fields](protocol::diagnosis) that are specific to minikafka.
 
@@ -85,8 +85,8 @@ async fn describe_all(
                 unclaimed.iter().filter(|log| log.log_dir == dir_index && is_requested(&log.name));
             let described = describe(dir, here, incoming, unclaimed, version);
 
-            // `describe` returns `None` if the disk has stalled since the wait above. In that case retry, until the
-            // directory is offline or has been stalled for `HUNG_AFTER`.
+            // `describe` returns `None` if the disk has stalled since the wait above. In that case retry,
+            // until the directory is offline or has been stalled for `HUNG_AFTER`.
             if described.is_some()
                 || dir.is_offline()
                 || replicas.stall_detector().stalled_for(dir_index) >= HUNG_AFTER

@@ -66,8 +66,8 @@ pub(crate) fn register(
                 && leadership.set_idle(follower.id, follower_log, &session.last_fetch_ms)
         }
         // For a consumer with a rack, the partition is idle only once every ISR member has fetched from this
-        // leader. Until then, the consumer's preferred read replica may change, because a follower's first fetch
-        // can make that follower eligible.
+        // leader. Until then, the consumer's preferred read replica may change, because a follower's first
+        // fetch can make that follower eligible.
         (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.have_all_fetched(&state.isr),
         _ => true,
     };

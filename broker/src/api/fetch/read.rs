@@ -73,13 +73,13 @@ pub(crate) struct ReadResult {
     /// Whether the partition's log directory is stalled. If so, the other fields say nothing about the
     /// partition.
     pub(crate) is_stalled: bool,
-    /// Set if the data is not in the page cache. It holds the index of the partition's log directory, and the part
-    /// of the log that must be loaded into the cache before the partition is read again.
+    /// Set if the data is not in the page cache. It holds the index of the partition's log directory, and the
+    /// part of the log that must be loaded into the cache before the partition is read again.
     pub(crate) cold: Option<(usize, ColdPart)>,
 }
 
-/// The replica from which a response's records are read. If reading the file fails while the records are being
-/// sent, this identifies the log directory that has failed.
+/// The replica from which a response's records are read. If reading the file fails while the records are
+/// being sent, this identifies the log directory that has failed.
 #[derive(Clone)]
 pub(crate) struct Owner {
     partition: Arc<Partition>,
@@ -292,9 +292,9 @@ fn read_one(
     result.preferred = preferred(ctx, &state, request, limits);
     match result.preferred {
         None => result.diverging = state.diverging(&reader)?,
-        // The consumer is being redirected to a follower. Complete the followers' waiting fetches, so that the
-        // followers learn the current high watermark. Otherwise the consumer could mistake a follower's stale
-        // high watermark for the end of the log.
+        // The consumer is being redirected to a follower. Complete the followers' waiting fetches, so that
+        // the followers learn the current high watermark. Otherwise the consumer could mistake a follower's
+        // stale high watermark for the end of the log.
         Some(_) if options.pass == ReadPass::First => partition.waiters.end_follower_fetches(),
         Some(_) => {}
     }

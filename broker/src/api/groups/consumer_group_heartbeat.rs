@@ -1,5 +1,5 @@
-//! ConsumerGroupHeartbeat (key 68), versions 0-1 (KIP-848). Version 1 adds subscriptions by regular expression
-//! (RE2), and member ids that the clients generate (KIP-1082).
+//! ConsumerGroupHeartbeat (key 68), versions 0-1 (KIP-848). Version 1 adds subscriptions by regular
+//! expression (RE2), and member ids that the clients generate (KIP-1082).
 //!
 //! One request does what JoinGroup, SyncGroup, Heartbeat and LeaveGroup do in the classic protocol. A field
 //! that is null has not changed since the last request.

@@ -35,8 +35,8 @@ pub(crate) fn handle<F: Future<Output = Result<(), ErrorCode>> + Send>(
         for (group_id, deleted) in begun {
             let deleted = match deleted {
                 Some(deleted) => deleted.await,
-                // Delete a share group's state before the group itself. Only the group records which partitions have
-                // state, so that state could not be found once the group is gone.
+                // Delete a share group's state before the group itself. Only the group records which
+                // partitions have state, so that state could not be found once the group is gone.
                 None => match forget(group_id.clone()).await {
                     Ok(()) => groups.delete_group(&group_id).await,
                     failed => failed,

@@ -87,15 +87,15 @@ pub(crate) fn handle(
                 let missing = beat.missing.into_iter().map(creatable).collect();
                 let max_wait =
                     CREATE_TOPICS_TIMEOUT.min(millis(beat.response.heartbeat_interval_ms.into()) / 4);
-                // If creating the topics takes longer than `max_wait`, the members get their tasks with a later
-                // heartbeat.
+                // If creating the topics takes longer than `max_wait`, the members get their tasks with a
+                // later heartbeat.
                 let rejected = timeout(max_wait, topics.create_or_explain(client.requester(), missing)).await;
                 creation_failure(&rejected.unwrap_or_default())
             }
         };
 
-        // Pass the heartbeat to the group again. This time the group processes it, even if some internal topics
-        // are still missing.
+        // Pass the heartbeat to the group again. This time the group processes it, even if some internal
+        // topics are still missing.
         let mut beat = groups.streams_heartbeat(client.context(), &request, IfMissing::GoOn).await?;
         if let Some(reason) = failure {
             add_creation_failure(&mut beat.response, &reason);

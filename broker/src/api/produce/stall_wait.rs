@@ -66,9 +66,9 @@ pub(super) fn wait(
             }
         };
 
-        // Normally the connection wakes the waiting fetches after the appends. But these appends were recorded in
-        // this task's own `produced`, which the connection cannot see, so wake the fetches here. Then free the
-        // copy of the request before waiting for replication.
+        // Normally the connection wakes the waiting fetches after the appends. But these appends were
+        // recorded in this task's own `produced`, which the connection cannot see, so wake the fetches here.
+        // Then free the copy of the request before waiting for replication.
         produced.appended_partitions.iter().for_each(|partition| partition.waiters.appended());
         drop(frame);
         match outcome {

@@ -52,9 +52,9 @@ pub(crate) fn handle(
         };
 
         let group: Arc<str> = request.group_id.as_str().into();
-        // To unset a start offset (a negative value in the request), delete the partition's state first. If the
-        // state still existed, the share coordinator would take the initialization below for a retry, and ignore
-        // it.
+        // To unset a start offset (a negative value in the request), delete the partition's state first. If
+        // the state still existed, the share coordinator would take the initialization below for a retry, and
+        // ignore it.
         let unset = offsets.iter().filter(|(_, start_offset)| **start_offset < 0);
         let deletions: Vec<_> = unset.map(|(partition, _)| (*partition, StateRequest::Delete)).collect();
         let deleted = send_all(&shares, &group, deletions.into_iter()).await;

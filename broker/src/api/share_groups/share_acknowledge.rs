@@ -62,8 +62,8 @@ pub(crate) fn handle(
             Err(error) => return error_response(error),
         };
 
-        // End the session only after the acknowledgements have been written. If a write fails, its records are
-        // locked to the member again, and ending the session must release those records too.
+        // End the session only after the acknowledgements have been written. If a write fails, its records
+        // are locked to the member again, and ending the session must release those records too.
         let results = results.await;
         if epoch == FINAL_EPOCH {
             shares.end_session(&member, None);

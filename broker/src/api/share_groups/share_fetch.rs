@@ -264,8 +264,8 @@ impl ShareFetch {
         Self {
             ctx: ctx.clone(),
             partitions,
-            // Only the leader may hand out records. Setting `version` to 0 enforces that, because the read is then
-            // treated as a Fetch of version 0, which followers do not serve.
+            // Only the leader may hand out records. Setting `version` to 0 enforces that, because the read is
+            // then treated as a Fetch of version 0, which followers do not serve.
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None, wants_records: true },
             min_bytes: bytes(request.min_bytes).min(max_bytes),
             is_first: request.share_session_epoch == INITIAL_EPOCH,

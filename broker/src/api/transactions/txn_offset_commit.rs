@@ -101,9 +101,9 @@ impl OffsetsLog {
         Self { replicas: broker.replicas.clone(), verifier: broker.verifier.clone() }
     }
 
-    /// Verifies that this partition of `__consumer_offsets` is in the transaction, and contacts the transaction
-    /// coordinator if necessary. Returns a guard, with which the append detects that the transaction has ended
-    /// since then.
+    /// Verifies that this partition of `__consumer_offsets` is in the transaction, and contacts the
+    /// transaction coordinator if necessary. Returns a guard, with which the append detects that the
+    /// transaction has ended since then.
     async fn guard(
         &self,
         partition: i32,

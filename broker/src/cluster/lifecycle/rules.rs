@@ -140,8 +140,8 @@ impl LifecycleRules {
         self.epoch
     }
 
-    /// The length of the controller's most recent silence. This is the time since the last heartbeat response,
-    /// or the time between the last two responses, whichever is longer.
+    /// The length of the controller's most recent silence. This is the time since the last heartbeat
+    /// response, or the time between the last two responses, whichever is longer.
     pub(crate) fn recent_silence_ms(&self, now_ms: i64) -> i64 {
         self.last_gap_ms.max(now_ms - self.heard_ms)
     }

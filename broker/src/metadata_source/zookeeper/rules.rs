@@ -38,8 +38,8 @@ impl SourceRules for ZnodeRules {
             let mut lost = Vec::new();
             for (name, znodes) in names.into_iter().zip(znodes.as_chunks().0) {
                 // Deleting a topic removes both its topic znode and its configuration znode. So if only the
-                // configuration is left, the topic may have been lost. Count it as lost if this broker also saw
-                // it vanish from the metadata, or if the configuration is not empty.
+                // configuration is left, the topic may have been lost. Count it as lost if this broker also
+                // saw it vanish from the metadata, or if the configuration is not empty.
                 let [(_, Some(config)), (_, None)] = znodes else { continue };
                 if gaps.vanished_topics.contains(&name)
                     || ConfigZnode::decode(&config.data) != Ok(ConfigZnode::default())

@@ -48,8 +48,8 @@ pub(super) struct ZkState {
     controller: Sender,
     /// The roles of the local replicas.
     roles: HashMap<TopicPartition, LocalPartition>,
-    /// The prefetched configurations of topics that are not in the image yet. Maps the path of a configuration
-    /// znode to the znode, or to `None` if it does not exist.
+    /// The prefetched configurations of topics that are not in the image yet. Maps the path of a
+    /// configuration znode to the znode, or to `None` if it does not exist.
     configs: HashMap<String, Option<Znode>>,
     settings: SettingZnodes,
     /// The zxid of the last write to this broker's own configuration.
@@ -83,9 +83,9 @@ impl ZkState {
 
     /// Returns the image, or `None` if no znodes have been read yet.
     ///
-    /// The ACLs in the image must take effect before the first UpdateMetadata, because the controller may need
-    /// one of them to send that request. ACLs do not take effect at metadata offset -1, so until then the
-    /// returned image has offset 0.
+    /// The ACLs in the image must take effect before the first UpdateMetadata, because the controller may
+    /// need one of them to send that request. ACLs do not take effect at metadata offset -1, so until then
+    /// the returned image has offset 0.
     pub(super) fn observed(&self) -> Option<MetadataImage> {
         let mut image = self.image.clone();
         image.provenance.last_offset = image.provenance.last_offset.max(0);
@@ -168,8 +168,9 @@ impl ZkState {
         let mut delta = self.replay(&decode::update_metadata(&self.image, self.me, request));
         mark_vanished_topics(&mut delta, request);
 
-        // Pass on to the local replicas only the changes that no LeaderAndIsr or StopReplica will deliver. These
-        // are changes that keep the leader epoch, and removals whose StopReplica this broker has missed.
+        // Pass on to the local replicas only the changes that no LeaderAndIsr or StopReplica will deliver.
+        // These are changes that keep the leader epoch, and removals whose StopReplica this broker has
+        // missed.
         let changed = delta.local_changes(self.me);
         let mut local = self.within_epochs(changed.leads.into_iter().chain(changed.follows));
         if request.request_type == FULL {
@@ -181,12 +182,13 @@ impl ZkState {
         self.publish(delta, local)
     }
 
-    /// Removes the roles of local replicas that were reassigned to other brokers without a StopReplica reaching
-    /// this broker. That request can be lost in a controller failover, or when this broker registers again.
+    /// Removes the roles of local replicas that were reassigned to other brokers without a StopReplica
+    /// reaching this broker. That request can be lost in a controller failover, or when this broker registers
+    /// again.
     ///
-    /// `image` comes from a full UpdateMetadata, which is safe to act on because it is never ahead of ZooKeeper.
-    /// The logs are not deleted, because ZooKeeper may have been restored from a backup. Their directories are
-    /// renamed as strays instead, so that an administrator can recover them.
+    /// `image` comes from a full UpdateMetadata, which is safe to act on because it is never ahead of
+    /// ZooKeeper. The logs are not deleted, because ZooKeeper may have been restored from a backup. Their
+    /// directories are renamed as strays instead, so that an administrator can recover them.
     fn release_moved(&mut self, image: &MetadataImage, local: &mut LocalChanges) {
         self.roles.retain(|_, role| {
             let now =
@@ -285,8 +287,9 @@ impl ZkState {
                 });
 
                 if checked.is_ok() {
-                    // Skip leader recovery, even after an unclean election. Its purpose is to hand the leadership
-                    // to a replica with more records, and a leader cannot do that in ZooKeeper mode.
+                    // Skip leader recovery, even after an unclean election. Its purpose is to hand the
+                    // leadership to a replica with more records, and a leader cannot do that in ZooKeeper
+                    // mode.
                     let leader_recovery_state = LeaderRecoveryState::Recovered;
                     let state = PartitionRegistration { leader_recovery_state, ..decode::role(state) };
                     let topic = StrBytes::from_string(topic.topic_name.clone());
@@ -395,8 +398,8 @@ impl ZkState {
             let Some(old) = self.roles.get(&replica) else { continue };
             let of = |role: &LocalPartition| (role.topic_id, role.state.leader, role.state.leader_epoch);
             if of(old) == of(&new) {
-                // Keep the replicas that a reassignment is adding and removing from the old role, because only
-                // LeaderAndIsr carries these lists.
+                // Keep the replicas that a reassignment is adding and removing from the old role, because
+                // only LeaderAndIsr carries these lists.
                 let state = Arc::make_mut(&mut new.state);
                 state.directories = Vec::new();
                 state.adding_replicas.clone_from(&old.state.adding_replicas);

@@ -78,8 +78,8 @@ impl ReplicaManager {
             return Vec::new();
         }
 
-        // Pass configuration changes on to the logs. After a restore of the metadata from a backup, also remove
-        // the file that announced the restore, once no replica is waiting for a higher leader epoch.
+        // Pass configuration changes on to the logs. After a restore of the metadata from a backup, also
+        // remove the file that announced the restore, once no replica is waiting for a higher leader epoch.
         if !delta.changes.configs.is_empty() {
             self.reconfigure(delta);
         }
@@ -299,7 +299,8 @@ impl ReplicaManager {
     ///
     /// In ZooKeeper mode, a topic whose znode has no id gets an id derived from its name. A log with another
     /// id may then still belong to this topic, so the log is kept. The exception is a replica that a
-    /// reassignment is adding and that is not in the ISR yet, whose log may be left over from a deleted topic.
+    /// reassignment is adding and that is not in the ISR yet, whose log may be left over from a deleted
+    /// topic.
     fn keeps_log_with_other_id(&self, local: &LocalPartition) -> bool {
         is_derived_topic_id(&local.topic, local.topic_id)
             && (local.state.isr.contains(&self.node_id)

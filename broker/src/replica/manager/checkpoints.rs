@@ -45,8 +45,8 @@ pub(crate) enum Stalled {
 /// The in-memory state of the checkpoint files, by log directory index and then by kind of checkpoint.
 pub(crate) struct Checkpoints {
     pub(super) written: Vec<Mutex<[File; Checkpoint::ALL.len()]>>,
-    /// Incremented whenever a log leaves a log directory. The next write of each file then collects the offsets
-    /// of all replicas, including the idle ones.
+    /// Incremented whenever a log leaves a log directory. The next write of each file then collects the
+    /// offsets of all replicas, including the idle ones.
     generation: AtomicU64,
 }
 
@@ -55,8 +55,8 @@ pub(crate) struct Checkpoints {
 pub(super) struct File {
     /// The content of the file on disk. `None` until the file has been read or written.
     offsets: Option<Offsets>,
-    /// The changes to `offsets` that are not written yet: the new offset of each partition, or `None` to remove
-    /// its entry from the file.
+    /// The changes to `offsets` that are not written yet: the new offset of each partition, or `None` to
+    /// remove its entry from the file.
     changes: HashMap<TopicPartition, Option<i64>>,
     /// The value of `Checkpoints::generation` when the offsets were last collected from all replicas. Until
     /// the generation changes, the cached offsets of idle replicas stay correct, so a write collects offsets
@@ -205,9 +205,9 @@ impl ReplicaManager {
         log_dirs.iter().copied().filter(|at| !self.persist_log_starts_in(*at)).collect()
     }
 
-    /// Persists the log start offsets in one directory, and returns whether that succeeded. If a log there was
-    /// truncated below its checkpointed offsets, this also rewrites the recovery point and cleaner checkpoints
-    /// ([`NEVER_TOO_HIGH`]).
+    /// Persists the log start offsets in one directory, and returns whether that succeeded. If a log there
+    /// was truncated below its checkpointed offsets, this also rewrites the recovery point and cleaner
+    /// checkpoints ([`NEVER_TOO_HIGH`]).
     fn persist_log_starts_in(&self, at: usize) -> bool {
         let here = self.active().into_iter().filter(|partition| partition.log_dir() == at);
         let counted = here.map(|partition| (partition.unwritten_truncations(), partition));

@@ -125,8 +125,8 @@ impl ReplicaManager {
     }
 
     /// Makes retention and compaction treat records as older after a test has advanced the clock of a `dev`
-    /// cluster. An advance ages only the records that existed at the time, so this first records where the log
-    /// ends now. It then passes the resulting ages to the log.
+    /// cluster. An advance ages only the records that existed at the time, so this first records where the
+    /// log ends now. It then passes the resulting ages to the log.
     pub(crate) fn record_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.lock_unless_offline() else { return };
@@ -149,8 +149,8 @@ impl ReplicaManager {
 
         self.record_ages(&partition);
         self.insert(&partition);
-        // Call `record_ages` again. A test may have advanced the clock since the first call, when this replica
-        // was not in the lookup tables yet and so was not updated.
+        // Call `record_ages` again. A test may have advanced the clock since the first call, when this
+        // replica was not in the lookup tables yet and so was not updated.
         self.record_ages(&partition);
 
         if self.dirs[partition.log_dir()].is_offline() {

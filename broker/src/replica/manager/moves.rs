@@ -547,7 +547,8 @@ impl ReplicaManager {
     }
 
     /// Persists the copy's log start offset in the new directory, and returns whether that succeeded. If the
-    /// offset were not on disk, a crash just after the copy replaces the log could bring deleted records back.
+    /// offset were not on disk, a crash just after the copy replaces the log could bring deleted records
+    /// back.
     fn persist_start_of_copy(&self, ending: &Move, copy: &Log) -> bool {
         let start = copy.log_start_offset();
         ending.log_start.store(start, Ordering::Release);

@@ -211,8 +211,8 @@ impl ReplicaManager {
             return Err(ReplicaError::DirectoryMissing(format!("beside {}", copy.path.display())));
         }
 
-        // Use the directory that the metadata assigns, if it is online. If it is offline or missing, a new log
-        // elsewhere may not be allowed, because that directory may hold the only complete log.
+        // Use the directory that the metadata assigns, if it is online. If it is offline or missing, a new
+        // log elsewhere may not be allowed, because that directory may hold the only complete log.
         let Some(assigned) = local.state.directory(self.node_id) else { return Ok(None) };
         if let Some(at) = self.dirs.iter().position(|dir| dir.id == assigned && !dir.is_offline()) {
             return Ok(Some(at));

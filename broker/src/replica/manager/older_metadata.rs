@@ -41,9 +41,10 @@ const SIGNAL_FILE: &str = "metadata-restored";
 /// [`SIGNAL_FILE`].
 pub(super) struct Announcement {
     restore: Restore,
-    /// The restore number that determines the range from which new producer ids are assigned. This is normally
-    /// the announced number, `restore`. But if the leader epochs in the logs show that an earlier restore
-    /// already used that number, it is the first number whose range of leader epochs is above all of them.
+    /// The restore number that determines the range from which new producer ids are assigned. This is
+    /// normally the announced number, `restore`. But if the leader epochs in the logs show that an earlier
+    /// restore already used that number, it is the first number whose range of leader epochs is above all of
+    /// them.
     of_producer_ids: Restore,
     /// Whether the startup has finished, but the signal file has not been removed yet.
     is_ending: AtomicBool,
@@ -82,8 +83,8 @@ impl ReplicaManager {
     /// restore.
     fn restore_since(&self, log: &Log, state: &PartitionRegistration) -> Option<Restore> {
         // Ignore the administrator's announcement of a restore if this replica is empty and a reassignment is
-        // adding it. Otherwise the replica would request a higher leader epoch, and the controller would elect
-        // this empty replica if its request arrived first.
+        // adding it. Otherwise the replica would request a higher leader epoch, and the controller would
+        // elect this empty replica if its request arrived first.
         let is_added = log.latest_epoch().is_none() && state.adding_replicas.contains(&self.node_id);
         let announced = self.announcement.as_ref().filter(|_| !is_added);
 

@@ -88,11 +88,11 @@ pub(super) struct StallProbe {
     /// file operation returns.
     dirs: Vec<(usize, ProbeResult)>,
     operation: Option<FileOperation>,
-    /// The replicas, by topic id and partition number, whose latest metadata has not been applied because their
-    /// log directory did not respond.
+    /// The replicas, by topic id and partition number, whose latest metadata has not been applied because
+    /// their log directory did not respond.
     replicas: HashSet<(Uuid, i32)>,
-    /// The partitions whose directories a hung file operation may still create or rename. The value is the index
-    /// of the log directory in which that operation hangs.
+    /// The partitions whose directories a hung file operation may still create or rename. The value is the
+    /// index of the log directory in which that operation hangs.
     reserved: HashMap<TopicPartition, usize>,
 }
 

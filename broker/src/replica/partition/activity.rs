@@ -24,9 +24,9 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Partition, PartitionState, ReplicaSet, Role};
 
-/// A replica with a large active segment takes longer to become idle: it must stay unused for one extra periodic
-/// check per this many bytes of the segment. The reason is that an idle log must reload the segment's indexes
-/// on its next use, which is costly for a large segment that receives an occasional record.
+/// A replica with a large active segment takes longer to become idle: it must stay unused for one extra
+/// periodic check per this many bytes of the segment. The reason is that an idle log must reload the
+/// segment's indexes on its next use, which is costly for a large segment that receives an occasional record.
 const BYTES_PER_IDLE_CHECK: u64 = 32 << 20;
 
 /// Whether a replica is in use.

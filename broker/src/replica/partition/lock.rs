@@ -160,8 +160,9 @@ impl Partition {
 
     /// Runs `write`, which writes to the directory `dir` instead of the replica's own, as during a move.
     ///
-    /// While `write` runs, the stall detector treats the caller, and all threads that wait for this partition's
-    /// lock, as users of `dir`. So a hang is blamed on `dir`, and not on the replica's own directory.
+    /// While `write` runs, the stall detector treats the caller, and all threads that wait for this
+    /// partition's lock, as users of `dir`. So a hang is blamed on `dir`, and not on the replica's own
+    /// directory.
     pub(crate) fn write_elsewhere<'a, T>(
         &'a self,
         state: &mut Locked<'a>,

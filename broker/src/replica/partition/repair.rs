@@ -40,7 +40,8 @@ impl PartitionState {
     /// what the leader has returned for a fetch at that offset.
     pub(crate) fn choose_repair(&self, me: i32, hole: i64, leader: LeaderOffsets, records: &[u8]) -> Repair {
         // Wait if this follower is in the ISR only because it has not been removed since it lost the records.
-        // The controller could elect it at any moment, and it must not become the leader with a truncated log.
+        // The controller could elect it at any moment, and it must not become the leader with a truncated
+        // log.
         if self.isr.contains(&me) && !self.has_rejoined {
             return Repair::Wait;
         }
@@ -58,8 +59,9 @@ impl PartitionState {
         }
 
         // In a compacted log, the hole may have contained a tombstone or a transaction marker for an earlier
-        // record. If the leader's cleaner has removed that tombstone or marker since, the follower would never
-        // receive it, and would keep the earlier record forever. So the follower must refetch the whole log.
+        // record. If the leader's cleaner has removed that tombstone or marker since, the follower would
+        // never receive it, and would keep the earlier record forever. So the follower must refetch the whole
+        // log.
         //
         // In two cases the follower keeps the records before the hole anyway, because the leader may rely on
         // it to have them:
@@ -109,8 +111,8 @@ impl Partition {
     /// Saves a backup of the records that a repair is about to truncate, in case no other replica has them.
     ///
     /// The follower expects to fetch these records again from the leader, but it cannot tell from a fetch
-    /// response whether the leader has lost some of them too. So the backup is skipped only if a third replica
-    /// is in the ISR, or if the backup would take too much disk space.
+    /// response whether the leader has lost some of them too. So the backup is skipped only if a third
+    /// replica is in the ISR, or if the backup would take too much disk space.
     fn quarantine_possible_last_copy(
         &self,
         state: &mut PartitionState,

@@ -10,7 +10,8 @@ use tokio::sync::watch;
 /// A set of weak references to replicas.
 pub(crate) struct ReplicaSet<P> {
     /// The key is the replica's memory address, because a replica may be deleted and recreated under the same
-    /// name. The value is a sequence number, which gives the order in which members were added, and the replica.
+    /// name. The value is a sequence number, which gives the order in which members were added, and the
+    /// replica.
     members: Mutex<BTreeMap<usize, (u64, Weak<P>)>>,
     joined: AtomicU64,
     has_members: watch::Sender<bool>,

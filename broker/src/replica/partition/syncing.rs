@@ -113,8 +113,8 @@ impl PartitionState {
         config.delete_retention_ms < WRITEBACK_MS || self.log.recovery_point() < self.expiring_end
     }
 
-    /// Whether none of the records of the log's newest leader epoch are on disk yet. Epochs without records are
-    /// ignored. So is epoch 0, because it cannot be mistaken for an earlier epoch.
+    /// Whether none of the records of the log's newest leader epoch are on disk yet. Epochs without records
+    /// are ignored. So is epoch 0, because it cannot be mistaken for an earlier epoch.
     fn has_unsynced_epoch(&self) -> bool {
         let later_epochs = self.log.leader_epochs().iter().filter(|entry| entry.epoch > 0);
         let latest = later_epochs.rev().find(|epoch| epoch.start_offset < self.log.log_end_offset());

@@ -21,7 +21,8 @@ const LIST_OFFSETS: std::ops::RangeInclusive<i16> = 1..=9;
 const LATEST: i64 = -1;
 
 /// Sends a request of type `$request` that has one partition, `$partition`. On success, binds `$result` to
-/// that partition's entry in the response, and evaluates to `Ok($state)`. Otherwise evaluates to an error code.
+/// that partition's entry in the response, and evaluates to `Ok($state)`. Otherwise evaluates to an error
+/// code.
 macro_rules! exchange {
     ($connection:ident, $key:ident, $request:ty, $topic:ty, $partition:expr, |$result:ident| $state:expr) => {{
         let mut partition = $partition;

@@ -54,8 +54,8 @@ pub(super) struct Contents {
 
 impl Contents {
     pub(super) fn new(client: &str) -> Self {
-        // A query can filter by a client id of at most 255 bytes. Truncate a longer id to just over that length, so
-        // that the truncated id cannot equal a filter by accident.
+        // A query can filter by a client id of at most 255 bytes. Truncate a longer id to just over that
+        // length, so that the truncated id cannot equal a filter by accident.
         let client_len = client.ceil_char_boundary(usize::from(u8::MAX) + 1);
         Self { text: client[..client_len].into(), client_len, ..Self::default() }
     }

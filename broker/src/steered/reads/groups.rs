@@ -29,8 +29,8 @@ pub struct SeenGroup {
     pub committed: BTreeMap<(String, i32), i64>,
     /// The time of the latest offset commit, in milliseconds since 1970.
     pub last_commit_ms: Option<i64>,
-    /// When the group last changed, expressed as a position in the request log: the sequence number of the first
-    /// request that arrived after the change.
+    /// When the group last changed, expressed as a position in the request log: the sequence number of the
+    /// first request that arrived after the change.
     pub assigned_at: u64,
 }
 
@@ -77,8 +77,8 @@ impl BrokerService {
         let mut group = SeenGroup { kind, ..described.map_err(|(error, _)| error)? };
         group.subscribed.extend(subscribed);
 
-        // Read `assigned_at` after the assignment. If the group changes between the two reads, `assigned_at` then
-        // refers to a later change than the returned assignment, and never to an earlier one.
+        // Read `assigned_at` after the assignment. If the group changes between the two reads, `assigned_at`
+        // then refers to a later change than the returned assignment, and never to an earlier one.
         group.assigned_at = groups.assigned_at(id)?;
         group.last_commit_ms = groups.last_commit_ms(id)?;
 

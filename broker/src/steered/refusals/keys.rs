@@ -29,9 +29,9 @@ impl BrokerService {
     ) -> Result<(), RequestOutcome> {
         let mut read = |allowance| self.read_keys(header, frame, allowance, found);
 
-        // Try up to three times, with a higher decompression limit each time. The first attempt runs on this thread,
-        // the second as blocking work, and the third in a decompression slot. So, as in record validation, only a
-        // request that expands to a large size needs a slot.
+        // Try up to three times, with a higher decompression limit each time. The first attempt runs on this
+        // thread, the second as blocking work, and the third in a decompression slot. So, as in record
+        // validation, only a request that expands to a large size needs a slot.
         let is_done =
             (frame.len() <= INLINE_BYTES && read(INLINE_BYTES)) || run_blocking(|| read(LIGHT_BYTES));
         if !is_done {
@@ -69,8 +69,8 @@ impl BrokerService {
                     scratch.clear();
                     let records = match batch.open_records(limit.min(allowance), &mut scratch) {
                         Ok(records) => records,
-                        // The batch may have failed only because `allowance` is too small, so let the caller retry with a
-                        // higher allowance.
+                        // The batch may have failed only because `allowance` is too small, so let the caller
+                        // retry with a higher allowance.
                         Err(_) if allowance < limit => return false,
                         // Skip the rest of the partition. The broker rejects records that cannot be read.
                         Err(_) => break,

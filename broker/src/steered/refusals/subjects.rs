@@ -22,7 +22,8 @@ use crate::context::Context;
 use crate::share::Member;
 use crate::wire::TopicKey;
 
-/// A resource that a request names, or a detail (an offset or a member id) of the resource reported before it.
+/// A resource that a request names, or a detail (an offset or a member id) of the resource reported before
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject<'a> {
     /// A topic for which the request names no partitions.
@@ -54,8 +55,8 @@ pub struct SubjectKinds {
     pub transactions: bool,
 }
 
-/// The maximum length of a valid topic name. Topics with longer names are skipped. A topic's name is passed to
-/// the callback once for each of its partitions, so a very long name would be expensive.
+/// The maximum length of a valid topic name. Topics with longer names are skipped. A topic's name is passed
+/// to the callback once for each of its partitions, so a very long name would be expensive.
 const MAX_TOPIC_NAME_BYTES: usize = 249;
 /// Parsing stops if a fetch removes more partitions than this from its session. This bounds the memory for
 /// the set of removed partitions.
@@ -234,8 +235,9 @@ impl Finder<'_> {
             if form.version >= 7 { (fields.i32().ok()?, fields.i32().ok()?) } else { (0, -1) };
 
         self.in_place(fields, form, |fields| {
-            // Read only the fetch offset. The skipped field before it is the current leader epoch. The skipped fields
-            // after it are the last fetched epoch, the log start offset and `partition_max_bytes`.
+            // Read only the fetch offset. The skipped field before it is the current leader epoch. The
+            // skipped fields after it are the last fetched epoch, the log start offset and
+            // `partition_max_bytes`.
             fields.bytes(since(9, 4)).ok()?;
             let offset = fields.i64().ok()?;
             fields.bytes(since(12, 4) + since(5, 8) + 4).ok().map(|_| Some(offset))

@@ -15,8 +15,8 @@
 
 use std::time::{Duration, Instant};
 
-/// The longest time that an ISR change is assumed to take to arrive in a follower's metadata, provided that the
-/// follower is in contact with the controller.
+/// The longest time that an ISR change is assumed to take to arrive in a follower's metadata, provided that
+/// the follower is in contact with the controller.
 const METADATA_DELAY: Duration = Duration::from_secs(2);
 /// The replicated offset when no record is known to be in every replica.
 const NOTHING: i64 = 0;
@@ -52,8 +52,8 @@ impl Replicated {
             _ if now.is_leader => (now.high_watermark, Some(now)),
             None => (NOTHING, Some(now)),
             // Trust the earlier high watermark only if the controller has been reachable since that view was
-            // taken. This takes two more accepted heartbeats, because the controller may have sent its response to
-            // the first one before the view was taken.
+            // taken. This takes two more accepted heartbeats, because the controller may have sent its
+            // response to the first one before the view was taken.
             Some(before)
                 if now.at >= before.at + METADATA_DELAY && now.heartbeats >= before.heartbeats + 2 =>
             {

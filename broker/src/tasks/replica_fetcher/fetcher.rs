@@ -97,9 +97,10 @@ enum Link {
     Connecting,
     Up {
         version: i16,
-        /// Whether the next request is a long poll, which the leader may hold until records arrive. The request
-        /// that opens the fetch session is not. Without a session, the fetcher cannot interrupt a long poll by
-        /// sending a second request, so newly added partitions would have to wait for the poll to end.
+        /// Whether the next request is a long poll, which the leader may hold until records arrive. The
+        /// request that opens the fetch session is not. Without a session, the fetcher cannot interrupt a
+        /// long poll by sending a second request, so newly added partitions would have to wait for the poll
+        /// to end.
         may_wait: bool,
     },
     /// The connection must be closed.

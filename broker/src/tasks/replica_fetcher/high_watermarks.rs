@@ -47,8 +47,8 @@ const RETRY_MIN_MS: i32 = 100;
 /// firewall may have dropped them silently.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long this task sends no requests to a leader that has responded with records instead of only a high
-/// watermark. Such a leader, for example Apache Kafka, treats the request as an ordinary fetch. Further requests
-/// would transfer records twice, because the fetcher receives them too.
+/// watermark. Such a leader, for example Apache Kafka, treats the request as an ordinary fetch. Further
+/// requests would transfer records twice, because the fetcher receives them too.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The partitions in one request. Maps a topic id and partition number to the local replica, and to the fetch
@@ -75,8 +75,9 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
     let peers = Arc::new(peers);
     let mut requests: JoinSet<(RequestedPartitions, Outcome)> = JoinSet::new();
     let mut in_flight: BTreeSet<Key> = BTreeSet::new();
-    // The partitions whose last request failed or found no newly committed records. They are added to a request
-    // for other partitions, because only a few requests may be in flight and each could otherwise occupy one.
+    // The partitions whose last request failed or found no newly committed records. They are added to a
+    // request for other partitions, because only a few requests may be in flight and each could otherwise
+    // occupy one.
     let mut stuck = Partitions::new();
 
     loop {

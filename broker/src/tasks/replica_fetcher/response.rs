@@ -74,10 +74,10 @@ pub(super) fn take(
                 let step = repair(ctx, partition, &mut state, chosen);
 
                 let ends_at_hole = state.hole().is_none() && state.log.log_end_offset() == hole;
-                // This request fetched from the start of a hole, which is a range of lost records in the middle
-                // of the log. If the repair has truncated the log to that offset, the fetched records continue
-                // the log. Append them now instead of fetching them again, because the leader does not send the
-                // same high watermark twice in a fetch session.
+                // This request fetched from the start of a hole, which is a range of lost records in the
+                // middle of the log. If the repair has truncated the log to that offset, the fetched records
+                // continue the log. Append them now instead of fetching them again, because the leader does
+                // not send the same high watermark twice in a fetch session.
                 if ends_at_hole { append(ctx, partition, state, data) } else { step }
             }
             None => append(ctx, partition, state, data),
@@ -198,9 +198,9 @@ pub(super) fn is_short_of_space(ctx: &Context, partition: &Partition) -> bool {
     ctx.replicas.reserve_of(partition).blocks(&partition.name.topic)
 }
 
-/// Whether a reassignment is still copying the partition to this replica, and appending `bytes` would leave its
-/// disk nearly full. The copying (`is_copy`) begins when the replica is outside the ISR during a reassignment,
-/// and ends when the replica joins the ISR.
+/// Whether a reassignment is still copying the partition to this replica, and appending `bytes` would leave
+/// its disk nearly full. The copying (`is_copy`) begins when the replica is outside the ISR during a
+/// reassignment, and ends when the replica joins the ISR.
 fn is_copy_without_space(ctx: &Context, partition: &Partition, state: &PartitionState, bytes: usize) -> bool {
     static WARNINGS: LogPause = LogPause::new();
     if bytes == 0 || !state.is_copy {

@@ -38,8 +38,8 @@ impl Position {
     pub(super) fn of(state: &PartitionState, log_start: i64, is_short_of_space: bool) -> Self {
         let (offset, last_epoch) = match state.hole() {
             // Send the epoch of the last record before the hole. If the hole is at the log start, there is no
-            // such record, so send the epoch of the records after the hole. A leader whose own log is empty can
-            // then see that this follower has records.
+            // such record, so send the epoch of the records after the hole. A leader whose own log is empty
+            // can then see that this follower has records.
             Some(hole) => (hole, state.log.epoch_for_offset(state.log.log_start_offset().max(hole - 1))),
             None => (state.log.log_end_offset(), state.log.latest_epoch()),
         };
@@ -108,9 +108,9 @@ pub(super) struct FollowerSession {
     /// The partitions that the next request must add, update or remove from the session.
     unsent: BTreeSet<Key>,
     /// The positions that were sent in each request in flight, oldest request first. They are needed to
-    /// interpret the responses. Each map goes from a partition to its position in that request, or to `None` if
-    /// the request did not fetch it. A partition is in the map only if its entry in `positions` has changed
-    /// since the request was sent.
+    /// interpret the responses. Each map goes from a partition to its position in that request, or to `None`
+    /// if the request did not fetch it. A partition is in the map only if its entry in `positions` has
+    /// changed since the request was sent.
     in_flight: VecDeque<BTreeMap<Key, Option<Position>>>,
 }
 

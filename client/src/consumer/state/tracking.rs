@@ -302,7 +302,8 @@ impl State {
                 return Ok(None);
             }
 
-            // Dropped records come before new ones, which keeps the order for a worker that takes one at a time.
+            // Dropped records come before new ones, which keeps the order for a worker that takes one at a
+            // time.
             if let Some((number, record)) = tracked.window.redeliver() {
                 return Ok(Some((ticket(number), record)));
             }

@@ -40,8 +40,9 @@ impl DiagnosisFields {
 
     pub(super) async fn write(self, response: &mut DescribeLogDirsResponse) {
         // In ZooKeeper mode, also report logs as stray (no longer assigned to this broker) if their topic was
-        // deleted while this broker was down. Such logs keep their normal directory names, so only a lookup in
-        // ZooKeeper can identify them. A topic whose znode exists but is damaged does not count as deleted.
+        // deleted while this broker was down. Such logs keep their normal directory names, so only a lookup
+        // in ZooKeeper can identify them. A topic whose znode exists but is damaged does not count as
+        // deleted.
         let mut deleted = HashSet::new();
         if let Some(source) = self.zookeeper {
             let topics: HashSet<_> =
@@ -62,8 +63,8 @@ impl DiagnosisFields {
 }
 
 /// Adds the reserved space and the stray logs (those no longer assigned to this broker) to each online
-/// directory's result. The `deleted` topics are removed from the result's topic list, and their non-empty logs
-/// are listed as stray logs instead.
+/// directory's result. The `deleted` topics are removed from the result's topic list, and their non-empty
+/// logs are listed as stray logs instead.
 async fn add_details(
     replicas: &ReplicaManager,
     deleted: &HashSet<Arc<str>>,

@@ -36,8 +36,8 @@ impl Subscriptions {
             topics.former.clear();
         } else if changes.iter().any(|change| matches!(change, GroupChange::Left { .. })) {
             // Remember every topic that the group subscribed to before the leave, not only those that are now
-            // missing from `current`. This matters for a static member: its topics stay in `current` until its
-            // session expires, and this method is not called at that time. So this is the only chance to
+            // missing from `current`. This matters for a static member: its topics stay in `current` until
+            // its session expires, and this method is not called at that time. So this is the only chance to
             // remember them.
             topics.former.extend(before);
         }
