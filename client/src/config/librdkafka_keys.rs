@@ -40,6 +40,7 @@ const TABLE: &[(&str, Rule)] = &[
     ("metadata.broker.list", Rule::Alias("bootstrap.servers")),
     ("partitioner", Rule::Partitioner),
     ("queue.buffering.max.kbytes", Rule::Converted("buffer.memory", kibibytes)),
+    ("queue.buffering.max.messages", Rule::Ignored("only buffer.memory limits the producer's buffer")),
     ("queue.buffering.max.ms", Rule::Converted("linger.ms", whole_ms)),
     ("request.required.acks", Rule::Alias("acks")),
     ("sasl.mechanisms", Rule::Alias("sasl.mechanism")),
