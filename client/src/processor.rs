@@ -54,8 +54,13 @@ use crate::retry::{closed_without_response, closing_time};
 /// Each running instance needs its own `transactional.id`, which it should keep across restarts. A restart
 /// then aborts the old transaction at once. With a new id, its partitions wait for `transaction.timeout.ms`.
 ///
-/// Readers of the output need `isolation.level=read_committed`. Only writes through the given producer are
-/// exactly-once: your function can be called again with the same records.
+/// A processor reads only committed input, and readers of its output need `isolation.level=read_committed`.
+/// Only writes through the given producer are exactly-once: your function can be called again with the same
+/// records. To shut down, cancel [`Processor::process`], as in `tokio::select!`, and call
+/// [`Processor::close`].
+///
+/// Inside `tokio::spawn`, write `async move |…|`, and clone what it needs before each call. The compiler
+/// rejects a closure that borrows there, with "implementation of `Send` is not general enough".
 #[derive(Debug)]
 pub struct Processor {
     client: Client,
@@ -123,6 +128,9 @@ impl Processor {
     /// `write` can drop each [`Delivery`](crate::Delivery), because the commit checks them. It must not
     /// begin, commit or abort a transaction. If a rebalance or an outage fails the transaction, this call
     /// aborts it, rewinds the consumer, logs a warning and tries again.
+    ///
+    /// The same happens if `write` takes longer than `transaction.timeout.ms`, so a `write` that is always
+    /// that slow never commits. Raise the timeout, or lower `max.poll.records`.
     ///
     /// # Cancellation safety
     ///
