@@ -231,8 +231,8 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
     let mut cluster_id: Option<&String> = None;
     let mut ids: Vec<Uuid> = Vec::new();
     for (path, _, properties) in opened {
-        // Version 0 means ZooKeeper mode, unless there is a directory id. Apache Kafka's migration adds that
-        // id but keeps the version, so that the broker can roll back to ZooKeeper.
+        // Version 0 without a directory id means ZooKeeper mode. Apache Kafka's migration adds a directory
+        // id but keeps version 0, to allow a rollback.
         if properties.version == 0 && properties.directory_id.is_none() {
             return reject(format!(
                 "Found unexpected version in {path}/meta.properties. This node runs in KRaft mode, but the \

@@ -445,7 +445,8 @@ impl Partition {
         Ok(applied)
     }
 
-    /// Ends the replica's role and resets its epochs, so that no later registration is ignored as stale.
+    /// Stops leading or following and resets the leader and partition epochs, so that the next partition
+    /// state is applied even if its epochs are lower.
     pub(crate) fn forget_epochs(&self) {
         let Ok(mut state) = self.lock_unless_offline() else { return };
         self.follow(&mut state, NO_LEADER, NewEpoch::Leader);

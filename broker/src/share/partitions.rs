@@ -60,7 +60,7 @@ pub(crate) struct SharePartition {
     records: Mutex<Option<InFlight>>,
     /// When a fetch last began or ended.
     used_ms: AtomicI64,
-    /// The metadata offset of the image from which the group's [`Limits`] were last read.
+    /// The metadata offset at which the group's [`Limits`] were last read.
     limits_of: AtomicI64,
     /// Held while dead-letter records are written.
     archiving: tokio::sync::Mutex<()>,

@@ -307,8 +307,7 @@ impl ZkState {
             response.topics.push(LeaderAndIsrTopicError { topic_id, partition_errors });
         }
 
-        // A topic may not be in the image yet. Apply its configuration anyway, because its logs are created
-        // now.
+        // Apply the configuration of topics that are not in the image yet: this request creates their logs.
         let mut delta = self.replay(&[]);
         for topic in &request.topic_states {
             if self.image.topics.by_id(topic.topic_id).is_none() && check_name(&topic.topic_name, 0).is_ok() {

@@ -228,8 +228,8 @@ impl ReplicaManager {
             self.by_id.get(&local.topic_id).map_or_else(|| (*local.topic).into(), |topic| topic.name.clone());
         let name = TopicPartition { topic, partition: local.partition };
 
-        // Retry later if the replica may already have a log in a stalled directory, or if a hung thread may
-        // still create a log for it. Otherwise the replica could end up with two logs.
+        // Avoid creating a second log. Retry later if a stalled directory may hold this replica's log, or if
+        // a hung thread may still create one.
         let strays = self.strays.lock().of(local);
         let is_skipped = |log: &FoundLog| self.must_wait_for(log.log_dir);
         if self.is_reserved(&name)

@@ -246,9 +246,8 @@ impl Cluster {
         if let Some(name) = &expectation.topic {
             let topic = topic_in(&*self.newest_metadata()?, name)?;
             expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
-            // For consumers that use `assign()`, `group.offsets` lists only the partitions with a commit. If
-            // the group reads this topic at all, add the other partitions that the expectation selects, so
-            // that their lag counts too.
+            // With `assign()`, `group.offsets` omits partitions without a commit. If the group reads this
+            // topic, add the selected ones, so that their lag counts.
             let is_left_out = |index: &&i32| {
                 reads_topic
                     && expectation.partition.is_none_or(|one| one == **index)

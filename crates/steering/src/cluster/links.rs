@@ -38,7 +38,7 @@ pub struct LinkView {
     pub clients: LinkState,
     /// Traffic to and from all other nodes and the built-in ZooKeeper server.
     pub nodes: LinkState,
-    /// One-way faults, by destination node id. Each affects both the requests and the responses that this node sends to that node.
+    /// One-way faults, by destination node id. A fault affects everything sent there, including responses.
     #[schema(value_type = BTreeMap<String, LinkState>)]
     pub to: BTreeMap<i32, LinkState>,
 }

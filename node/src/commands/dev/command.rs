@@ -41,7 +41,7 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
 
     let mut cluster = DevCluster::new(plan(options)?)?;
     if !cluster.has_broker && !options.ready_json && !options.until_stdin_closes {
-        // The control API is served on broker ports, so a controller-only node runs as under `start`.
+        // A controller-only node has no broker port for the control API, so run it like `minikafka start`.
         return super::run_node(&cluster.plan, &cluster.data_dir, &cluster.first, None);
     }
     if cluster.first.brokers > 1 {

@@ -174,9 +174,8 @@ pub(super) struct Matches {
 }
 
 impl Matches {
-    /// Finds the rules that may fire, among `rules`, whose selectors all match the request. `Err` means that
-    /// the request must wait until its records can be decompressed to read their keys, and then be matched
-    /// again.
+    /// Finds the rules that match the request and may fire. Returns `Err` if the record keys cannot be
+    /// decompressed yet. The caller must then wait and match again.
     pub(super) fn new(rules: &[&Arc<ActiveRule>], request: &Arrival<'_>) -> Result<Self, RequestOutcome> {
         let mut all: Vec<_> = rules.iter().filter_map(|rule| Match::new(rule, request)).collect();
 
