@@ -241,7 +241,7 @@ async fn processor_that_fails_after_a_seek_gets_the_same_records_again() {
 async fn transaction_that_never_reached_its_coordinator_can_be_aborted_in_zookeeper_mode() {
     let dev = minikafka_tests::steered::Steered::start(&["--zookeeper"]);
     dev.put("topics/orders", serde_json::json!({"partitions": 1}));
-    dev.post("topics/orders/records", serde_json::json!({"records": [{"value": "7"}]}));
+    dev.post("topics/orders/records", serde_json::json!([{"value": "7"}]));
     let failure = serde_json::json!({"error": "GROUP_AUTHORIZATION_FAILED"});
     dev.post("rules", serde_json::json!({"when": {"api": "AddOffsetsToTxn"}, "then": failure, "times": 1}));
     let builder = Client::builder().bootstrap_servers(dev.bootstrap()).group_id("shipping");
