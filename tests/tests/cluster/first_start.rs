@@ -145,7 +145,7 @@ fn a_port_that_a_waiting_broker_has_reserved_cannot_be_bound_again() {
     cluster.format();
     cluster.node_mut(1).spawn();
     // The broker logs this after it has reserved its ports. The controller's port opens before that.
-    wait_for_line(cluster.node(1), 0, "MiB of memory");
+    wait_for_line(cluster.node(1), 0, "is not registered yet");
 
     let (_, output) = cluster.node_mut(2).try_start().expect_err("the port is taken");
 
