@@ -33,37 +33,27 @@ mod docs_clients_1 {
 use client as minikafka_client;
 pub(super) fn run() -> std::result::Result<(), String> { main().map_err(|e| e.to_string()) }
 
-use minikafka_client::{Client, IsolationLevel, NewTopic, OffsetReset, Record, Result};
+use minikafka_client::{Client, NewTopic, OffsetReset, Producer, Received, Record, Result};
+
+async fn write_bills(purchases: &[Received], producer: &Producer) -> Result<()> {
+    for purchase in purchases {
+        let bill = format!("bill for purchase {}", purchase.offset);
+        drop(producer.send(Record::to("bills").value(&bill)).await?); // the commit checks the delivery
+    }
+    Ok(())
+}
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::builder()
-        .bootstrap_servers(crate::rust::bootstrap())
-        .group_id("billing")
-        .transactional_id("billing-1")
-        .enable_auto_commit(false)
-        .isolation_level(IsolationLevel::ReadCommitted)
-        .auto_offset_reset(OffsetReset::Earliest)
-        .build()?;
+    let builder = Client::builder().bootstrap_servers(crate::rust::bootstrap());
+    let shop = builder.clone().build()?;
     let topics = [NewTopic::new("purchases", 3, 1), NewTopic::new("bills", 3, 1)];
-    client.admin().create_topics(&topics).await?.all()?;
+    shop.admin().create_topics(&topics).await?.all()?;
+    shop.producer()?.send(Record::to("purchases").value("a book")).await?.await?;
 
-    let producer = client.producer()?;
-    producer.init_transactions().await?;
-    producer.begin()?;
-    producer.send(Record::to("purchases").value("a book")).await?.await?;
-    producer.commit().await?;
-
-    let mut consumer = client.consumer()?;
-    consumer.subscribe(["purchases"])?;
-    let purchase = consumer.recv().await?;
-
-    // The purchase counts as read only if its bill is written.
-    producer.begin()?;
-    producer.send(Record::to("bills").value("12 EUR")).await?.await?;
-    let next = (("purchases", purchase.partition), purchase.offset + 1);
-    producer.send_offsets([next], &consumer.credentials()).await?;
-    producer.commit().await?; // after abort(), seek the consumer back to purchase.offset
-    consumer.close().await
+    let billing = builder.group_id("billing").transactional_id("billing-1").auto_offset_reset(OffsetReset::Earliest).build()?;
+    let mut processor = billing.processor(["purchases"])?;
+    processor.process(write_bills).await?; // one transaction; a service calls this in a loop
+    processor.close().await
 }
 }
