@@ -75,9 +75,11 @@ impl Listener {
     /// checks take an open port for a ready server.
     pub async fn reserve(host: &str, port: u16) -> Result<Self, BindError> {
         let (address, socket) = bind_with(host, port, |address| {
-            // With this option, a second node could bind the port too, and would fail only after it has
-            // registered.
-            let socket = bound(address)?;
+            // With SO_REUSEADDR, a second node could bind the port too, and would fail only after it has
+            // registered. Linux remembers the option from the time of the bind, so use it only if
+            // connections of an earlier process still linger at the port.
+            let socket = unbound(address)?;
+            let socket = socket.bind(address).map(|()| socket).or_else(|_| bound(address))?;
             socket.set_reuseaddr(false)?;
             Ok((socket.local_addr()?, socket))
         })
@@ -266,6 +268,13 @@ pub fn listen(address: SocketAddr) -> io::Result<std::net::TcpListener> {
 }
 
 fn bound(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = unbound(address)?;
+    platform::reuse_port(&socket, address)?;
+    socket.bind(address)?;
+    Ok(socket)
+}
+
+fn unbound(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
@@ -279,8 +288,6 @@ fn bound(address: SocketAddr) -> io::Result<TcpSocket> {
 
     // Accepted sockets inherit this option.
     socket.set_keepalive(true)?;
-    platform::reuse_port(&socket, address)?;
-    socket.bind(address)?;
     Ok(socket)
 }
 

@@ -7,9 +7,11 @@
 //! owns a block as long as it has bound the first port of it for UDP.
 
 use std::hash::{BuildHasher, RandomState};
-use std::net::{TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, UdpSocket};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
+
+use tokio::net::TcpSocket;
 
 const PORTS: Range<u16> = 15_000..32_000;
 const BLOCK: u16 = 100;
@@ -21,7 +23,7 @@ pub fn free_port() -> u16 {
     static OWNED: Mutex<(Vec<UdpSocket>, Range<u16>)> = Mutex::new((Vec::new(), 0..0));
     let (blocks, unused) = &mut *OWNED.lock().unwrap_or_else(PoisonError::into_inner);
     for _ in PORTS {
-        if let Some(port) = unused.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()) {
+        if let Some(port) = unused.find(|port| is_free(*port)) {
             return port;
         }
         let chance = RandomState::new().hash_one(std::process::id()) as u16;
@@ -34,6 +36,11 @@ pub fn free_port() -> u16 {
         }
     }
     panic!("no port of {PORTS:?} is free");
+}
+
+/// Binds without SO_REUSEADDR, so that a port at which the connections of an earlier test linger is not free.
+fn is_free(port: u16) -> bool {
+    TcpSocket::new_v4().and_then(|socket| socket.bind((Ipv4Addr::LOCALHOST, port).into())).is_ok()
 }
 
 /// Several free ports.
