@@ -99,7 +99,11 @@ impl<'a> Runner<'a> {
 
         // A test that fails only because the exploration ends has not failed with its fault.
         let sizes = self.why_stopped().map(|_| dir.log_sizes());
-        let output = process.finish(Duration::ZERO);
+
+        // What a hung command prints while it is being stopped is caused by the signal, not by a fault.
+        let output_before_signal = (!plan.is_empty() && !process.has_exited()).then(|| process.output());
+        let whole_output = process.finish(Duration::ZERO);
+        let output = output_before_signal.unwrap_or(whole_output);
         drop(cluster.map(|(cluster, _)| cluster.finish(CLUSTER_EXIT)));
 
         let size =

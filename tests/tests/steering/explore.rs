@@ -117,6 +117,16 @@ fn a_finding_shows_the_first_error_that_the_runs_without_faults_did_not_have() {
 }
 
 #[test]
+fn a_finding_does_not_show_what_a_hung_command_prints_while_it_is_being_stopped() {
+    let script = "trap 'echo \"KeyError: stopped\"; exit 1' TERM
+        order false; is_there_once || { echo 'waiting for one order'; sleep 600 & wait; }";
+    let options = [&LOST_RESPONSE[..], &["--timeout", "10s"]].concat();
+    let fault = Project::new().explore(&options, script, 1)["faults"][0].take();
+    assert!(fault["output"].as_str().unwrap().ends_with("waiting for one order"), "{fault:#}");
+    assert_eq!(fault["firstError"], Value::Null);
+}
+
+#[test]
 fn explore_warns_about_a_duplicate_record_that_the_users_test_does_not_detect() {
     assert_eq!(Project::new().explore(&LOST_RESPONSE, "order false", 0)["faults"][0]["verdict"], "warning");
 }
