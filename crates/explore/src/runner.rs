@@ -101,6 +101,7 @@ impl<'a> Runner<'a> {
         let sizes = self.why_stopped().map(|_| dir.log_sizes());
 
         // What a hung command prints while it is being stopped is caused by the signal, not by a fault.
+        // A run without faults keeps that output, because it can show the user where the command hangs.
         let output_before_signal = (!plan.is_empty() && !process.has_exited()).then(|| process.output());
         let whole_output = process.finish(Duration::ZERO);
         let output = output_before_signal.unwrap_or(whole_output);
