@@ -7,7 +7,7 @@
 //! responses, before anything is written. So several pipelined requests cost only one read and one write.
 //!
 //! A request whose response is not ready is *parked* in a FIFO queue of up to [`ConnectionLimits::parked`]
-//! entries. After a [`RequestOutcome::Pending`] request, later requests are still handled if
+//! entries, or more if they are writes ([`totals`]). After a [`RequestOutcome::Pending`] request, later requests are still handled if
 //! [`Service::may_overtake`] allows it, and their responses join the queue. After a
 //! [`RequestOutcome::Exclusive`] request, later requests wait, so that they see its effect.
 //!
@@ -21,6 +21,7 @@ mod link;
 mod recall;
 mod receive;
 mod timeouts;
+mod totals;
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -35,6 +36,7 @@ use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::timeouts::{Held, Missing, Timeouts};
+use self::totals::Totals;
 use crate::backlog::Backlog;
 use crate::budget::process_memory::CountedSocket;
 use crate::budget::process_memory::ProcessMemory;
@@ -87,7 +89,8 @@ pub struct ConnectionLimits {
     pub request_bytes: usize,
     /// `connections.max.idle.ms`; `Duration::MAX` for no limit.
     pub idle: Duration,
-    /// Number of parked requests at which the connection stops reading.
+    /// Number of parked requests at which the connection stops reading. Writes that only wait for their
+    /// commit are not counted, because they have a higher limit.
     pub parked: usize,
     /// Timeout for receiving the rest of a request, and for getting the memory that it needs. The default
     /// matches the clients' request timeout of 30 s.
@@ -228,6 +231,7 @@ async fn serve<S: Service, R>(
         out: Outbox::new(),
         parked: VecDeque::new(),
         parked_bytes: 0,
+        totals: Totals::default(),
         is_held: false,
         holds: 0,
         is_half_closed: false,
@@ -290,6 +294,8 @@ struct Connection<S: Service> {
     admission: Admission,
     /// The memory of the responses that are queued behind a parked request.
     parked_bytes: usize,
+    /// The sums over the parked requests.
+    totals: Totals,
     /// The memory of the read buffer.
     frames: Account,
     /// The bytes reserved in `frames` for the first frame. The buffer may not have grown to this size yet.
@@ -480,7 +486,10 @@ impl<S: Service> Connection<S> {
 
     /// Returns whether another request may be handled.
     fn has_room(&self) -> bool {
-        !self.is_held && self.parked.len() < self.bounds.limits.parked && self.parked_bytes < PARKED_BYTES
+        !self.is_held
+            && self.parked.len() - self.totals.writes() < self.bounds.limits.parked
+            && self.totals.has_room_for_writes()
+            && self.parked_bytes < PARKED_BYTES
     }
 
     fn missing(&self) -> Missing {
@@ -511,7 +520,7 @@ impl<S: Service> Connection<S> {
 
     /// Returns the memory of the parked requests, and of the responses behind them.
     fn parked_memory(&self) -> usize {
-        self.parked_bytes + self.pending().map(|resources| resources.bytes).sum::<usize>()
+        self.parked_bytes + self.totals.memory()
     }
 
     /// Reports the connection's memory usage to the budget. Called before the task waits or yields.
@@ -523,8 +532,9 @@ impl<S: Service> Connection<S> {
 
     /// Completes parked fetches early if other connections need their memory.
     fn complete_early_if_memory_is_low(&mut self) {
-        if self.pending().any(RetainedMemory::can_complete_early)
+        if self.parked.len() > self.totals.writes()
             && self.retained.pressure() != Pressure::None
+            && self.pending().any(RetainedMemory::can_complete_early)
         {
             self.pending()
                 .filter_map(|resources| resources.wait.as_ref())
@@ -636,7 +646,9 @@ impl<S: Service> Connection<S> {
 
     /// Parks the request that was just handled.
     fn park(&mut self, response: PendingResponse) {
-        self.parked.push_back(Parked::Pending(response, self.service.retained(&mut self.session)));
+        let retained = self.service.retained(&mut self.session);
+        self.totals.add(&retained);
+        self.parked.push_back(Parked::Pending(response, retained));
     }
 
     /// Closes the connection by returning an error. If requests are parked, it defers the close and returns
@@ -797,10 +809,13 @@ impl<S: Service> Connection<S> {
     fn poll_parked(&mut self, cx: &mut Context<'_>) -> Poll<Result<Wake, End>> {
         let mut wake = Poll::Pending;
         while self.out.len() < FLUSH_BYTES
-            && let Some(Parked::Pending(response, _)) = self.parked.front_mut()
+            && let Some(Parked::Pending(response, retained)) = self.parked.front_mut()
         {
-            match response.as_mut().poll(cx) {
-                Poll::Ready(Some(out)) => {
+            let Poll::Ready(response) = response.as_mut().poll(cx) else { break };
+            self.totals.remove(retained);
+
+            match response {
+                Some(out) => {
                     self.parked.pop_front();
                     self.is_held &= !self.parked.is_empty();
                     self.out.append(out);
@@ -808,12 +823,15 @@ impl<S: Service> Connection<S> {
                     self.holds = self.holds.min(self.parked.len());
                     wake = Poll::Ready(Ok(Wake::Ready));
                 }
-                Poll::Ready(None) => self.parked[0] = Parked::End(CANNOT_RESPOND.to_owned()),
-                Poll::Pending => break,
+                None => self.parked[0] = Parked::End(CANNOT_RESPOND.to_owned()),
             }
         }
 
         if wake.is_ready() {
+            // An idle connection must not keep the space of a long pipeline.
+            if self.parked.is_empty() {
+                self.parked.shrink_to(self.bounds.limits.parked);
+            }
             self.timeouts.responded();
             self.last_active = Instant::now();
         } else if let Some(Parked::End(reason)) = self.parked.front_mut() {

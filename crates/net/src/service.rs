@@ -59,6 +59,8 @@ pub struct RetainedMemory {
     /// Whether the request has records that are not in the log yet. If so, it continues after the peer
     /// disconnects.
     pub has_records: bool,
+    /// The size of a write that has been appended, and only waits for its commit. 0 for other requests.
+    pub written_bytes: usize,
 }
 
 impl RetainedMemory {

@@ -106,6 +106,11 @@ impl Tasks {
         self.cancel.clone()
     }
 
+    /// Whether the group must stop.
+    pub fn is_cancelled(&self) -> bool {
+        self.cancel.is_cancelled()
+    }
+
     /// Starts a task of the group on the current tokio runtime.
     ///
     /// A cancelled task is not aborted. It must watch [`Tasks::cancelled`] and end by itself.

@@ -79,7 +79,8 @@ impl Service for Echo {
     type ConnectionState = RetainedMemory;
 
     fn call(&self, retained: &mut RetainedMemory, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
-        *retained = RetainedMemory { bytes: frame.len(), wait: None, has_records: frame.starts_with(b"wr") };
+        *retained =
+            RetainedMemory { has_records: frame.starts_with(b"wr"), ..RetainedMemory::bytes(frame.len()) };
         if frame.starts_with(b"w") {
             return RequestOutcome::Pending(Box::pin(std::future::pending()));
         }
