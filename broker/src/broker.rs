@@ -383,6 +383,8 @@ impl Broker {
             Some(bound)
         };
 
+        tracing::info!("{}", ctx.settings_source.describe_syncs(&ctx.metadata.image()));
+
         // Start the background tasks. They include the heartbeats, which get this broker unfenced.
         start_background(&ctx, &lifecycle, &background, node.metadata, task_receivers, &node.control);
         probe.enter(Stage::Unfencing);

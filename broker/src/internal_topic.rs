@@ -60,13 +60,14 @@ impl TopicLog for InternalTopic {
         }
 
         let appended = partition.append_as_leader(&mut state, &mut batch, by, clock::now_ms());
+        let wakes_followers = state.must_wake_followers();
         drop(state);
 
         // Wake the waiting fetches. If the append rolled a new segment, sync the previous segment in the
         // background.
         match appended {
             Ok(info) => {
-                partition.waiters.appended();
+                partition.waiters.wake_after_append(wakes_followers);
                 if let Some(rolled_at) = info.rolled_at {
                     self.replicas.flush_later(&partition, rolled_at);
                 }

@@ -42,9 +42,9 @@
 //! The follower learns the new high watermark from a later Fetch response
 //! (`Partition::follow_high_watermark`).
 //!
-//! If the leader has no follower to wait for, `append_as_leader` advances the high watermark itself, and
-//! `handle` responds at once. If the log needs an fsync, as with `flush.messages`, the commit waits for that
-//! too (`partition/syncing.rs`).
+//! If the leader has no follower and no sync to wait for, `append_as_leader` advances the high watermark itself, and
+//! `handle` responds at once. By default, the commit also waits for an fsync on each replica, and the
+//! leader's sync takes over step 2 (`partition/syncing.rs`).
 //!
 //! # Startup
 //!
@@ -81,6 +81,9 @@
 //! A directory is stalled once a thread has been blocked in it for one second. Produce requests then wait for
 //! it, and Fetch responses omit its partitions. Other requests wait until the stall has lasted four seconds
 //! (`HUNG_AFTER`), in case the disk is merely slow, and then fail (`Partition::lock_unless_hung`).
+//!
+//! Syncs normally run without the partition's lock. Truncation, the last step of compaction and a few segment
+//! rolls sync under it, and announce that with `Locked::expect_syncs`.
 
 pub(crate) mod acks;
 pub(crate) mod awaited_commits;

@@ -12,4 +12,5 @@ pub(crate) mod log_dir_moves;
 pub(crate) mod maintenance;
 pub(crate) mod marker_sender;
 pub(crate) mod replica_fetcher;
+pub(crate) mod retention;
 pub(crate) mod stalled_dirs;

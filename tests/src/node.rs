@@ -25,6 +25,8 @@ use crate::znodes::Znodes;
 pub const CLUSTER_ID: &str = "bWluaWthZmthLXRlc3RzIQ";
 /// The longest time for a start or a stop.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
+/// The property that turns off syncs, with Apache Kafka's default.
+pub const NO_SYNCS: (&str, &str) = ("log.flush.interval.messages", "9223372036854775807");
 
 /// The host of all nodes without a network of their own.
 pub const LOOPBACK: &str = "127.0.0.1";

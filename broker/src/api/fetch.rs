@@ -264,7 +264,7 @@ fn resolve(
 /// Whether the response can be sent now: there are at least `min_bytes` of records, or a partition has a
 /// result that must not be delayed, such as an error.
 fn is_enough(results: &[ReadResult], min_bytes: usize) -> bool {
-    let bytes: usize = results.iter().map(ReadResult::len).sum();
+    let bytes: usize = results.iter().map(ReadResult::ready_bytes).sum();
     bytes >= min_bytes || results.iter().any(ReadResult::is_urgent)
 }
 
@@ -285,7 +285,7 @@ impl Fetch {
 
         RequestOutcome::Pending(Box::pin(async move {
             if let Some(partition) = stalled.and_then(|key| self.ctx.replicas.find(&key.0, key.1).ok()) {
-                Box::pin(stall_wait::wait_briefly_for_dir(&self.ctx.replicas, partition.log_dir())).await;
+                Box::pin(stall_wait::wait_briefly_for(&self.ctx.replicas, &partition)).await;
             }
 
             let mut results = match self.conversion.take() {
@@ -344,7 +344,7 @@ impl Fetch {
             // Sleep until the missing bytes have arrived. With read_committed, the end of a transaction can
             // make any number of bytes readable, so every change must wake the fetch.
             if self.limits.bound != ReadBound::LastStableOffset {
-                let available: usize = results.iter().map(ReadResult::len).sum();
+                let available: usize = results.iter().map(ReadResult::ready_bytes).sum();
                 wait.expect((self.min_bytes - available) as i64);
             }
             tokio::select! {

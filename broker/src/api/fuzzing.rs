@@ -167,6 +167,7 @@ pub fn encode_fetch(
             slice: partition.records.clone(),
             owner: None,
             behind: false,
+            is_held_back: false,
             is_stalled: false,
             cold: None,
         }

@@ -24,6 +24,7 @@ use storage::log::{TimestampOffset, offset_for_timestamp, offset_of_max_timestam
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Locked, LockedLog, Partition, PartitionState, ReadBound, Role};
 use crate::replica::stall_wait;
+use crate::tasks::group_commit;
 
 pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
@@ -58,6 +59,10 @@ pub(crate) async fn handle(
         (_, 1) => ReadBound::LastStableOffset,
         _ => ReadBound::HighWatermark,
     };
+    if bound != ReadBound::LogEnd {
+        let partitions = seen.iter().filter_map(|(topic, index)| replicas.by_name(topic, *index).ok());
+        group_commit::wait_for_acknowledged(partitions).await;
+    }
     let lookup = Lookup { replicas, version, bound, any_replica: request.replica_id.0 == DEBUGGING_REPLICA };
 
     // Look up each partition. A duplicated partition gets a single INVALID_REQUEST entry instead.
@@ -136,7 +141,7 @@ impl Lookup {
         }
 
         let partition = self.replicas.by_name(topic, request.partition_index)?;
-        stall_wait::wait_briefly_for_dir(&self.replicas, partition.log_dir()).await;
+        stall_wait::wait_briefly_for(&self.replicas, &partition).await;
 
         // These special timestamps need only the replica's offsets, and no search.
         if matches!(

@@ -5,9 +5,9 @@
 //! leader epoch into the batch in place, and appends the batch to the file with one write. If validation has
 //! to rewrite a batch, the rewritten copy is appended instead.
 //!
-//! With acks=all, the response waits until the high watermark passes the batch. With a single in-sync
-//! replica, this happens at once. If `flush.messages` requires a sync, the response waits for that too, also
-//! with acks=1.
+//! With acks=all, the response waits until the high watermark passes the batch, which by default means that
+//! all in-sync replicas have synced it. With acks=1, it waits for the leader's sync only if `flush.messages`
+//! is set explicitly.
 //!
 //! - Each partition has exactly one batch of magic 2. Before version 3 it may have a message set, which is
 //!   converted to one batch.
@@ -112,7 +112,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
 
     // If a log directory is stalled, park the request instead of blocking this thread on it.
     if let Some(wait) = stall_wait::wait(ctx, &received, produced) {
-        connection.retained = RetainedMemory { bytes: received.frame.len(), wait: None, has_records: true };
+        connection.retained =
+            RetainedMemory { has_records: true, ..RetainedMemory::bytes(received.frame.len()) };
         return wait;
     }
 
@@ -121,6 +122,10 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
             handle(ctx, received, produced, out)
         });
     }
+
+    let written_bytes = received.frame.len();
+    connection.retained =
+        RetainedMemory { written_bytes, ..RetainedMemory::bytes(received.request.memory()) };
     handle(ctx, received, produced, out)
 }
 
@@ -421,18 +426,19 @@ impl Appending<'_> {
             ctx.replicas.propose_isr(proposal);
         }
 
-        // If the log needs a sync, do not wake the followers' fetches here. The sync task wakes them when it
-        // starts, so that several appends cause only one wake-up.
-        let wakes_followers = state.replicas.len() > 1 && !state.needs_sync();
-
         // Start waiting for the commit (acks=all) or the sync (acks=1) while the partition is still locked,
         // so that no commit or leader change is missed.
         let end = info.last_offset + 1;
         result.ack = match self.acks {
             -1 => partition.await_commit(&state, end, &mut self.ack),
-            1 => partition.await_sync(&state, end, &mut self.ack),
+            1 if state.settings.acks_1_waits_for_sync => partition.await_sync(&state, end, &mut self.ack),
             _ => None,
         };
+
+        if result.ack.is_none() && !info.duplicate {
+            state.acknowledge_unsynced();
+        }
+        let wakes_followers = state.must_wake_followers();
         drop(state);
 
         // Remember that this partition has waiting fetches. The connection wakes them later, so that

@@ -19,7 +19,6 @@ use crate::metrics::{
 };
 use crate::replica::manager::DirState;
 use crate::replica::partition::Partition;
-use crate::replica::stall_detector::HUNG_AFTER;
 use crate::server::request_metrics;
 
 /// A stage in the lifecycle of a broker.
@@ -253,7 +252,7 @@ impl Probe {
             let path = dir.absolute_path();
             if dir.is_offline() {
                 reasons.push(format!("log directory {path} is offline"));
-            } else if ctx.replicas.stall_detector().stalled_for(at) >= HUNG_AFTER {
+            } else if ctx.replicas.is_unresponsive(at) {
                 reasons.push(format!("log directory {path} does not respond"));
             }
         }

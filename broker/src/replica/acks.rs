@@ -5,7 +5,7 @@
 //! the leadership, and the log may have other records at the same offsets.
 //!
 //! Each partition has a second queue of the same type for batches that wait only for an fsync, as with acks=1
-//! and `flush.messages`. That queue compares offsets with the recovery point instead of the high watermark.
+//! and `flush.messages`. That queue compares offsets with the synced offset instead of the high watermark.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

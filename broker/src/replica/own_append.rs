@@ -30,11 +30,12 @@ pub(crate) fn append_for_all(
         Ok(info) => partition.await_commit(&state, info.last_offset + 1, ack),
         Err(_) => None,
     };
+    let wakes_followers = state.must_wake_followers();
     drop(state);
 
     // Wake the waiting fetches only after releasing the partition's lock, because they need it to read.
     let info = appended.map_err(|error| replicas.append_failed(partition, &error))?;
-    partition.waiters.appended();
+    partition.waiters.wake_after_append(wakes_followers);
     if let Some(rolled_at) = info.rolled_at {
         replicas.flush_later(partition, rolled_at);
     }

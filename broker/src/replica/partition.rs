@@ -32,7 +32,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use metadata::partition::{NO_LEADER, PartitionRegistration};
 use net::monotonic_ms;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use protocol::ErrorCode;
 use protocol::batch::BatchHeader;
 use smallvec::SmallVec;
@@ -158,6 +158,8 @@ pub(crate) struct Partition {
     /// The index of the log directory in which the holder of the partition's lock writes. It differs from
     /// `log_dir` only while the replica moves between directories. See [`Partition::write_elsewhere`].
     written_dir: AtomicUsize,
+    /// Whether the holder of the partition's lock may be waiting for a sync ([`Locked::expect_syncs`]).
+    is_locked_for_syncs: AtomicBool,
     /// Locked while files of the log are replaced, by compaction or by a move to another directory.
     pub(crate) files: Mutex<()>,
     /// Locked during a sync of the log, so that two syncs never overlap. The kernel would report a failed
@@ -186,6 +188,8 @@ pub(crate) struct Partition {
     /// The Produce requests with acks=1 and the replica fetchers that are waiting for an fsync. Unlike the
     /// entries of `acks`, they do not wait for replication.
     sync_acks: Arc<AckQueue>,
+    /// Ends the wait of a sync for more appends ([`Partition::linger`]).
+    enough_appends: Condvar,
     /// The replica's traffic counters, such as bytes in and messages in.
     pub(crate) traffic: Traffic,
     /// Called after each change of the high watermark. Set only for the topics of coordinators.
@@ -234,6 +238,7 @@ impl Partition {
             topic_id,
             log_dir: AtomicUsize::new(log_dir),
             written_dir: AtomicUsize::new(log_dir),
+            is_locked_for_syncs: AtomicBool::new(false),
             files: Mutex::new(()),
             syncing: Mutex::new(()),
             shared,
@@ -273,6 +278,7 @@ impl Partition {
             waiters: Arc::new(Waiters::default()),
             acks: Arc::default(),
             sync_acks: Arc::default(),
+            enough_appends: Condvar::new(),
             traffic: Traffic::default(),
             on_commit: OnceLock::new(),
             membership: OnceLock::new(),
@@ -572,7 +578,7 @@ impl Partition {
     /// the connection has handled its buffered requests.
     pub(crate) fn append_as_leader(
         &self,
-        state: &mut PartitionState,
+        state: &mut Locked<'_>,
         records: &mut [u8],
         by: impl Into<ProducerArgs>,
         now_ms: i64,
@@ -584,6 +590,7 @@ impl Partition {
             && BatchHeader::parse(records).is_ok_and(|header| header.is_control());
 
         self.before_write()?;
+        state.prepare_append(records, now_ms);
         let write = || state.log.append_as_leader(records, args);
         let info = self.shared.stall_detector.write_inside(self.log_dir(), write)?;
 
@@ -835,7 +842,7 @@ impl PartitionState {
 /// next startup then finds the log shorter than its recovery point, concludes that records are missing, and
 /// reports an unclean shutdown. That keeps the controller from electing the replica before it has caught up.
 pub(crate) fn recovery_point(log: &Log, loss: Loss, may_be_elected: bool) -> i64 {
-    let on_disk = log.recovery_point();
+    let on_disk = log.recovery_point_to_checkpoint();
     let must_report = loss == Loss::Tail && may_be_elected && on_disk == log.log_end_offset();
     on_disk + i64::from(must_report)
 }
@@ -892,9 +899,10 @@ pub(crate) mod tests {
     use super::*;
     use crate::config::{BrokerConfig, SettingsSource};
 
-    /// The default settings, on node 1.
+    /// The settings of node 1. It does not sync, because these tests run no sync task.
     pub(crate) fn settings_source() -> SettingsSource {
-        let properties = [("node.id", "1"), ("process.roles", "broker")];
+        let no_syncs = ("log.flush.interval.messages", "9223372036854775807");
+        let properties = [("node.id", "1"), ("process.roles", "broker"), no_syncs];
         let properties = properties.map(|(k, v)| (k.to_owned(), v.to_owned())).into_iter().collect();
         let config = BrokerConfig {
             waits_for_auto_created_topics: true,
@@ -943,7 +951,7 @@ pub(crate) mod tests {
         partition
     }
 
-    fn append(partition: &Partition, state: &mut PartitionState) -> Result<AppendInfo, AppendError> {
+    pub(crate) fn append(partition: &Partition, state: &mut Locked<'_>) -> Result<AppendInfo, AppendError> {
         let mut batch = protocol::batch::BatchBuilder::new(0);
         batch.push_pair(0, None, Some(b"v"));
         partition.append_as_leader(state, &mut batch.build(), AppendOrigin::Client, 0)
@@ -963,7 +971,7 @@ pub(crate) mod tests {
         let late = produce();
         assert_eq!((partition.high_watermark(), early.result()), (0, None));
         partition.lock().log.complete_flush(job, Ok(())).unwrap();
-        assert!(matches!(partition.end_sync(1, std::time::Duration::ZERO), NextSync::Now));
+        assert_ne!(partition.end_sync(1, std::time::Duration::ZERO), NextSync::None);
         assert_eq!((partition.high_watermark(), early.result()), (1, Some(ErrorCode::NONE)));
         partition.resign();
         assert_eq!(late.result(), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
@@ -977,14 +985,12 @@ pub(crate) mod tests {
         let appends = Arc::downgrade(&partition);
         partition.on_commit(move |high_watermark| {
             let partition = appends.upgrade().unwrap();
-            let mut state = partition.state.try_lock().expect("a free lock");
+            assert!(!partition.state.is_locked());
             if high_watermark < 3 {
-                append(&partition, &mut state).unwrap();
+                append(&partition, &mut partition.lock()).unwrap();
             }
         });
         append(&partition, &mut partition.lock()).unwrap();
-        assert_eq!(partition.high_watermark(), 2);
-        drop(partition.lock());
         assert_eq!(partition.high_watermark(), 3);
     }
 

@@ -9,9 +9,12 @@
 //! waits for the other to drop to zero and then swaps the two. With a single counter, a hung thread would
 //! look the same as a continuous stream of new ones.
 //!
-//! Long file operations, such as the creation of a log, are tracked separately. They reveal a hung disk even
-//! if no thread is appending to it ([`StallDetector::hangs_for`]). But of these operations, only a sync that
-//! requests are waiting for can mark the directory as stalled.
+//! Long file operations, such as a sync or the creation of a log, are tracked separately. They reveal a hung
+//! disk even if no thread is appending to it ([`StallDetector::hangs_for`]), but they never stall a directory:
+//! a disk whose syncs take seconds still serves reads and appends from the page cache.
+//!
+//! A few operations must sync while they hold a partition's lock. Their threads enter an extra directory
+//! instead of the real one ([`StallDetector::locked_syncs`]), so a slow sync stalls only that partition.
 //!
 //! The cost is one addition and one subtraction for each lock of a partition. The task that runs the checks
 //! ([`crate::tasks::stalled_dirs`]) sleeps while no directory is in use.
@@ -43,6 +46,9 @@ const MAX_THREADS_PER_DIR: usize = 256;
 /// The maximum number of threads that may block in [`StallDetector::responds_soon`] at once. The limit keeps
 /// threads free for the healthy directories.
 const WAITING_THREADS: usize = 64;
+/// A disk that writes at least this fast, which is 2 MB/s, does not hang. Producers with acks=1 can outrun the
+/// disk by gigabytes, and a sync reports no progress until it has written all of them.
+const SLOWEST_BYTES_PER_US: u64 = 2;
 /// The checks pause after this many consecutive checks have found no activity, so that an idle node rarely
 /// wakes up.
 const QUIET_CHECKS: u32 = 1;
@@ -98,7 +104,8 @@ struct Operation {
     dir: usize,
     /// When the operation started or last made progress, as measured by [`StallDetector::awake_us`].
     since: u64,
-    is_sync: bool,
+    /// The number of bytes that it has to write, if known.
+    bytes: u64,
 }
 
 /// A long operation on the files of a directory. It ends when this is dropped.
@@ -158,7 +165,7 @@ impl StallDetector {
     /// Creates a detector for `dirs` log directories.
     pub(crate) fn new(dirs: usize) -> Self {
         Self {
-            dirs: std::iter::repeat_with(DirProgress::default).take(dirs).collect(),
+            dirs: std::iter::repeat_with(DirProgress::default).take(dirs + 1).collect(),
             stalled: AtomicUsize::new(0),
             activity: AtomicU8::new(ASLEEP),
             quiet_checks: AtomicU32::new(0),
@@ -170,6 +177,12 @@ impl StallDetector {
             waiting_threads: Semaphore::new(WAITING_THREADS),
             faults: OnceLock::new(),
         }
+    }
+
+    /// The index of the extra directory for partitions that are locked during a sync. It follows the indexes
+    /// of the log directories.
+    pub(crate) fn locked_syncs(&self) -> usize {
+        self.dirs.len() - 1
     }
 
     /// Counts this thread as using a directory until the guard is dropped.
@@ -223,21 +236,17 @@ impl StallDetector {
 
     /// Begins a long operation on the files of a directory. It ends when the guard is dropped.
     pub(crate) fn work(&self, dir: usize) -> Work<'_> {
-        self.begin(dir, false)
+        self.work_of_size(dir, 0)
     }
 
-    /// Like [`StallDetector::work`], for a sync that requests wait for.
-    pub(crate) fn sync(&self, dir: usize) -> Work<'_> {
-        self.begin(dir, true)
-    }
-
-    fn begin(&self, dir: usize, is_sync: bool) -> Work<'_> {
+    /// Like [`StallDetector::work`], for an operation that writes this many bytes to the disk.
+    pub(crate) fn work_of_size(&self, dir: usize, bytes: u64) -> Work<'_> {
         let mut operations = self.operations.lock();
         let id = operations.next;
         operations.next += 1;
         operations
             .in_progress
-            .insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), is_sync });
+            .insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), bytes });
         drop(operations);
 
         self.record_activity();
@@ -247,15 +256,14 @@ impl StallDetector {
     /// How long a directory has been unresponsive. This is the longer of two times: how long a thread has
     /// been blocked in it, and how long any of its long file operations has made no progress.
     pub(crate) fn hangs_for(&self, dir: usize) -> Duration {
-        self.longest(|operation| operation.dir == dir).max(self.dirs[dir].blocked_for())
-    }
-
-    /// Among the long file operations that match `filter`, the longest time without progress.
-    fn longest(&self, filter: impl Fn(&&Operation) -> bool) -> Duration {
         let awake_us = self.awake_us.load(Ordering::Relaxed);
-        let since =
-            self.operations.lock().in_progress.values().filter(filter).map(|operation| operation.since).min();
-        Duration::from_micros(since.map_or(0, |since| awake_us.saturating_sub(since)))
+        let operations = self.operations.lock();
+        let here = || operations.in_progress.values().filter(|operation| operation.dir == dir);
+        let longest_us = here().map(|operation| awake_us.saturating_sub(operation.since)).max().unwrap_or(0);
+
+        // The operations share the disk, so each may have to wait for the bytes of all.
+        let writing_us = here().map(|operation| operation.bytes).sum::<u64>() / SLOWEST_BYTES_PER_US;
+        Duration::from_micros(longest_us.saturating_sub(writing_us)).max(self.dirs[dir].blocked_for())
     }
 
     /// Whether any directory is stalled.
@@ -339,7 +347,8 @@ impl StallDetector {
         self.activity.compare_exchange(QUIET, ASLEEP, Ordering::SeqCst, Ordering::SeqCst).is_ok()
     }
 
-    /// Checks every directory. `since` is the time since the last check.
+    /// Checks every directory, and last [`StallDetector::locked_syncs`]. `since` is the time since the last
+    /// check.
     pub(crate) fn check(&self, since: Duration) -> Vec<DirHealth> {
         match self.activity.swap(QUIET, Ordering::SeqCst) {
             BUSY => self.quiet_checks.store(0, Ordering::Relaxed),
@@ -350,10 +359,7 @@ impl StallDetector {
         let us = u64::try_from(since.min(2 * CHECK_INTERVAL).as_micros()).unwrap_or(0).max(1);
         self.awake_us.fetch_add(us, Ordering::Relaxed);
 
-        let sync_hangs =
-            |dir| self.longest(|operation| operation.is_sync && operation.dir == dir) >= STALLED_AFTER;
-        let states: Vec<DirHealth> =
-            self.dirs.iter().enumerate().map(|(dir, progress)| progress.check(us, sync_hangs(dir))).collect();
+        let states: Vec<DirHealth> = self.dirs.iter().map(|progress| progress.check(us)).collect();
 
         let stalled = states.iter().filter(|health| matches!(health, DirHealth::Stalled(_))).count();
         self.stalled.store(stalled, Ordering::Relaxed);
@@ -375,7 +381,7 @@ impl DirProgress {
         self.inside() >= MAX_THREADS_PER_DIR
     }
 
-    fn check(&self, us: u64, sync_hangs: bool) -> DirHealth {
+    fn check(&self, us: u64) -> DirHealth {
         // The threads that use the directory are counted in two counters: new threads add themselves to the
         // current one, while the older one drains. Swap the two once the older counter is zero. If it is not
         // zero, a thread that arrived before the previous check is still there, and so has been blocked for
@@ -387,9 +393,9 @@ impl DirProgress {
             self.generation.store(before, Ordering::Relaxed);
         }
 
-        // A hung sync, or too many threads inside, marks the directory as stalled at once. Otherwise the
-        // directory counts as responsive if all threads in the older counter have left.
-        if sync_hangs || self.is_crowded() {
+        // Too many threads inside mark the directory as stalled at once. Otherwise the directory
+        // counts as responsive if all threads in the older counter have left.
+        if self.is_crowded() {
             self.blocked_us.fetch_max(STALLED_AFTER_US, Ordering::Relaxed);
         } else if have_left {
             let was_stalled = self.blocked_us.swap(0, Ordering::Relaxed) > STALLED_AFTER_US;
@@ -409,10 +415,15 @@ impl DirProgress {
 mod tests {
     use super::*;
 
+    /// Runs one check, and returns the results of the log directories.
+    fn check(stall_detector: &StallDetector) -> Vec<DirHealth> {
+        stall_detector.check(CHECK_INTERVAL)[..stall_detector.locked_syncs()].to_vec()
+    }
+
     /// Runs the checks of one second, none of which may find a stall or a recovery.
     fn pass_a_quiet_second(stall_detector: &StallDetector) {
         for _ in 0..=50 {
-            assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive; 2]);
+            assert_eq!(check(stall_detector), [DirHealth::Responsive; 2]);
             assert!(!stall_detector.any_stalled());
         }
     }
@@ -431,17 +442,14 @@ mod tests {
         let stall_detector = StallDetector::new(2);
         let stays = stall_detector.enter(1);
         pass_a_quiet_second(&stall_detector);
-        assert_eq!(
-            stall_detector.check(CHECK_INTERVAL),
-            [DirHealth::Responsive, DirHealth::Stalled(CHECK_INTERVAL)]
-        );
+        assert_eq!(check(&stall_detector), [DirHealth::Responsive, DirHealth::Stalled(CHECK_INTERVAL)]);
         assert!(stall_detector.is_stalled(1) && !stall_detector.is_stalled(0));
 
         drop(stall_detector.enter(1));
         assert_eq!(stall_detector.check(CHECK_INTERVAL)[1], DirHealth::Stalled(2 * CHECK_INTERVAL));
 
         drop(stays);
-        assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive, DirHealth::Recovered]);
+        assert_eq!(check(&stall_detector), [DirHealth::Responsive, DirHealth::Recovered]);
         assert!(!stall_detector.any_stalled());
     }
 
@@ -450,7 +458,7 @@ mod tests {
         let stall_detector = StallDetector::new(1);
         let mut inside = stall_detector.enter(0);
         for _ in 0..100 {
-            assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive]);
+            assert_eq!(check(&stall_detector), [DirHealth::Responsive]);
             inside = std::mem::replace(&mut inside, stall_detector.enter(0));
             drop(std::mem::replace(&mut inside, stall_detector.enter(0)));
         }
@@ -471,7 +479,7 @@ mod tests {
             "the threads are still inside"
         );
         drop(crowd);
-        assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive, DirHealth::Recovered]);
+        assert_eq!(check(&stall_detector), [DirHealth::Responsive, DirHealth::Recovered]);
     }
 
     #[test]
@@ -480,7 +488,7 @@ mod tests {
         let work = stall_detector.work(1);
         for states in 1..5 {
             assert_eq!(
-                stall_detector.check(CHECK_INTERVAL),
+                check(&stall_detector),
                 [DirHealth::Responsive, DirHealth::Responsive],
                 "a long operation does not stall the directory"
             );
@@ -497,6 +505,15 @@ mod tests {
         assert_eq!(stall_detector.hangs_for(1), CHECK_INTERVAL);
         drop(work);
         assert_eq!(stall_detector.hangs_for(1), Duration::ZERO);
+    }
+
+    #[test]
+    fn time_for_writing_the_bytes_of_all_syncs_is_not_a_hang() {
+        let stall_detector = StallDetector::new(1);
+        let _small = stall_detector.work(0);
+        let _large = stall_detector.work_of_size(0, 2_000_000);
+        (0..60).for_each(|_| drop(stall_detector.check(CHECK_INTERVAL)));
+        assert_eq!(stall_detector.hangs_for(0), Duration::from_millis(200));
     }
 
     #[test]

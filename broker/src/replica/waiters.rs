@@ -211,6 +211,11 @@ impl Waiters {
         wake_in_chain(waits);
     }
 
+    /// Like [`Waiters::appended`], but wakes the followers only if `wakes_followers` is set.
+    pub(crate) fn wake_after_append(&self, wakes_followers: bool) {
+        if wakes_followers { self.appended() } else { self.wake_consumers() }
+    }
+
     /// Adds the waiting fetches of followers to a list, each only once.
     pub(crate) fn list_follower_fetches(&self, waits: &mut Vec<Arc<Wait>>) {
         if self.count.load(Ordering::SeqCst) > 0 {

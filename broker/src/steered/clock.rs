@@ -25,7 +25,7 @@ use crate::context::Context;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::server::BrokerService;
-use crate::tasks::{cleaner, maintenance};
+use crate::tasks::{cleaner, retention};
 
 /// How long a job waits for a log cleaning in progress, or for a follower to adopt its leader's log start
 /// offset. The second wait needs a limit because the leader may be unreachable.
@@ -261,7 +261,7 @@ fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
     // and try again later, but this job runs only once.
     let Ok(mut state) = partition.lock_unless_offline() else { return (0, 0) };
     let producers = state.without_activating().log.expire_producers(clock::now_ms());
-    (maintenance::apply_retention_locked(replicas, partition, files, state), producers)
+    (retention::apply_locked(replicas, partition, files, state), producers)
 }
 
 /// Runs [`AgeJob::Retention`] on the logs that this broker leads.

@@ -40,7 +40,7 @@ use crate::limits::memory::MemoryShares;
 use crate::metadata_cache::is_internal;
 use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::partition::{LockedLog, Partition};
-use crate::tasks::maintenance;
+use crate::tasks::{maintenance, retention};
 
 /// The longest single sleep for `log.cleaner.io.max.bytes.per.second`. The worker reads the property again
 /// after each sleep.
@@ -241,7 +241,7 @@ impl Cleaner {
         let cleaned = cleaned.inspect_err(|error| self.failed(partition, error)).ok();
 
         // The periodic retention check has skipped this log during the cleaning.
-        maintenance::apply_retention_to(replicas, partition);
+        retention::apply_to(replicas, partition);
         cleaned
     }
 
@@ -303,7 +303,12 @@ impl Cleaner {
                 self.throttle(bytes, &must_stop) || must_stop() || space.is_exhausted(bytes)
             },
         };
-        let lock = || LockedLog(partition.lock());
+        // Replacing several segments with one needs a sync under the lock.
+        let lock = || {
+            let mut state = partition.lock();
+            state.expect_syncs();
+            LockedLog(state)
+        };
 
         // If the directory has reserved space, delete replaced segments without delay, so that they do not
         // use up the reserve.

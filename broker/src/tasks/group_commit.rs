@@ -1,38 +1,67 @@
 //! Runs the syncs that `flush.messages` requires. The rules are in `replica/partition/syncing.rs`.
 //!
-//! A partition has a task only while its log needs syncs. The task runs one sync at a time, on a blocking
-//! thread. Different partitions sync concurrently.
+//! Each log directory has a queue of the partitions that need a sync, and blocking threads that take turns at
+//! it. A thread completes the waiting requests itself, so a synced write changes threads only twice. It ends
+//! when the queue is empty.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use net::tasks::Tasks;
-use protocol::ErrorCode;
-use tokio::sync::{Semaphore, mpsc};
-use tokio_util::sync::CancellationToken;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
 
-use crate::blocking::blocking;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{NextSync, Partition};
 use crate::tasks::maintenance;
 
-/// The maximum number of concurrent syncs in one log directory, so that a hung disk cannot occupy all
-/// blocking threads.
-const SYNCS_PER_DIR: usize = 32;
+/// The maximum number of concurrent syncs in one log directory. The file system lets concurrent syncs share
+/// their journal commits and cache flushes.
+const SYNCS_PER_DIR: usize = 128;
+/// The maximum number of concurrent syncs in all directories, which is half of tokio's blocking threads. Each
+/// directory gets an equal share, so that a hung disk cannot take the threads of the others.
+const SYNCS_PER_NODE: usize = 256;
+/// How long a ListOffsets request waits for syncs. On a slower disk, it reports the offsets without them.
+const LIST_OFFSETS_WAIT: Duration = Duration::from_secs(1);
 /// The backoff after a sync has failed for a temporary reason, such as too many open files.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Starts a task for each partition that requests a sync, until `tasks` are cancelled.
+struct GroupCommit {
+    replicas: Arc<ReplicaManager>,
+    tasks: Tasks,
+    /// One queue for each log directory.
+    queues: Vec<Mutex<Queue>>,
+    threads_per_dir: usize,
+}
+
+#[derive(Default)]
+struct Queue {
+    waiting: VecDeque<Arc<Partition>>,
+    /// The number of threads that serve this queue. It is positive while a partition is waiting.
+    threads: usize,
+}
+
+/// Schedules each partition that requests a sync, until `tasks` are cancelled.
+///
+/// This task usually runs on the thread that has appended, once that connection has handled its buffered
+/// requests. So pipelined requests share their first sync.
 pub(crate) async fn run(
     replicas: Arc<ReplicaManager>,
     mut requests: mpsc::UnboundedReceiver<Arc<Partition>>,
     tasks: Tasks,
 ) {
-    let permits: Arc<[_]> = replicas.dirs().iter().map(|_| Semaphore::new(SYNCS_PER_DIR)).collect();
     let cancel = tasks.cancelled();
-    while let Some(Some(partition)) = cancel.run_until_cancelled(requests.recv()).await {
-        tasks.spawn(sync_while_needed(replicas.clone(), partition, permits.clone(), cancel.clone()));
-    }
+    let queues: Vec<_> = replicas.dirs().iter().map(|_| Mutex::default()).collect();
+    let threads_per_dir = (SYNCS_PER_NODE / queues.len().max(1)).clamp(1, SYNCS_PER_DIR);
+    let group_commit = Arc::new(GroupCommit { replicas, tasks, queues, threads_per_dir });
+
+    let schedule_all = async {
+        while let Some(partition) = requests.recv().await {
+            group_commit.schedule(partition);
+        }
+    };
+    cancel.run_until_cancelled(schedule_all).await;
 }
 
 /// Waits until the records that are currently waiting for a sync have been synced.
@@ -49,42 +78,77 @@ pub(crate) async fn wait_for_syncs(replicas: &ReplicaManager) {
     }
 }
 
-/// Syncs one partition's log repeatedly, until no more syncs are needed.
-async fn sync_while_needed(
-    replicas: Arc<ReplicaManager>,
-    partition: Arc<Partition>,
-    permits: Arc<[Semaphore]>,
-    cancel: CancellationToken,
-) {
-    while let Some(permit) = cancel.run_until_cancelled(permits[partition.log_dir()].acquire()).await {
-        if partition.is_offline() || partition.is_deleted() {
-            return;
-        }
-
-        let (replicas, synced) = (replicas.clone(), partition.clone());
-        let next = blocking(move || sync(&replicas, &synced)).await;
-        drop(permit);
-
-        // The next sync may be delayed briefly (`Linger`), so that it covers more appends. The permit has
-        // been released, so other partitions can sync meanwhile.
-        match next {
-            Ok(NextSync::None) => return,
-            Ok(NextSync::Now) => {}
-            Ok(NextSync::Linger(enough_appends, limit)) => {
-                _ = tokio::time::timeout(limit, enough_appends).await
-            }
-            Err(error) => {
-                partition.fail_acks(error);
-                tokio::time::sleep(RETRY_BACKOFF).await;
-            }
-        }
+/// Waits briefly until the records that these partitions have acknowledged with acks=1 are synced.
+///
+/// In Kafka, the only replica of a partition counts such records in its latest offset at once, and programs
+/// that write and then ask for the end of the log rely on that.
+pub(crate) async fn wait_for_acknowledged(partitions: impl Iterator<Item = Arc<Partition>>) {
+    let mut ack = None;
+    let _registrations: Vec<_> = partitions.filter_map(|it| it.await_acknowledged(&mut ack)).collect();
+    if let Some(ack) = ack {
+        let _ = tokio::time::timeout(LIST_OFFSETS_WAIT, ack.completed()).await;
     }
 }
 
-fn sync(replicas: &ReplicaManager, partition: &Partition) -> Result<NextSync, ErrorCode> {
-    let (appends, began) = (partition.begin_sync(), Instant::now());
-    if appends.is_some() {
-        maintenance::sync_log(replicas, partition, i64::MAX, |dir| replicas.stall_detector().sync(dir))?;
+impl GroupCommit {
+    /// Queues a partition, and starts a thread for it unless its directory has the maximum.
+    fn schedule(self: &Arc<Self>, partition: Arc<Partition>) {
+        let log_dir = partition.log_dir();
+        let mut queue = self.queues[log_dir].lock();
+        if queue.threads == self.threads_per_dir {
+            queue.waiting.push_back(partition);
+            return;
+        }
+        queue.threads += 1;
+        drop(queue);
+
+        let group_commit = self.clone();
+        self.tasks.spawn_blocking(move || group_commit.serve(log_dir, partition));
     }
-    Ok(partition.end_sync(appends.unwrap_or(0), began.elapsed()))
+
+    /// Syncs `first`, and then the partitions in the directory's queue until it is empty.
+    fn serve(self: &Arc<Self>, log_dir: usize, first: Arc<Partition>) {
+        let mut next = Some(first);
+        while let Some(partition) = next.filter(|_| !self.tasks.is_cancelled()) {
+            let mut again = self.sync(log_dir, &partition).then_some(partition);
+
+            // A replica that has moved goes on in the queue of its new directory.
+            if let Some(moved) = again.take_if(|partition| partition.log_dir() != log_dir) {
+                self.schedule(moved);
+            }
+
+            let mut queue = self.queues[log_dir].lock();
+            queue.waiting.extend(again);
+            next = queue.waiting.pop_front();
+            if next.is_none() {
+                queue.threads -= 1;
+            }
+        }
+    }
+
+    /// Syncs a partition once, and completes its requests. Returns whether it needs another turn.
+    fn sync(&self, log_dir: usize, partition: &Partition) -> bool {
+        if partition.is_offline() || partition.is_deleted() {
+            return false;
+        }
+
+        let appends = partition.begin_sync();
+        let began = Instant::now();
+        if appends.is_some()
+            && let Err(error) = maintenance::sync_log(&self.replicas, partition, i64::MAX)
+        {
+            partition.fail_acks(error);
+            std::thread::sleep(RETRY_BACKOFF);
+            return true;
+        }
+
+        // If other partitions are queued, this one waits behind them anyway.
+        let next = partition.end_sync(appends.unwrap_or(0), began.elapsed());
+        if let NextSync::Linger(timeout) = next
+            && self.queues[log_dir].lock().waiting.is_empty()
+        {
+            partition.linger(timeout);
+        }
+        next != NextSync::None
+    }
 }

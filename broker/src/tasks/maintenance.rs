@@ -13,9 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::MutexGuard;
 use protocol::ErrorCode;
-use storage::PendingDeletion;
 use storage::dirs::{Checkpoint, remove_dir};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
@@ -25,7 +23,8 @@ use crate::blocking::blocking;
 use crate::clock::{self, millis};
 use crate::context::Context;
 use crate::replica::manager::{FlushRequest, Removal, ReplicaManager};
-use crate::replica::partition::{Locked, Partition};
+use crate::replica::partition::Partition;
+use crate::tasks::retention;
 
 /// How long the maintenance task waits for one blocking job before it starts the next.
 const JOB_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -76,8 +75,8 @@ pub(crate) async fn run(
     let mut recovery_points = every(i64::from(settings.log_flush_offset_checkpoint_interval_ms));
     let mut log_starts = every(i64::from(settings.log_flush_start_offset_checkpoint_interval_ms));
     let first_check = Instant::now() + millis(settings.log_initial_task_delay_ms);
-    let mut retention = interval_at(first_check, millis(settings.log_retention_check_interval_ms));
-    retention.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut retention_checks = interval_at(first_check, millis(settings.log_retention_check_interval_ms));
+    retention_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut producers = every(i64::from(settings.producer_id_expiration_check_interval_ms));
     let mut pending_removals = PendingRemovals::default();
 
@@ -99,6 +98,9 @@ pub(crate) async fn run(
             _ = high_watermarks.tick() => {
                 run_with_timeout(move || {
                     replicas.write_checkpoint(Checkpoint::HighWatermark);
+                    // Recovery points advance with every sync, and a crash costs time for each record after
+                    // the checkpointed ones.
+                    replicas.write_checkpoint(Checkpoint::RecoveryPoint);
                     replicas.find_idle();
                 })
                 .await;
@@ -109,8 +111,8 @@ pub(crate) async fn run(
             _ = log_starts.tick() => {
                 run_with_timeout(move || replicas.write_checkpoint(Checkpoint::LogStart)).await;
             }
-            _ = retention.tick() => {
-                run_with_timeout(move || apply_retention(&replicas)).await;
+            _ = retention_checks.tick() => {
+                run_with_timeout(move || retention::apply_to_all(&replicas)).await;
             }
             _ = producers.tick() => {
                 ctx.sessions.expire(settings.connections_max_idle_ms, net::monotonic_ms());
@@ -182,27 +184,18 @@ async fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
 pub(crate) fn flush(replicas: &ReplicaManager, request: &FlushRequest) {
     if !request.partition.is_stalled() {
         // No request waits for the result.
-        let _ = sync_log(replicas, &request.partition, request.up_to, |_| ());
+        let _ = sync_log(replicas, &request.partition, request.up_to);
     }
 }
 
 /// Syncs the log below `up_to`, without holding the partition's lock during the sync. An IO error may take
 /// the directory offline.
-///
-/// `watch` lets the caller monitor the disk for stalls. It is called with the index of the log directory, and
-/// the guard that it returns is held while this thread waits for the disk.
-pub(crate) fn sync_log<Guard>(
+pub(crate) fn sync_log(
     replicas: &ReplicaManager,
     partition: &Partition,
     up_to: i64,
-    watch: impl Fn(usize) -> Guard,
 ) -> Result<(), ErrorCode> {
-    // Allow only one sync of this log at a time. Waiting for another thread's sync means waiting for the
-    // disk, so `watch` monitors this wait for stalls too.
-    let _only_sync = {
-        let _watched = watch(partition.log_dir());
-        partition.syncing.lock()
-    };
+    let _only_sync = partition.syncing.lock();
     if partition.is_offline() {
         // Do not sync an offline log. If an earlier sync has failed, a new one would report success, although
         // writes were lost.
@@ -219,9 +212,10 @@ pub(crate) fn sync_log<Guard>(
     let Some(job) = job.map_err(failed)? else { return Ok(()) };
 
     // Run the job without the lock, so that appends and reads can continue.
-    let (watched, began) = (watch(log_dir), std::time::Instant::now());
-    let result = job.run();
-    drop(watched);
+    let began = std::time::Instant::now();
+    let work = replicas.stall_detector().work_of_size(log_dir, job.bytes());
+    let result = job.run_with_progress(|| work.record_progress());
+    drop(work);
     partition.traffic.flushed(began);
 
     // Record the result. It has no effect if the replica has moved to another directory in the meantime.
@@ -234,7 +228,7 @@ fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
         let Some(state) = partition.lock_unless_stalled() else { return };
         let log_end = state.log.log_end_offset();
         let due = net::monotonic_ms().saturating_sub(state.flushed_at_ms) >= state.settings.log.flush_ms;
-        (due && state.log.recovery_point() < log_end).then_some(log_end)
+        (due && state.log.synced_offset() < log_end).then_some(log_end)
     };
     if let Some(up_to) = up_to {
         flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
@@ -246,86 +240,6 @@ fn forget_producers(replicas: &ReplicaManager) {
     for partition in replicas.all().iter().filter(|p| !p.is_offline()) {
         let Some(mut state) = partition.lock_unless_stalled() else { continue };
         state.without_activating().log.expire_producers(clock::now_ms());
-    }
-}
-
-/// Removes old segments of every log.
-fn apply_retention(replicas: &ReplicaManager) {
-    replicas.all().iter().for_each(|partition| apply_retention_to(replicas, partition));
-}
-
-/// Removes the old segments of a log, unless it is being compacted. Also closes the files and drops the
-/// indexes that earlier reads have loaded.
-pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partition) {
-    if partition.is_offline() {
-        return;
-    }
-    let files = partition.files.try_lock();
-    if let Some(state) = partition.lock_unless_stalled() {
-        apply_retention_locked(replicas, partition, files, state);
-    }
-}
-
-/// Like [`apply_retention_to`], but the caller has taken the locks. If `files` is `None`, no segments are
-/// removed. Returns the number of removed segments.
-pub(crate) fn apply_retention_locked(
-    replicas: &ReplicaManager,
-    partition: &Partition,
-    files: Option<MutexGuard<'_, ()>>,
-    mut state: Locked<'_>,
-) -> usize {
-    if partition.is_offline() || partition.is_deleted() {
-        return 0;
-    }
-
-    // Apply retention without marking the replica as active, so that idle replicas stay idle.
-    let (delay_ms, log_start) = (state.settings.log.file_delete_delay_ms, state.log.log_start_offset());
-    let (is_idle, first_segment) = (state.is_idle(), state.log.first_segment_base_offset());
-    let log = &mut state.without_activating().log;
-    let mut removed = log.release_idle().and_then(|()| match files {
-        Some(_) => {
-            // When the disk has only its reserved space left, appends are rejected, so no append will roll
-            // the active segment. If all records are below the log start offset, roll the segment here, so
-            // that retention can delete it.
-            if replicas.reserve_of(partition).is_reached() && log_start == log.log_end_offset() {
-                log.roll(clock::now_ms())?;
-            }
-            log.apply_retention(clock::now_ms())
-        }
-        None => Ok(PendingDeletion::default()),
-    });
-    if is_idle {
-        // The retention check may have loaded the indexes, so release them again.
-        removed = removed.and_then(|deleted_files| log.release().map(|()| deleted_files));
-    }
-
-    // If retention has removed segments or failed, mark the replica as active so that the periodic tasks
-    // include it. If the log start offset has moved, wake the delayed requests so that they see it.
-    if state.log.first_segment_base_offset() != first_segment || removed.is_err() {
-        state.mark_active();
-    }
-    if state.log.log_start_offset() != log_start {
-        partition.waiters.wake_all();
-        // Moving the log start offset also moves the start of the oldest leader epoch. If that epoch now
-        // starts beyond the recovery point, none of its records are synced, so the log may need a sync.
-        partition.request_sync(state.without_activating());
-    }
-    drop((state, files));
-
-    // Schedule the removal of the files. Each segment has exactly one `.log.deleted` file.
-    match removed {
-        Ok(PendingDeletion { paths, .. }) => {
-            let segments = paths
-                .iter()
-                .filter(|path| path.as_os_str().as_encoded_bytes().ends_with(b".log.deleted"))
-                .count();
-            paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms));
-            segments
-        }
-        Err(error) => {
-            replicas.storage_failed(partition, &error);
-            0
-        }
     }
 }
 

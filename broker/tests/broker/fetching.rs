@@ -47,7 +47,7 @@ async fn ask(
 }
 
 async fn write(client: &mut Client, broker: &TestBroker, topic: &str) {
-    let request = produce(9, broker, topic, 1, batch(0, &[b"a"]));
+    let request = produce(9, broker, topic, -1, batch(0, &[b"a"]));
     let response: ProduceResponse = client.call(ApiKey::PRODUCE, 9, &request).await;
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
 }
@@ -62,7 +62,7 @@ async fn one_response_can_mix_copied_and_sendfile_records() {
     let written: Vec<Bytes> =
         [(1, 100_000), (2, 100_000), (3, 100)].iter().map(|(b, n)| batch(0, &[&vec![*b; *n]])).collect();
     for (index, records) in (0..).zip(&written) {
-        let mut request = produce(9, &broker, "t", 1, records.clone());
+        let mut request = produce(9, &broker, "t", -1, records.clone());
         request.topic_data[0].partition_data[0].index = index;
         let response: ProduceResponse = client.call(ApiKey::PRODUCE, 9, &request).await;
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);

@@ -54,13 +54,14 @@ pub fn sync_data(file: &File, path: &Path) -> io::Result<()> {
     if is_persistent(path) { file.sync_data() } else { Ok(()) }
 }
 
-/// Syncs a file written by an earlier process, and makes sure that the disk matches the page cache.
+/// Syncs a file written by an earlier process, and makes sure that the disk matches the page cache from the
+/// position `from` on.
 ///
 /// After a failed sync, Linux marks the unwritten pages as clean but keeps them in the page cache, so later
 /// syncs skip them. To find such pages, this function reads each chunk from the cache, evicts it, and reads
 /// it again from the disk. If the two differ, it writes the cached copy to the file again. Evicting the pages
 /// without this comparison would lose their data.
-pub fn sync_and_verify(path: &Path) -> io::Result<()> {
+pub fn sync_and_verify(path: &Path, from: u64) -> io::Result<()> {
     if !is_persistent(path) {
         return Ok(());
     }
@@ -73,7 +74,7 @@ pub fn sync_and_verify(path: &Path) -> io::Result<()> {
     let size = file.metadata()?.len();
     let mut cached = Vec::new();
     let mut on_disk = Vec::new();
-    for position in (0..size).step_by(VERIFY_CHUNK_BYTES as usize) {
+    for position in (from - from % VERIFY_CHUNK_BYTES..size).step_by(VERIFY_CHUNK_BYTES as usize) {
         let length = (size - position).min(VERIFY_CHUNK_BYTES) as usize;
         cached.resize(length, 0);
         on_disk.resize(length, 0);

@@ -34,8 +34,8 @@ pub use cold::ColdPart;
 pub use config::LogConfig;
 pub use error::{ReadError, StorageError, is_shortage};
 pub use log::{
-    AppendArgs, AppendError, AppendInfo, FlushJob, Log, LogSlice, OpenArgs, OpenError, PendingDeletion,
-    RecoveryReport,
+    AppendArgs, AppendError, AppendInfo, ExpiredSegments, FlushJob, Log, LogSlice, OpenArgs, OpenError,
+    PendingDeletion, RecoveryReport,
 };
 pub use names::TopicPartition;
 pub use open_files::limit_open_files;

@@ -60,12 +60,13 @@ mod quarantine;
 mod read;
 mod recovery;
 mod replaced;
+mod retention;
 mod time;
 mod trim;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicI64};
 
 pub use ages::{AgeMark, LogAges};
 pub use api::{
@@ -77,6 +78,7 @@ pub use clean::clean;
 pub(crate) use clean::rename_all;
 pub use error::{AppendError, OpenError};
 pub use flush::FlushJob;
+pub use retention::ExpiredSegments;
 pub use time::{offset_for_timestamp, offset_of_max_timestamp};
 
 use crate::config::LogConfig;
@@ -94,10 +96,15 @@ pub struct Log {
     log_start_offset: i64,
     high_watermark: i64,
     log_end_offset: i64,
-    /// Everything below this offset is synced.
-    recovery_point: i64,
-    /// A flush has been started for everything below this offset.
-    flushing_to: i64,
+    /// The records below this offset are synced.
+    synced_offset: i64,
+    /// The number of bytes that were appended after the last flush began.
+    unflushed_bytes: u64,
+    /// The segments that end at or below this offset are synced with their indexes and producer snapshots.
+    sealed_to: i64,
+    /// The highest recovery point that a checkpoint may have for this log
+    /// ([`Log::recovery_point_to_checkpoint`]).
+    checkpointed_to: AtomicI64,
     /// The log end offset at the time the indexes of the active segment were last synced. -1 if they may be
     /// unsynced.
     indexes_synced_at: i64,
@@ -203,9 +210,9 @@ impl Log {
         self.first_unstable_offset().map_or(self.high_watermark, |first| first.min(self.high_watermark))
     }
 
-    /// The recovery point: everything below it is synced.
-    pub fn recovery_point(&self) -> i64 {
-        self.recovery_point
+    /// The offset below which all records are synced.
+    pub fn synced_offset(&self) -> i64 {
+        self.synced_offset
     }
 
     /// Total size of all `.log` files, in bytes.
@@ -233,7 +240,7 @@ impl Log {
     fn debug_check(&self) {
         let offsets = [self.log_start_offset, self.high_watermark, self.log_end_offset];
         debug_assert!(offsets.is_sorted(), "log start, high watermark and log end: {offsets:?}");
-        debug_assert!(self.recovery_point <= self.log_end_offset, "only existing records can be synced");
+        debug_assert!(self.synced_offset <= self.log_end_offset, "only existing records can be synced");
         debug_assert!(self.segments.is_sorted_by(|a, b| a.base_offset() < b.base_offset()));
     }
 

@@ -25,6 +25,8 @@ mod reading;
 mod recovery;
 #[path = "log/replaced.rs"]
 mod replaced;
+#[path = "log/syncs.rs"]
+mod syncs;
 #[path = "log/trimming.rs"]
 mod trimming;
 #[path = "log/whole.rs"]

@@ -234,7 +234,7 @@ fn read(settings: &DataSettings) -> Result<(Database, usize), DataError> {
 
 /// Reads a file without trusting the page cache, which may hold writes whose sync has failed.
 fn read_from_disk(path: &Path) -> Result<Vec<u8>, DataError> {
-    durable::sync_and_verify(path).and_then(|()| fs::read(path)).map_err(DataError::of(path))
+    durable::sync_and_verify(path, 0).and_then(|()| fs::read(path)).map_err(DataError::of(path))
 }
 
 /// What to do with the rest of an interrupted write.

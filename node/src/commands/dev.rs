@@ -603,6 +603,9 @@ fn run_node(
     keep_data_dir_unsplit(&mut config, &data);
     let durable = data_dir.is_durable(&config);
     config.accepts_4_1_upgrades = own.accepts_4_1_upgrades.unwrap_or(!durable);
+    if !durable {
+        config.properties.set_data_temporary();
+    }
 
     // ZooKeeper mode needs no formatting, because the broker writes `meta.properties` when it joins.
     if let Metadata::Raft { cluster_id, .. } = &member.metadata {

@@ -1,6 +1,7 @@
-//! Tests `flush.messages`: requests share their syncs, and nothing is acknowledged or visible before its sync. The tests
+//! Tests the syncs of writes: requests share their syncs, and nothing is acknowledged or visible before its sync. The tests
 //! count syncs, hold them or let them fail.
 
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -9,15 +10,18 @@ use minikafka_tests::faults::Injection;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{NO_SYNCS, Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::{Scrape, get};
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
+use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
-use protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequest, WriteTxnMarkersRequest};
+use protocol::messages::{
+    FindCoordinatorRequest, GroupId, ListOffsetsRequest, OffsetCommitRequest, WriteTxnMarkersRequest,
+};
 
 /// How long a test looks for a response that must not come.
 const SILENCE: Duration = Duration::from_millis(100);
@@ -31,9 +35,14 @@ struct Synced {
 }
 
 impl Synced {
+    /// With an explicit `flush.messages`.
     fn start(flush_messages: &str) -> Synced {
+        Synced::with(&[("log.flush.interval.messages", flush_messages)])
+    }
+
+    fn with(settings: &[(&str, &str)]) -> Synced {
         let metrics = format!("127.0.0.1:{}", free_port());
-        let node = Node::prepared(Target::Ours, &[("log.flush.interval.messages", flush_messages)]);
+        let node = Node::prepared(Target::Ours, settings);
         let other = node.data().with_file_name("other");
         node.set("log.dirs", Some(&format!("{},{}", node.data().display(), other.display())));
         node.set("metrics.listener", Some(&format!("http://{metrics}")));
@@ -55,6 +64,18 @@ impl Synced {
 
     fn produce(&self, partition: i32) -> (ErrorCode, i64) {
         self.wire().produce("t", partition, batch(&["value"])).expect("a response")
+    }
+
+    /// The high watermark in the response to a Fetch request, and whether it has records.
+    fn fetch(&self, topic: &str, offset: i64) -> (i64, bool) {
+        let (_, high_watermark, records) = self.wire().fetch(topic, 0, offset, 1 << 20).expect("a response");
+        (high_watermark, !records.is_empty())
+    }
+
+    /// Waits until a held sync has lasted for several seconds.
+    fn wait_for_slow_disk_warning(&self) {
+        let is_warning = |line: &str| line.contains("has not responded for several seconds").then_some(());
+        self.node.output().wait(0, WAIT_TIMEOUT, is_warning).expect("a warning");
     }
 
     fn syncs(&self) -> u64 {
@@ -85,11 +106,18 @@ impl Drop for HeldSyncs {
 }
 
 fn hold_syncs(node: &Node, folder: &str) -> HeldSyncs {
+    hold_syncs_of(node, &[node.data().join(folder).join("00000000000000000000.log")])
+}
+
+fn hold_syncs_of(node: &Node, paths: &[PathBuf]) -> HeldSyncs {
     Need::Strace.require();
-    let segment = node.data().join(folder).join("00000000000000000000.log");
     let mut strace = Command::new("strace");
     strace.args(["-f", "-o", "/dev/null", "--inject=fsync,fdatasync:delay_enter=600s"]);
-    strace.args(["-p", &node.pid().to_string(), "-P"]).arg(segment.canonicalize().expect("it is there"));
+    strace.args(["-p", &node.pid().to_string()]);
+    for path in paths {
+        strace.arg("-P").arg(path.canonicalize().expect("it is there"));
+    }
+
     let mut held = HeldSyncs(strace.stderr(Stdio::piped()).spawn().expect("strace starts"));
     let output = Output::default();
     output.follow(held.0.stderr.take().expect("stderr is piped"));
@@ -170,7 +198,7 @@ fn requests_that_wait_for_a_sync_are_completed_before_shutdown() {
 #[test]
 #[ignore = "needs strace"]
 fn a_transaction_marker_waits_for_its_sync() {
-    let it = Synced::start("1");
+    let it = Synced::with(&[]);
     let topics = vec![WritableTxnMarkerTopic { name: "t".to_owned(), partition_indexes: vec![0] }];
     let markers = vec![WritableTxnMarker { producer_id: 7, topics, ..WritableTxnMarker::default() }];
     let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
@@ -184,7 +212,7 @@ fn a_transaction_marker_waits_for_its_sync() {
 #[test]
 #[ignore = "needs strace"]
 fn an_offset_commit_waits_for_its_sync() {
-    let it = Synced::start("1");
+    let it = Synced::with(&[]);
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(1);
     let topic = OffsetCommitRequestTopic::default().with_name(name("t")).with_partitions(vec![partition]);
     let commit = OffsetCommitRequest::default().with_group_id(GroupId(text("g"))).with_topics(vec![topic]);
@@ -213,21 +241,154 @@ fn a_failed_sync_fails_every_request_that_waited_for_it() {
 
 #[test]
 #[ignore = "needs strace"]
-fn a_sync_that_hangs_stalls_only_its_own_directory() {
-    let it = Synced::start("1");
-    let readiness = || get(&it.metrics, "/health/ready").expect("a response");
-    let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
+fn by_default_acks_all_and_consumers_wait_for_the_sync_but_acks_1_does_not() {
+    let it = Synced::with(&[]);
+    let mut wire = it.wire();
+    let held = hold_syncs(&it.node, "t-0");
+
     let id = send(&mut wire, 0, 1);
-    wait_for("the directory is stalled", || readiness().body.contains("data does not respond"));
+    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
+    let id = send(&mut wire, 0, -1);
+    assert_waits(&mut wire);
+    assert_eq!(it.fetch("t", 1), (1, false));
+
+    drop(held);
+    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 2));
+    assert_eq!(it.fetch("t", 1), (3, true));
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn latest_offset_includes_a_write_that_was_just_acknowledged_with_acks_1() {
+    let it = Synced::with(&[]);
+    let _slow = Injection::slow_syncs(it.node.pid());
+    let mut wire = it.wire();
+    let partition = ListOffsetsPartition::default().with_timestamp(-1);
+    let topic = ListOffsetsTopic::default().with_name(name("t")).with_partitions(vec![partition]);
+    let latest = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+
+    for offset in 1..5 {
+        let id = send(&mut wire, 0, 1);
+        assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, offset));
+        assert_eq!(wire.call(5, &latest).expect("a response").topics[0].partitions[0].offset, offset + 1);
+    }
+}
+
+#[test]
+fn kafkas_default_turns_syncs_off_and_the_log_says_so() {
+    for (settings, syncs, message) in [
+        (&[][..], 2, "are synced to disk before they are acknowledged (log.flush.interval.messages=1)"),
+        (&[NO_SYNCS], 0, "a power loss can lose them (log.flush.interval.messages=9223372036854775807)"),
+    ] {
+        let it = Synced::with(settings);
+        assert_eq!(it.syncs(), syncs);
+        it.node.output().wait(0, WAIT_TIMEOUT, |line| line.contains(message).then_some(())).expect(message);
+    }
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn a_slow_sync_delays_only_the_writers_that_wait_for_it() {
+    let it = Synced::with(&[]);
+    let mut waiting = it.wire();
+    let held = hold_syncs(&it.node, "t-0");
+    let waiting_id = send(&mut waiting, 0, -1);
+    it.wait_for_slow_disk_warning();
+
+    let mut wire = it.wire();
+    let id = send(&mut wire, 0, 1);
+    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 2));
+    assert_eq!(it.fetch("t", 0), (1, true));
+    assert_eq!(get(&it.metrics, "/health/ready").expect("a response").status, 200);
+
+    drop(held);
+    assert_eq!(waiting.produced(waiting_id).expect("a response"), (ErrorCode::NONE, 1));
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn a_sync_that_hangs_fails_only_its_own_directory() {
+    let it = Synced::with(&[("replica.lag.time.max.ms", "10000")]);
+    let mut wire = it.wire();
+    let _held = hold_syncs(&it.node, "t-0");
+
+    let id = wire.send(9, &produce_request("t", 0, batch(&["value"])).with_timeout_ms(600_000));
+    let response = wire.produced(id.expect("it listens")).expect("a response");
+
+    assert_eq!(response, (ErrorCode::KAFKA_STORAGE_ERROR, -1));
     assert_eq!(it.produce(1), (ErrorCode::NONE, 1));
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn retention_does_not_block_a_partition_while_it_syncs() {
+    let it = Synced::with(&[("log.retention.check.interval.ms", "50"), ("log.initial.task.delay.ms", "0")]);
+    let mut wire = it.wire();
+    assert_eq!(wire.set_config((TOPIC, "t"), "internal.segment.bytes", Some("100")), ErrorCode::NONE);
+    let mut end = 0;
+    wait_for("the log has several segments", || {
+        end = it.produce(0).1 + 1;
+        it.node.data().join(format!("t-0/{:020}.log", end - 1)).exists()
+    });
+
+    let _held = hold_syncs_of(&it.node, &[it.node.data().join("t-0")]);
+    assert_eq!(wire.set_config((TOPIC, "t"), "retention.bytes", Some("1")), ErrorCode::NONE);
+    it.wait_for_slow_disk_warning();
+
+    assert_eq!(it.fetch("t", end - 1), (end, true));
+}
+
+/// The first roll of a log with unsynced records syncs its manifest, and holds the partition's lock meanwhile.
+#[test]
+#[ignore = "needs strace"]
+fn a_slow_sync_under_a_partitions_lock_does_not_stall_its_directory() {
+    let node = Node::prepared(Target::Ours, &[NO_SYNCS]);
+    node.format();
+    let it = Synced { node: node.started(), metrics: String::new() };
+    let mut wire = it.wire();
+    for topic in ["t", "other"] {
+        assert_eq!(wire.create_topic(topic, 1).expect("a response"), ErrorCode::NONE);
+        assert_eq!(wire.produce(topic, 0, batch(&["value"])).expect("a response"), (ErrorCode::NONE, 0));
+    }
+
+    // A much later timestamp rolls the segment.
+    let mut records = BatchBuilder::new(0);
+    records.push_pair(1_750_000_000_000, None, Some(b"value"));
+    let held = hold_syncs_of(&it.node, &[it.node.data().join("t-0")]);
+    let id = wire.send(9, &produce_request("t", 0, records.build().freeze())).expect("it listens");
+    it.wait_for_slow_disk_warning();
+
+    assert_eq!(it.fetch("other", 0), (1, true));
     drop(held);
     assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
-    wait_for("the node is ready", || readiness().status == 200);
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn pipelined_requests_to_100_partitions_all_sync_at_once() {
+    let it = Synced::with(&[]);
+    let mut wire = it.wire();
+    assert_eq!(wire.create_topic("wide", 100).expect("a response"), ErrorCode::NONE);
+    let dirs = [it.node.data(), it.node.data().with_file_name("other")];
+    let segment = |partition| {
+        let mut paths = dirs.iter().map(|dir| dir.join(format!("wide-{partition}/00000000000000000000.log")));
+        paths.find(|path| path.exists()).expect("the log is there")
+    };
+
+    // Only the last partition's sync can end.
+    let held = hold_syncs_of(&it.node, &(0..99).map(segment).collect::<Vec<_>>());
+    let before = it.syncs();
+    let send = |partition| wire.send(9, &produce_request("wide", partition, batch(&["value"])));
+    let ids: Vec<_> = (0..100).map(send).map(|id| id.expect("it listens")).collect();
+    wait_for("the last partition is synced", || it.syncs() > before);
+
+    drop(held);
+    assert!(ids.into_iter().all(|id| wire.produced(id).expect("a response") == (ErrorCode::NONE, 0)));
 }
 
 #[test]
 fn a_sole_replica_serves_all_its_records_immediately_after_a_crash_restart() {
-    let mut it = Synced::start("1");
+    let mut it = Synced::with(&[]);
     it.node.kill();
     it.node.start();
     assert_eq!(it.wire().fetch("t", 0, 0, 1 << 20).expect("a response").1, 1);
@@ -236,7 +397,7 @@ fn a_sole_replica_serves_all_its_records_immediately_after_a_crash_restart() {
 #[test]
 #[ignore = "needs strace"]
 fn acks_all_waits_for_the_syncs_of_leader_and_follower() {
-    let settings = [("log.flush.interval.messages", "1"), ("replica.lag.time.max.ms", "600000")];
+    let settings = [("replica.lag.time.max.ms", "600000")];
     let cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], Mode::from_env(), &settings);
     cluster.create_assigned(1, "t", &[&[1, 2]]);
     cluster.wait_partition(1, "t", 0, |view| view.isr == [1, 2]);

@@ -23,7 +23,6 @@ use crate::context::Context;
 use crate::replica::manager::moves::Move;
 use crate::replica::manager::{DirState, ReplicaManager, UnclaimedLog};
 use crate::replica::partition::Partition;
-use crate::replica::stall_detector::HUNG_AFTER;
 use crate::replica::stall_wait;
 
 pub(crate) fn handle(
@@ -87,10 +86,7 @@ async fn describe_all(
 
             // `describe` returns `None` if the disk has stalled since the wait above. In that case retry,
             // until the directory is offline or has been stalled for `HUNG_AFTER`.
-            if described.is_some()
-                || dir.is_offline()
-                || replicas.stall_detector().stalled_for(dir_index) >= HUNG_AFTER
-            {
+            if described.is_some() || dir.is_offline() || replicas.is_unresponsive(dir_index) {
                 break described;
             }
         };

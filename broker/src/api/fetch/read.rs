@@ -70,6 +70,9 @@ pub(crate) struct ReadResult {
     ///   offset.
     /// - The reader is a follower that waits only for the high watermark, which has reached its fetch offset.
     pub(crate) behind: bool,
+    /// Whether the reader is a follower that should get these records when the leader's next sync begins.
+    /// They do not end the wait, but they are sent if something else ends it.
+    pub(crate) is_held_back: bool,
     /// Whether the partition's log directory is stalled. If so, the other fields say nothing about the
     /// partition.
     pub(crate) is_stalled: bool,
@@ -118,6 +121,7 @@ impl ReadResult {
             slice: None,
             owner: None,
             behind: false,
+            is_held_back: false,
             is_stalled: false,
             cold: None,
         }
@@ -132,6 +136,11 @@ impl ReadResult {
     /// The size of the records, in bytes.
     pub(crate) fn len(&self) -> usize {
         self.slice.as_ref().map_or(0, |slice| slice.len)
+    }
+
+    /// The bytes that count towards the request's `min_bytes`.
+    pub(crate) fn ready_bytes(&self) -> usize {
+        if self.is_held_back { 0 } else { self.len() }
     }
 
     /// Whether the response must not wait for more data.
@@ -362,6 +371,7 @@ fn read_one(
     result.owner = (slice.len > 0).then(|| Owner::of(partition, &ctx.replicas));
     result.slice = Some(slice);
     result.to_follower = limits.follower.is_some();
+    result.is_held_back = result.to_follower && state.holds_back_from(request.fetch_offset);
     Ok(result)
 }
 

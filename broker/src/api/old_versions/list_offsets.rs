@@ -28,6 +28,7 @@ use crate::metrics::error_codes;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::replica::stall_wait;
+use crate::tasks::group_commit;
 use crate::wire::{TopicKey, begin_response};
 
 #[derive(Clone, Copy)]
@@ -121,7 +122,8 @@ async fn find_all(
 }
 
 async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id: i32, query: Query) -> Found {
-    stall_wait::wait_briefly_for_dir(replicas, partition.log_dir()).await;
+    stall_wait::wait_briefly_for(replicas, partition).await;
+    group_commit::wait_for_acknowledged(std::iter::once(partition.clone())).await;
 
     // While holding the partition's lock, only collect the candidate segments. Their files are examined
     // below, without the lock.

@@ -60,6 +60,19 @@ pub(crate) struct PartitionResult {
 }
 
 impl ProduceRequest {
+    /// Estimates the memory that the request holds while it waits for its commit.
+    pub(crate) fn memory(&self) -> usize {
+        /// The future of the response, with its timer.
+        const REQUEST_BYTES: usize = 400;
+        /// A batch's entry in the queue of its partition.
+        const ACK_BYTES: usize = 64;
+
+        let partitions: usize = self.topics.iter().map(|topic| topic.partitions.len()).sum();
+        REQUEST_BYTES
+            + self.topics.len() * size_of::<TopicResult>()
+            + partitions * (size_of::<PartitionResult>() + ACK_BYTES)
+    }
+
     /// Parses a request. Returns `None` if it is malformed, or if the parsed form would need far more memory
     /// than the request's size justifies.
     pub(crate) fn read(header: &HeaderView, frame: &[u8]) -> Option<Self> {

@@ -32,9 +32,7 @@ pub(super) fn wait(
     // Close the connection instead of waiting if the directory has been stalled for `HUNG_AFTER`, and waiting
     // requests already use much of the memory budget. The remaining memory is needed for requests to the
     // healthy disks.
-    let hangs = |partition: &Arc<Partition>| {
-        ctx.replicas.stall_detector().stalled_for(partition.log_dir()) >= HUNG_AFTER
-    };
+    let hangs = |partition: &Arc<Partition>| partition.stalled_for() >= HUNG_AFTER;
     if ctx.bounds.memory.is_much_retained() && stalled.iter().any(hangs) {
         return Some(RequestOutcome::Close(
             "a log directory is not responding, and request memory is low".to_owned(),

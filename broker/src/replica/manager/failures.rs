@@ -15,15 +15,34 @@ use uuid::Uuid;
 use super::ReplicaManager;
 use crate::metadata_cache::MetadataCache;
 use crate::replica::partition::Partition;
+use crate::replica::stall_detector::HUNG_AFTER;
 
 /// How long a thread may hang in an offline directory before another thread takes over its work.
 const TAKEOVER_DELAY: Duration = Duration::from_secs(3);
+/// The shortest hang that takes a directory offline, even if `replica.lag.time.max.ms` is shorter.
+const MIN_HANG_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ReplicaManager {
+    /// How long a directory may hang before it counts as failed.
+    pub(crate) fn hang_timeout(&self) -> Duration {
+        self.lag_max().max(MIN_HANG_TIMEOUT)
+    }
+
+    /// Whether a directory is reported as unresponsive: it has been stalled for seconds, or one of its syncs
+    /// has reached the timeout.
+    pub(crate) fn is_unresponsive(&self, log_dir: usize) -> bool {
+        let stall_detector = self.stall_detector();
+        stall_detector.stalled_for(log_dir) >= HUNG_AFTER
+            || stall_detector.hangs_for(log_dir) >= self.hang_timeout()
+    }
+
     /// Called when a stalled directory responds again. Wakes all requests that wait for its replicas.
     pub(crate) fn dir_recovered(&self, log_dir: usize) {
         self.shared.stall_detector.changed();
-        for partition in self.all().iter().filter(|p| p.log_dir() == log_dir) {
+
+        // Any replica may have been locked during a sync.
+        let is_any = log_dir == self.stall_detector().locked_syncs();
+        for partition in self.all().iter().filter(|p| is_any || p.log_dir() == log_dir) {
             partition.commit();
             partition.waiters.wake_all();
         }

@@ -52,7 +52,6 @@ impl Membership {
         self.active.set(&self.replica, true);
     }
 
-    #[cold]
     pub(super) fn start_syncs(&self) {
         if let Some(replica) = self.replica.upgrade() {
             // The receiver is dropped only at shutdown, which syncs every log anyway.
@@ -101,7 +100,7 @@ impl Partition {
             Role::Recovering(_) => true,
             Role::Follower | Role::None => false,
         };
-        let waits_for_flush = state.settings.log.flush_ms < i64::MAX && state.log.recovery_point() < end;
+        let waits_for_flush = state.settings.log.flush_ms < i64::MAX && state.log.synced_offset() < end;
 
         waits_for_followers || waits_for_flush || state.needs_sync() || self.unwritten_truncations() > 0
     }

@@ -149,7 +149,7 @@ impl Partition {
         truncation: Truncation,
     ) -> Result<PendingDeletion, StorageError> {
         state.truncations += 1;
-        let checkpointed = state.log.log_start_offset().max(state.log.recovery_point());
+        let checkpointed = state.log.log_start_offset().max(state.log.synced_offset());
 
         let deleted_files = match truncation {
             Truncation::To(offset) => {

@@ -11,15 +11,16 @@
 use std::ops::{Deref, DerefMut};
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use parking_lot::MutexGuard;
 use protocol::ErrorCode;
 use storage::Log;
 
-use super::activity::{Activity, Membership};
+use super::activity::Activity;
 use super::{OnCommit, Partition, PartitionState};
 use crate::blocking::lock;
-use crate::replica::stall_detector::DirGuard;
+use crate::replica::stall_detector::{DirGuard, Work};
 
 /// The locked state of a partition. Hold the lock only for a short time, because the requests of every client
 /// need it.
@@ -27,7 +28,9 @@ pub(crate) struct Locked<'a> {
     // Dropped first: the lock must be released before the stall detector sees the thread leave the directory.
     state: MutexGuard<'a, PartitionState>,
     inside: DirGuard<'a>,
-    membership: &'a OnceLock<Membership>,
+    partition: &'a Partition,
+    /// Set by [`Locked::expect_syncs`].
+    syncs: Option<Work<'a>>,
     // Dropped last, so that the commit callback runs after the lock has been released.
     committed: Committed<'a>,
 }
@@ -53,6 +56,9 @@ impl Drop for Committed<'_> {
 impl Drop for Locked<'_> {
     fn drop(&mut self) {
         self.committed.high_watermark = self.state.unreported_commit.take();
+        if self.syncs.is_some() {
+            self.partition.end_locked_syncs();
+        }
     }
 }
 
@@ -68,7 +74,7 @@ impl DerefMut for Locked<'_> {
     /// Mutable access marks the replica as active, so the periodic tasks miss no change.
     fn deref_mut(&mut self) -> &mut PartitionState {
         if std::mem::replace(&mut self.state.activity, Activity::Used) == Activity::Idle
-            && let Some(membership) = self.membership.get()
+            && let Some(membership) = self.partition.membership.get()
         {
             membership.join();
         }
@@ -86,6 +92,23 @@ impl Locked<'_> {
     /// Marks the replica as active, after a change was made through [`Locked::without_activating`].
     pub(crate) fn mark_active(&mut self) {
         self.deref_mut();
+    }
+
+    /// Announces that this thread may sync files before it releases the lock. If those syncs are slow, they
+    /// stall this partition instead of its whole directory.
+    pub(crate) fn expect_syncs(&mut self) {
+        let partition = self.partition;
+        let stall_detector = &partition.shared.stall_detector;
+        self.syncs = Some(stall_detector.work(partition.log_dir()));
+        partition.is_locked_for_syncs.store(true, Ordering::Release);
+        self.inside = stall_detector.enter(stall_detector.locked_syncs());
+    }
+
+    /// Calls [`Locked::expect_syncs`] if appending `records` needs it.
+    pub(crate) fn prepare_append(&mut self, records: &[u8], now_ms: i64) {
+        if self.state.log.append_syncs(records, now_ms) {
+            self.expect_syncs();
+        }
     }
 }
 
@@ -111,7 +134,7 @@ impl Partition {
     pub(crate) fn lock(&self) -> Locked<'_> {
         self.lock_soon().unwrap_or_else(|| {
             let stall_detector = &self.shared.stall_detector;
-            let dir = self.written_dir();
+            let dir = self.watched_dir();
             let inside = stall_detector.enter(dir);
             self.locked(stall_detector.hand_over(dir, || self.state.lock()), inside)
         })
@@ -144,16 +167,41 @@ impl Partition {
 
     /// Whether the directory responds. Blocks for a limited time, in case it is merely slow.
     pub(crate) fn responds_soon(&self) -> bool {
-        self.shared.stall_detector.responds_soon(self.written_dir())
+        self.shared.stall_detector.responds_soon(self.watched_dir())
     }
 
     /// Whether the directory is stalled.
     pub(crate) fn is_stalled(&self) -> bool {
-        self.shared.stall_detector.is_stalled(self.written_dir())
+        self.shared.stall_detector.is_stalled(self.watched_dir())
     }
 
-    /// The index of the directory that the thread holding the partition's lock writes to. If that thread
-    /// hangs, this directory is considered stalled.
+    /// How long the directory has been stalled.
+    pub(crate) fn stalled_for(&self) -> Duration {
+        self.shared.stall_detector.stalled_for(self.watched_dir())
+    }
+
+    /// The directory that the stall detector blames if the thread that holds the partition's lock hangs.
+    fn watched_dir(&self) -> usize {
+        if self.is_locked_for_syncs.load(Ordering::Acquire) {
+            self.shared.stall_detector.locked_syncs()
+        } else {
+            self.written_dir()
+        }
+    }
+
+    /// Ends [`Locked::expect_syncs`]. Wakes the requests that have found this partition stalled, because the
+    /// stall may go on for other partitions.
+    #[cold]
+    fn end_locked_syncs(&self) {
+        let was_stalled = self.is_stalled();
+        self.is_locked_for_syncs.store(false, Ordering::Release);
+        if was_stalled {
+            self.shared.stall_detector.changed();
+            self.waiters.wake_all();
+        }
+    }
+
+    /// The index of the directory that the thread holding the partition's lock writes to.
     pub(crate) fn written_dir(&self) -> usize {
         self.written_dir.load(Ordering::Acquire)
     }
@@ -181,7 +229,7 @@ impl Partition {
 
     fn locked<'a>(&'a self, state: MutexGuard<'a, PartitionState>, inside: DirGuard<'a>) -> Locked<'a> {
         let committed = Committed { on_commit: &self.on_commit, high_watermark: None };
-        Locked { state, inside, membership: &self.membership, committed }
+        Locked { state, inside, partition: self, syncs: None, committed }
     }
 
     /// Takes the lock if it becomes free within a short time.
@@ -192,7 +240,7 @@ impl Partition {
     /// thread.
     fn lock_soon(&self) -> Option<Locked<'_>> {
         let state = lock::soon(&self.state)?;
-        Some(self.locked(state, self.shared.stall_detector.enter(self.written_dir())))
+        Some(self.locked(state, self.shared.stall_detector.enter(self.watched_dir())))
     }
 
     /// Waits for the lock as long as `may_wait` returns true.
@@ -205,11 +253,11 @@ impl Partition {
 
             // The wait may be long. Register with the stall detector, and let another thread take over this
             // worker's connections.
-            let dir = self.written_dir();
+            let dir = self.watched_dir();
             let inside = stall_detector.enter(dir);
             // Stop waiting if the lock's holder starts writing to another directory, as during a move. The
             // next iteration of the loop registers this thread as waiting for that directory.
-            let is_here = || may_wait() && self.written_dir() == dir;
+            let is_here = || may_wait() && self.watched_dir() == dir;
             match stall_detector.hand_over(dir, || lock::late(&self.state, is_here)) {
                 Some(state) => return Some(self.locked(state, inside)),
                 None if !may_wait() => return None,

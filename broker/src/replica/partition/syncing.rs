@@ -1,9 +1,14 @@
 //! Group commit: appends that `flush.messages` requires to be on disk share one fsync.
 //!
-//! A log *needs a sync* while it has at least `flush.messages` records above its recovery point. This
-//! condition is computed from the log itself, so it stays correct after a restart, a truncation, or a change
-//! of role or settings. An append only requests the sync. [`crate::tasks::group_commit`] runs the sync
+//! A log *needs a sync* while it has at least `flush.messages` unsynced records, which by default means any.
+//! This condition is computed from the log itself, so it stays correct after a restart, a truncation, or a
+//! change of role or settings. An append only requests the sync. [`crate::tasks::group_commit`] runs the sync
 //! without the partition's lock, and one sync covers all records that have been appended by then.
+//!
+//! Followers get the records when the leader's sync begins, so that all replicas sync the same records at the
+//! same time. If a follower started earlier, it would need a second sync for the rest.
+//!
+//! With a higher `flush.messages`, there are two more reasons for a sync.
 //!
 //! A replica of a compacted topic also needs a sync if it has unsynced tombstones or transaction markers that
 //! expire soon. Once this replica has acknowledged them, the other replicas may remove them. If this replica
@@ -16,26 +21,23 @@
 //! Apache Kafka syncs its leader epoch checkpoint for each new epoch.
 //!
 //! Invariants while a log needs a sync:
-//! - A leader does not advance its high watermark past the recovery point. That holds back consumers,
+//! - A leader does not advance its high watermark past the synced records. That holds back consumers,
 //!   acks=all, transaction markers and coordinators.
-//! - A request with acks=1 waits until the recovery point has passed its batch.
+//! - A request with acks=1 waits for the sync of its batch only if `flush.messages` is set explicitly.
 //! - A follower does not fetch the partition, because the leader treats the fetch offset as an
 //!   acknowledgement.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::ErrorCode;
 use protocol::batch::batches;
 use storage::StorageError;
-use tokio::sync::oneshot;
 
 use super::{Partition, PartitionState};
 use crate::replica::acks::{AckEntry, PendingAck};
 
-/// The shortest time for which a sync is delayed to wait for more appends. This is the resolution of the
-/// timers. If the computed delay is shorter, as on a fast disk, the sync starts at once.
-const MIN_LINGER: Duration = Duration::from_millis(1);
 /// The longest wait for more appends, however slow the disk is.
 const MAX_LINGER: Duration = Duration::from_millis(5);
 
@@ -46,30 +48,34 @@ const WRITEBACK_MS: i64 = 60_000;
 /// The progress of a partition's group commit.
 #[derive(Default)]
 pub(super) struct SyncState {
-    /// Whether a task is syncing this log. The task keeps syncing until `end_sync` returns
+    /// Whether the log is queued for a sync or being synced. That goes on until `end_sync` returns
     /// [`NextSync::None`].
-    has_task: bool,
+    is_scheduled: bool,
     /// The number of appends that have requested a sync since the last sync began.
-    appends: usize,
-    /// Set while the sync task waits for more appends: the number of appends that it waits for, and a sender.
-    /// Dropping the sender wakes the task.
-    linger: Option<(usize, oneshot::Sender<()>)>,
+    appends: u32,
+    /// Set while the next sync waits for more appends: the value of `appends` that it waits for.
+    expected_appends: Option<NonZeroU32>,
+    /// Followers may fetch the records below this offset without waiting for the next sync to begin.
+    released_to: i64,
+    /// The end of the last batch whose producer did not wait for its sync.
+    acknowledged_to: i64,
 }
 
 /// When the next sync of a log begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextSync {
     /// No sync is needed until one is requested again.
     None,
     Now,
-    /// The sync is delayed so that more appends can share it. It begins when the receiver signals that enough
-    /// appends have arrived, or at the latest after the given duration.
-    Linger(oneshot::Receiver<()>, Duration),
+    /// After [`Partition::linger`] with this timeout, so that more appends can share the sync.
+    Linger(Duration),
 }
 
 impl SyncState {
-    fn appended(&mut self) {
-        self.appends += 1;
-        self.linger.take_if(|(expected, _)| self.appends >= *expected);
+    /// Counts an append. Returns whether it is the last one that the next sync has been waiting for.
+    fn appended(&mut self) -> bool {
+        self.appends = self.appends.saturating_add(1);
+        self.expected_appends.take_if(|expected| self.appends >= expected.get()).is_some()
     }
 
     /// Decides when to start the next sync. The previous sync covered `released` appends, and lasted for
@@ -79,14 +85,11 @@ impl SyncState {
     /// the next sync started now, they would narrowly miss it, and would have to wait for two syncs. So the
     /// next sync waits for `released` new appends, but for at most half of `took`. With a single producer,
     /// there is no such delay.
-    fn next(&mut self, released: usize, took: Duration, needs_sync: bool) -> NextSync {
-        let expected = released + self.appends;
-        let limit = MAX_LINGER.min(took / 2);
-
-        if released > 0 && expected > 1 && limit >= MIN_LINGER {
-            let (sender, receiver) = oneshot::channel();
-            self.linger = Some((expected, sender));
-            NextSync::Linger(receiver, limit)
+    fn next(&mut self, released: u32, took: Duration, needs_sync: bool) -> NextSync {
+        let expected = released.saturating_add(self.appends);
+        if released > 0 && expected > 1 {
+            self.expected_appends = NonZeroU32::new(expected);
+            NextSync::Linger(MAX_LINGER.min(took / 2))
         } else if needs_sync {
             NextSync::Now
         } else {
@@ -100,7 +103,7 @@ impl PartitionState {
     /// Whether records that must be synced are not on the disk yet.
     pub(crate) fn needs_sync(&self) -> bool {
         let config = &self.settings.log;
-        let unsynced = self.log.log_end_offset() - self.log.recovery_point();
+        let unsynced = self.log.log_end_offset() - self.log.synced_offset();
         if unsynced >= config.flush_messages || self.syncs_epochs && self.has_unsynced_epoch() {
             return true;
         }
@@ -110,7 +113,7 @@ impl PartitionState {
         if !config.cleanup_compact || unsynced <= 0 || self.replicas.len() < 2 {
             return false;
         }
-        config.delete_retention_ms < WRITEBACK_MS || self.log.recovery_point() < self.expiring_end
+        config.delete_retention_ms < WRITEBACK_MS || self.log.synced_offset() < self.expiring_end
     }
 
     /// Whether none of the records of the log's newest leader epoch are on disk yet. Epochs without records
@@ -118,7 +121,7 @@ impl PartitionState {
     fn has_unsynced_epoch(&self) -> bool {
         let later_epochs = self.log.leader_epochs().iter().filter(|entry| entry.epoch > 0);
         let latest = later_epochs.rev().find(|epoch| epoch.start_offset < self.log.log_end_offset());
-        latest.is_some_and(|epoch| epoch.start_offset >= self.log.recovery_point())
+        latest.is_some_and(|epoch| epoch.start_offset >= self.log.synced_offset())
     }
 
     /// Makes sure that the log gets synced past any fetched batch whose tombstones or transaction markers the
@@ -136,10 +139,30 @@ impl PartitionState {
         }
     }
 
-    /// The highest offset to which the high watermark may advance: the recovery point if the log needs a
+    /// The highest offset to which the high watermark may advance: the synced offset if the log needs a
     /// sync, and otherwise unlimited.
     pub(super) fn sync_limit(&self) -> i64 {
-        if self.needs_sync() { self.log.recovery_point() } else { i64::MAX }
+        if self.needs_sync() { self.log.synced_offset() } else { i64::MAX }
+    }
+
+    /// Whether a follower that has the records below `offset` should wait for the leader's next sync to
+    /// begin. That sync wakes the follower's fetch.
+    pub(crate) fn holds_back_from(&self, offset: i64) -> bool {
+        self.sync.is_scheduled
+            && offset >= self.sync.released_to.max(self.log.synced_offset())
+            && self.needs_sync()
+    }
+
+    /// Whether an append must wake the followers' fetches, because no sync will.
+    pub(crate) fn must_wake_followers(&self) -> bool {
+        self.replicas.len() > 1 && !self.holds_back_from(self.log.log_end_offset() - 1)
+    }
+
+    /// Records that the last batch is acknowledged without a sync. It has no other copy yet, so the followers
+    /// get it without delay.
+    pub(crate) fn acknowledge_unsynced(&mut self) {
+        self.sync.released_to = self.log.log_end_offset();
+        self.sync.acknowledged_to = self.log.log_end_offset();
     }
 }
 
@@ -160,7 +183,9 @@ impl Partition {
     /// Requests a sync for the batch that the leader has just appended, if it needs one.
     pub(super) fn sync_appended(&self, state: &mut PartitionState) {
         if state.needs_sync() {
-            state.sync.appended();
+            if state.sync.appended() {
+                self.enough_appends.notify_one();
+            }
             self.request_sync(state);
         }
     }
@@ -168,10 +193,10 @@ impl Partition {
     /// Starts a background sync if the log needs one and none is running.
     pub(crate) fn request_sync(&self, state: &mut PartitionState) {
         if state.needs_sync()
-            && !state.sync.has_task
+            && !state.sync.is_scheduled
             && let Some(membership) = self.membership.get()
         {
-            state.sync.has_task = true;
+            state.sync.is_scheduled = true;
             membership.start_syncs();
         }
     }
@@ -186,21 +211,43 @@ impl Partition {
         (state.sync_limit() < offset).then(|| self.enqueue(&self.sync_acks, offset, ack))
     }
 
+    /// Makes `ack` wait until the records that were acknowledged without a sync are synced. Returns `None` if
+    /// there are none.
+    pub(crate) fn await_acknowledged(&self, ack: &mut Option<Arc<PendingAck>>) -> Option<AckEntry> {
+        if self.high_watermark() == self.log_end_offset() {
+            return None;
+        }
+
+        let state = self.lock_unless_stalled().filter(|state| state.is_leader())?;
+        self.await_sync(&state, state.sync.acknowledged_to, ack)
+    }
+
     /// Called just before a sync. Returns the number of appends that share it, or `None` if the log needs no
     /// sync.
-    pub(crate) fn begin_sync(&self) -> Option<usize> {
+    pub(crate) fn begin_sync(&self) -> Option<u32> {
         let mut state = self.lock_unless_offline().ok()?;
-        state.sync.linger = None;
+        state.sync.expected_appends = None;
         let appends = std::mem::take(&mut state.sync.appends);
 
         // Wake the followers' fetches now, once for all these appends. The followers then sync the records at
         // the same time as the leader.
+        state.sync.released_to = state.log.log_end_offset();
         self.waiters.appended();
         state.needs_sync().then_some(appends)
     }
 
+    /// Blocks until the appends that the next sync expects have arrived, or until the timeout.
+    pub(crate) fn linger(&self, timeout: Duration) {
+        let Some(mut state) = self.state.try_lock_for(timeout) else { return };
+        self.enough_appends.wait_while_for(
+            &mut state,
+            |state| state.sync.expected_appends.is_some(),
+            timeout,
+        );
+    }
+
     /// Releases the waiters after a successful sync. `appends` is the result of [`Partition::begin_sync`].
-    pub(crate) fn end_sync(&self, appends: usize, took: Duration) -> NextSync {
+    pub(crate) fn end_sync(&self, appends: u32, took: Duration) -> NextSync {
         let Ok(mut state) = self.lock_unless_offline() else { return NextSync::None };
 
         // Acknowledge nothing if the directory went offline during the sync. Another replica may be the
@@ -209,7 +256,7 @@ impl Partition {
             return NextSync::None;
         }
 
-        // The recovery point has advanced, which may complete both acks=all and acks=1 batches.
+        // The synced offset has advanced, which may complete both acks=all and acks=1 batches.
         self.try_commit(&mut state);
         self.sync_acks.committed(state.sync_limit());
 
@@ -232,10 +279,8 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
-    use tokio::sync::oneshot::error::TryRecvError;
-
     use super::super::LeaderOffsets;
-    use super::super::tests::partition;
+    use super::super::tests::{append, partition};
     use super::*;
 
     const SLOW: Duration = Duration::from_millis(6);
@@ -296,19 +341,30 @@ mod tests {
     fn next_fsync_waits_for_the_acknowledged_producers_to_append_again() {
         let mut sync = SyncState::default();
         sync.appended();
-        let NextSync::Linger(mut over, limit) = sync.next(2, SLOW, true) else { panic!("it lingers") };
-        assert_eq!(limit, SLOW / 2);
-        sync.appended();
-        assert_eq!(over.try_recv(), Err(TryRecvError::Empty));
-        sync.appended();
-        assert_eq!(over.try_recv(), Err(TryRecvError::Closed));
+        assert_eq!(sync.next(2, SLOW, true), NextSync::Linger(SLOW / 2));
+        assert_eq!([sync.appended(), sync.appended(), sync.appended()], [false, true, false]);
     }
 
     #[test]
-    fn fsync_is_not_delayed_for_a_single_producer_or_on_a_fast_disk() {
+    fn fsync_is_not_delayed_for_a_single_producer_or_on_a_follower() {
         let mut sync = SyncState::default();
-        assert!(matches!(sync.next(1, SLOW, false), NextSync::None));
-        sync.appended();
-        assert!(matches!(sync.next(16, MIN_LINGER, true), NextSync::Now));
+        assert_eq!(sync.next(1, SLOW, false), NextSync::None);
+        assert_eq!(sync.next(0, SLOW, true), NextSync::Now);
+    }
+
+    #[test]
+    fn follower_gets_records_when_the_leaders_sync_begins() {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = Arc::new(partition(&dir.path().join("t-0"), 1));
+        partition.track_activity(&Arc::default(), &tokio::sync::mpsc::unbounded_channel().0);
+        let held_back = || [0, 1].map(|offset| partition.lock().holds_back_from(offset));
+
+        append(&partition, &mut partition.lock()).unwrap();
+        assert_eq!(held_back(), [true, true]);
+        partition.begin_sync();
+        append(&partition, &mut partition.lock()).unwrap();
+        assert_eq!(held_back(), [false, true]);
+        partition.begin_sync();
+        assert_eq!(held_back(), [false, false]);
     }
 }

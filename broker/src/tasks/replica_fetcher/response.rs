@@ -154,7 +154,7 @@ fn classify(state: &PartitionState, requested: Position, data: &PartitionData) -
 pub(super) fn handle_out_of_range(
     ctx: &Context,
     partition: &Arc<Partition>,
-    state: &mut PartitionState,
+    state: &mut Locked<'_>,
     (earliest, latest): (i64, i64),
 ) -> Option<FetcherStep> {
     let log_end = state.hole().unwrap_or(state.log.log_end_offset());
@@ -247,14 +247,15 @@ fn append(
         offered
     };
 
-    let appended =
-        match partition.append_as_follower(&mut state, records, leader_offsets(data), clock::now_ms()) {
-            Ok(appended) => appended,
-            Err(error) => {
-                drop(state);
-                return after_failed_append(ctx, partition, &error);
-            }
-        };
+    let now_ms = clock::now_ms();
+    state.prepare_append(records, now_ms);
+    let appended = match partition.append_as_follower(&mut state, records, leader_offsets(data), now_ms) {
+        Ok(appended) => appended,
+        Err(error) => {
+            drop(state);
+            return after_failed_append(ctx, partition, &error);
+        }
+    };
     ctx.awaited_commits.record_change(partition, &state);
     let is_throttled = state.settings.follower_throttled.has(partition.name.partition, ctx.config.node_id);
     let is_trimmed = state.log.log_start_offset() > partition.log_start_on_disk(&state);
@@ -317,20 +318,23 @@ fn leading_batches(records: &[u8], predicate: impl Fn(&BatchHeader) -> bool) -> 
 fn truncate(
     ctx: &Context,
     partition: &Arc<Partition>,
-    state: &mut PartitionState,
+    state: &mut Locked<'_>,
     truncation: Truncation,
 ) -> FetcherStep {
     let delay_ms = state.settings.log.file_delete_delay_ms;
+    state.expect_syncs();
     let truncated = partition.truncate(state, truncation).map(|deleted_files| {
         deleted_files.paths.into_iter().for_each(|path| ctx.replicas.remove_later(path, delay_ms));
     });
     after_truncation(ctx, partition, truncated)
 }
 
-fn repair(ctx: &Context, partition: &Partition, state: &mut PartitionState, repair: Repair) -> FetcherStep {
+fn repair(ctx: &Context, partition: &Partition, state: &mut Locked<'_>, repair: Repair) -> FetcherStep {
     if repair == Repair::Wait {
         return FetcherStep::Pause;
     }
+
+    state.expect_syncs();
     after_truncation(ctx, partition, partition.repair(state, repair))
 }
 

@@ -102,6 +102,11 @@ pub(super) fn broker_key_of(is_zookeeper_mode: bool, name: &str) -> Option<&'sta
     table.get(name).copied()
 }
 
+/// Looks up a broker key that has another default if the node's data is temporary.
+pub(super) fn key_with_temporary_data(name: &str) -> Option<&'static ConfigDef> {
+    find(broker::WITH_TEMPORARY_DATA, name)
+}
+
 /// Returns the topic keys for ZooKeeper mode or for KRaft mode, sorted by name.
 pub(super) fn topic_keys_of(is_zookeeper_mode: bool) -> &'static [&'static ConfigDef] {
     if is_zookeeper_mode { &TOPIC_WITH_ZOOKEEPER } else { &TOPIC }

@@ -11,8 +11,8 @@ use std::hash::{BuildHasher, Hash};
 use super::ConfigError;
 use super::def::{ConfigDef, Scope};
 use super::keys::{
-    BrokerConfig, TopicConfig, broker_key, broker_key_of, broker_keys, dynamic_only_key, topic_keys_of,
-    zookeeper_key, zookeeper_keys,
+    BrokerConfig, TopicConfig, broker_key, broker_key_of, broker_keys, dynamic_only_key,
+    key_with_temporary_data, topic_keys_of, zookeeper_key, zookeeper_keys,
 };
 use super::text::trim;
 use super::value::{Value, parse, parse_dynamic};
@@ -121,6 +121,7 @@ const ZOOKEEPER_CONNECT: &str = "zookeeper.connect";
 pub struct StaticConfig {
     properties: BTreeMap<String, String>,
     is_zookeeper_mode: bool,
+    is_data_temporary: bool,
 }
 
 impl StaticConfig {
@@ -131,7 +132,8 @@ impl StaticConfig {
     ///
     /// Reports the first key, in name order, whose value has the wrong type or fails validation.
     pub fn new(properties: BTreeMap<String, String>) -> Result<Self, ConfigError> {
-        let mut config = Self { is_zookeeper_mode: is_zookeeper_mode(&properties), properties };
+        let mut config =
+            Self { is_zookeeper_mode: is_zookeeper_mode(&properties), is_data_temporary: false, properties };
         for (name, value) in &config.properties {
             if let Some(key) = config.key(name) {
                 parse(key, value)?;
@@ -152,6 +154,11 @@ impl StaticConfig {
         self.is_zookeeper_mode
     }
 
+    /// Selects the defaults for a node whose data does not outlive its process, and so needs no syncs.
+    pub fn set_data_temporary(&mut self) {
+        self.is_data_temporary = true;
+    }
+
     /// Returns whether this node defers to the controller's value of `name`, a default for new topics. A node
     /// defers in KRaft mode, unless its own properties set the key (KIP-1211).
     pub fn leaves_to_controller(&self, name: &str) -> bool {
@@ -166,7 +173,8 @@ impl StaticConfig {
 
     /// The broker key with exactly this name, if it applies in this node's mode.
     pub fn key(&self, name: &str) -> Option<&'static ConfigDef> {
-        broker_key_of(self.is_zookeeper_mode, name)
+        let changed = self.is_data_temporary.then(|| key_with_temporary_data(name)).flatten();
+        changed.or_else(|| broker_key_of(self.is_zookeeper_mode, name))
     }
 
     /// The topic keys that apply in this node's mode, sorted by name.
@@ -378,6 +386,12 @@ impl<'a> Layers<'a> {
     pub fn resource_value(&self, overrides: &dyn Overrides, key: &ConfigDef) -> Option<Value> {
         let own = overrides.get(key.name).and_then(|text| parse(key, text).ok());
         own.or_else(|| self.fallback(key)).or_else(|| default_of(key))
+    }
+
+    /// Whether a topic key has its default, because neither `overrides` nor the broker's layers set it.
+    pub fn is_topic_default(&self, overrides: &dyn Overrides, name: &str) -> bool {
+        let Some(key) = self.fixed.topic_key(name) else { return true };
+        overrides.get(name).is_none() && !key.fallbacks.iter().any(|fallback| self.is_set(fallback.name))
     }
 
     /// The effective value of a topic key, given the topic's `overrides`.

@@ -85,7 +85,11 @@ fn assert_same(entries: &[ConfigEntry], golden: &Json) {
     let golden = golden["configs"].as_array().unwrap();
     let ours: Vec<Json> = entries.iter().map(to_json).collect();
     for (ours, golden) in ours.iter().zip(golden) {
-        assert_eq!(ours, golden);
+        // The default for syncs differs on purpose.
+        let is_syncs = ["flush.messages", "log.flush.interval.messages"].contains(&&*text(&golden["name"]));
+        let golden = golden.to_string();
+        let expected = if is_syncs { golden.replace("9223372036854775807", "1") } else { golden };
+        assert_eq!(ours.to_string(), expected);
     }
     assert_eq!(ours.len(), golden.len());
 }

@@ -90,6 +90,18 @@ impl Log {
         Ok(info)
     }
 
+    /// Whether appending `records` will probably wait for a sync, which only some segment rolls do.
+    pub fn append_syncs(&mut self, records: &[u8], now_ms: i64) -> bool {
+        if !self.roll_syncs() {
+            return false;
+        }
+
+        // The append itself reports invalid batches and unreadable files.
+        let Ok(first) = BatchHeader::parse(records) else { return false };
+        let summary = Summary { last_offset: self.log_end_offset, ..Summary::add(None, &first) };
+        self.must_roll(records.len(), summary, now_ms).unwrap_or(false)
+    }
+
     /// Builds the result for a retry of `batch`, which is already in the log. As in Kafka, the log append
     /// time is set to the original batch's timestamp, even if the topic uses CreateTime.
     fn duplicate(&self, batch: BatchMetadata) -> AppendInfo {
@@ -227,6 +239,7 @@ impl Log {
         let active = segments.last_mut().expect("a log has a segment from open to close");
         active.append(config, records, summary.max_timestamp)?;
         self.log_end_offset = summary.last_offset + 1;
+        self.unflushed_bytes += records.len() as u64;
         self.appended_ms = now_ms;
         self.debug_check();
 

@@ -1,19 +1,22 @@
 //! Flushing and closing a log.
 //!
 //! A sync takes milliseconds, so it runs without the log's lock: [`Log::prepare_flush`] collects the files,
-//! [`FlushJob::run`] syncs them, and [`Log::complete_flush`] advances the recovery point.
+//! [`FlushJob::run`] syncs them, and [`Log::complete_flush`] advances the synced offset.
 //!
 //! After a failed sync, the log rejects all appends, because the kernel may have dropped the dirty pages and
 //! would report the next sync as successful. Running out of file descriptors before a sync is harmless, and
 //! the next flush simply tries again.
 //!
 //! Invariant: if a segment ends at or below the recovery point, all its files and their directory entries are
-//! synced. The indexes of later segments may be unsynced, because recovery rebuilds them.
+//! synced. The indexes of later segments may be unsynced, because recovery rebuilds them. So after a roll, the
+//! recovery point stays inside the old segment until a flush has synced that segment's indexes.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::Log;
+use super::api::Kind;
 use super::manifest::Listing;
 use crate::durable;
 use crate::error::{StorageError, is_shortage};
@@ -29,12 +32,13 @@ pub struct FlushJob {
     /// runs, its log is replaced, and comparing this pointer detects that.
     dir: Arc<Path>,
     up_to: i64,
+    bytes: u64,
     /// The log's truncation counter when the job was created. If the log is truncated later, the job does not
-    /// advance the recovery point.
+    /// advance the synced offset.
     generation: u64,
     /// The log's count of directory changes when the job was created.
     dir_changes: u64,
-    logs: Vec<(Arc<SegmentFile>, PathBuf)>,
+    logs: Vec<Arc<SegmentFile>>,
     /// Indexes and producer snapshots of sealed segments. A file that was deleted in the meantime is skipped.
     others: Vec<PathBuf>,
     dirs: Vec<PathBuf>,
@@ -55,45 +59,92 @@ pub(super) fn sync_files(paths: &[PathBuf]) -> Result<(), StorageError> {
 }
 
 impl FlushJob {
+    /// Roughly how many bytes the job has to write to the disk.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Syncs the files, then records the synced segments in the manifest.
     pub fn run(&self) -> Result<(), StorageError> {
+        self.run_with_progress(|| ())
+    }
+
+    /// Like [`FlushJob::run`], but calls `on_progress` after each file, so that the caller can tell a slow
+    /// disk from one that hangs.
+    pub fn run_with_progress(&self, on_progress: impl Fn()) -> Result<(), StorageError> {
         if durable::is_persistent(&self.dir) {
-            self.sync()?;
+            self.sync(&on_progress)?;
         }
         self.listing.as_ref().map_or(Ok(()), |listing| listing.write(self.sealed_to))
     }
 
-    fn sync(&self) -> Result<(), StorageError> {
-        for (file, path) in &self.logs {
-            let synced =
-                file.with_file(|file| Ok(file.sync_data())).map_err(StorageError::of("open", path))?;
-            synced.map_err(|e| StorageError::of("sync", path)(e).lasting())?;
+    fn sync(&self, on_progress: &dyn Fn()) -> Result<(), StorageError> {
+        for file in &self.logs {
+            let path = || self.dir.join(FileKind::Log.name(file.base_offset()));
+            let opened = file.with_file(|file| Ok(file.sync_data()));
+            let synced = opened.map_err(|e| StorageError::of("open", path())(e))?;
+            synced.map_err(|e| StorageError::of("sync", path())(e).lasting())?;
+            on_progress();
         }
 
-        sync_files(&self.others)?;
+        for path in &self.others {
+            sync_files(std::slice::from_ref(path))?;
+            on_progress();
+        }
         for dir in &self.dirs {
             durable::sync_dir(dir)?;
+            on_progress();
         }
         Ok(())
     }
 }
 
 impl Log {
+    /// The recovery point: a restart after a crash may trust all files of the segments that end at or below
+    /// it, and all records below it.
+    pub fn recovery_point(&self) -> i64 {
+        if self.sealed_to >= self.active().base_offset() {
+            return self.synced_offset;
+        }
+
+        let first_unsynced = self.segment_index(self.sealed_to.max(self.first_segment_base_offset()));
+        self.synced_offset.min(self.offset_limit(first_unsynced) - 1)
+    }
+
+    /// Like [`Log::recovery_point`], for a caller that writes the result to a checkpoint.
+    pub fn recovery_point_to_checkpoint(&self) -> i64 {
+        let recovery_point = self.recovery_point();
+        self.checkpointed_to.fetch_max(recovery_point, Ordering::Relaxed);
+        recovery_point
+    }
+
+    /// Whether a checkpoint may name the log end as the recovery point. If a new segment began there,
+    /// recovery would trust the indexes of the segment before it.
+    pub(super) fn is_end_checkpointed(&self) -> bool {
+        let checkpointed = match self.kind {
+            Kind::Replica => self.checkpointed_to.load(Ordering::Relaxed),
+            // The controller records the end of its log after each flush.
+            Kind::Metadata => self.synced_offset,
+        };
+        checkpointed >= self.log_end_offset
+    }
+
     /// Collects the files that must be synced to make everything below `up_to` durable, or returns `None` if
     /// it already is. The caller runs the job without the log's lock, then passes it to
     /// [`Log::complete_flush`].
     pub fn prepare_flush(&mut self, up_to: i64) -> Result<Option<FlushJob>, StorageError> {
         let up_to = up_to.min(self.log_end_offset);
-        if up_to <= self.recovery_point {
+        let recovery_point = self.recovery_point();
+        if up_to <= recovery_point {
             return Ok(None);
         }
 
-        self.flushing_to = self.flushing_to.max(up_to);
         let last = self.segment_index(up_to);
         let sealed_to = self.segments[last].base_offset();
         let mut job = FlushJob {
             dir: self.dir.clone(),
             up_to,
+            bytes: std::mem::take(&mut self.unflushed_bytes),
             generation: self.generation,
             dir_changes: self.dir_changes,
             logs: Vec::new(),
@@ -104,7 +155,7 @@ impl Log {
         };
 
         // Collect the segments from the recovery point up to `up_to`.
-        let first = self.segment_index(self.recovery_point.max(self.segments[0].base_offset()));
+        let first = self.segment_index(recovery_point.max(self.segments[0].base_offset()));
         let active = self.segments.len() - 1;
         for at in first..self.segments.len() {
             let segment = &mut self.segments[at];
@@ -112,7 +163,7 @@ impl Log {
                 break;
             }
 
-            job.logs.push((segment.file()?, segment.path(FileKind::Log)));
+            job.logs.push(segment.file()?);
             if at < active {
                 // Only sealed segments need durable indexes. After a crash, the active segment is recovered
                 // anyway.
@@ -138,7 +189,7 @@ impl Log {
         Ok(Some(job))
     }
 
-    /// Advances the recovery point after a successful flush. After a failed sync, the log rejects further
+    /// Advances the synced offset after a successful flush. After a failed sync, the log rejects further
     /// writes.
     ///
     /// Does nothing if the job belongs to another log. This happens if the replica was moved to another log
@@ -164,7 +215,8 @@ impl Log {
 
         // After a truncation, the offsets below `up_to` may hold records that this job did not sync.
         if job.generation == self.generation {
-            self.recovery_point = self.recovery_point.max(job.up_to);
+            self.synced_offset = self.synced_offset.max(job.up_to);
+            self.sealed_to = self.sealed_to.max(job.sealed_to);
             self.unsynced_parent &= job.dirs.len() < 2;
             self.listed_to = self.listed_to.max(job.sealed_to);
         }
@@ -206,18 +258,26 @@ impl Log {
         if (has_entries || self.manifest.is_some())
             && let Some(listing) = self.listing(i64::MAX)
         {
-            listing.write(self.recovery_point.min(self.active().base_offset()))?;
+            listing.write(self.recovery_point().min(self.active().base_offset()))?;
         }
         Ok(())
     }
 
     /// Records that the caller has synced everything appended so far.
     pub fn set_flushed(&mut self) {
-        self.recovery_point = self.log_end_offset;
-        self.flushing_to = self.log_end_offset;
+        self.synced_offset = self.log_end_offset;
+        self.sealed_to = self.active().base_offset();
         self.indexes_synced_at = self.log_end_offset;
         self.dir_synced = self.dir_changes;
         self.unsynced_parent = false;
+    }
+
+    /// Called after a truncation to `end`, because new records will reuse the offsets from there on.
+    pub(super) fn forget_syncs_from(&mut self, end: i64) {
+        self.synced_offset = self.synced_offset.min(end);
+        self.sealed_to = self.sealed_to.min(self.active().base_offset());
+        self.checkpointed_to.fetch_min(end, Ordering::Relaxed);
+        self.indexes_synced_at = -1;
     }
 
     /// Seals the log, and syncs every file that the next startup trusts after a clean shutdown.
@@ -229,10 +289,10 @@ impl Log {
 
     /// Whether [`Log::close`] has something to sync.
     pub fn has_unsynced_files(&self) -> bool {
-        self.recovery_point < self.log_end_offset || self.has_unsynced_indexes()
+        self.recovery_point() < self.log_end_offset || self.has_unsynced_indexes()
     }
 
-    fn has_unsynced_indexes(&self) -> bool {
+    pub(super) fn has_unsynced_indexes(&self) -> bool {
         self.indexes_synced_at != self.log_end_offset && self.active().size() > 0
     }
 

@@ -4,7 +4,7 @@
 //! 0                     version
 //! synced 900            the segments below this offset were synced
 //! gap 410 420           offsets between two segments that are known to be absent, usually after compaction
-//! gap -1 400            retention is deleting the segments below this offset
+//! gap -1 400            the segments below this offset are deleted (written only by earlier releases)
 //! segment 420 9000 68   a base offset, with the sizes of its .log and .txnindex
 //! missing 650 700       records in this range were lost, and the replica has not caught up since
 //! crc 3735928559        CRC32C of everything above
@@ -40,8 +40,8 @@ pub(super) const MUST_REBUILD: [u64; 2] = [0, 1];
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Entries {
     pub(super) synced_to: i64,
-    /// While retention deletes segments, the offset at which the log will start. Otherwise 0. It is stored as
-    /// a gap, so that earlier releases can read it.
+    /// The offset at which the log starts, if an earlier release crashed while it deleted several segments at
+    /// once. Otherwise 0.
     pub(super) deleting_below: i64,
     /// The known offset gaps between segments. The key is the end of a gap, which is the base offset of the
     /// segment after it. The value is the first offset of the gap.
@@ -248,14 +248,20 @@ impl Log {
     /// Updates the manifest before a new segment is rolled. `gap` is the range of offsets between the log end
     /// and the new segment, and is usually empty.
     ///
-    /// The manifest is written and synced if there is a gap to record, or if the file does not exist yet. So
-    /// every replica with more than one segment has a manifest. Without one, recovery could not tell whether
-    /// a gap between segments is a lost write or was left by Apache Kafka's log cleaner.
+    /// The manifest is written and synced if there is a gap to record, or if
+    /// [`Log::needs_manifest_to_roll`] says so. Otherwise the next flush writes it.
     pub(super) fn record_roll(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
-        if self.kind == Kind::Metadata || gap.is_empty() && self.manifest().is_written() {
+        if self.kind == Kind::Metadata || gap.is_empty() && !self.needs_manifest_to_roll() {
             return Ok(());
         }
         self.manifest().update(|entries| entries.add_gap(gap))
+    }
+
+    /// Whether the log has unsynced records but no manifest. If those records were lost after a roll,
+    /// recovery could not tell that gap from one that Apache Kafka's log cleaner has left.
+    pub(super) fn needs_manifest_to_roll(&self) -> bool {
+        let is_written = self.manifest.as_ref().is_some_and(|manifest| manifest.is_written());
+        self.kind == Kind::Replica && !is_written && self.synced_offset < self.log_end_offset
     }
 
     /// Stops flushes and cleanings that are still running from changing this log's files.

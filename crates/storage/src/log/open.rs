@@ -1,8 +1,8 @@
 //! Opens a log: lists its files, recovers them if necessary, and determines the log start and end offsets.
 //!
 //! After a clean shutdown, only the batch headers near the end of each segment are read ([`super::holes`]).
-//! After a crash, the segment that contains the recovery point and all later segments are also validated in
-//! full ([`super::recovery`]).
+//! After a crash, the batches from the recovery point on are also validated in full ([`super::recovery`]). The
+//! earlier batches of that segment are synced, so only their headers are read, to rebuild its indexes.
 //!
 //! The rules are in the table "Recovery" of `docs/how-it-works/08-failures.md`.
 
@@ -11,7 +11,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicI64};
 
 use super::Log;
 use super::api::{Kind, OpenArgs, Quarantined, RecoveryReport};
@@ -24,7 +24,7 @@ use super::manifest::{Entries, Manifest};
 use super::missing::AFTER_THE_END;
 use super::overlaps;
 use super::producers::Producers;
-use super::recovery::{self, Checked, Damage};
+use super::recovery::{self, Checked, Damage, SyncedStart};
 use super::{quarantine, replaced};
 use crate::config::LogConfig;
 use crate::durable;
@@ -101,7 +101,7 @@ impl Log {
 /// Validates a segment without an upper bound on its offsets, as if it were the last one.
 fn check_all(segment: &Segment, synced_to: i64) -> Result<Checked, StorageError> {
     let bounds = Bounds { base_offset: segment.base_offset(), limit: i64::MAX };
-    recovery::check(&*segment.file()?, bounds, synced_to)
+    recovery::check(&*segment.file()?, bounds, synced_to, SyncedStart::none(bounds))
         .map_err(StorageError::of("read", segment.path(FileKind::Log)))
 }
 
@@ -202,6 +202,8 @@ impl Opening {
 
         let recovery_point =
             if args.clean_shutdown { log_end_offset } else { args.recovery_point.min(log_end_offset) };
+        let sealed = segments.partition_point(|segment| segment.base_offset() <= recovery_point);
+        let sealed_to = segments[sealed.saturating_sub(1)].base_offset();
         // Have the next flush sync the directory if it is new, or if there was no clean shutdown. After a
         // process crash, its entries may still exist only in the page cache.
         let is_dir_unsynced = created || !args.clean_shutdown;
@@ -216,8 +218,10 @@ impl Opening {
             log_start_offset,
             high_watermark: args.high_watermark.clamp(log_start_offset, log_end_offset),
             log_end_offset,
-            recovery_point,
-            flushing_to: recovery_point,
+            synced_offset: recovery_point,
+            unflushed_bytes: 0,
+            sealed_to,
+            checkpointed_to: AtomicI64::new(recovery_point),
             indexes_synced_at: if is_intact { log_end_offset } else { -1 },
             epochs,
             producers,
@@ -465,18 +469,29 @@ impl Opening {
         let path = segment.path(FileKind::Log);
         let file = segment.file()?;
 
-        if segment.size() >= LARGE_SEGMENT_BYTES {
-            tracing::info!("Recovering segment {} ({} MiB)", path.display(), segment.size() >> 20);
+        // Skip the synced batches. After a clean shutdown, a segment is only recovered if it looks damaged,
+        // and the metadata log tolerates no damage, so those are validated in full.
+        let bounds = Bounds { base_offset, limit };
+        let is_trusted = !self.args.clean_shutdown && Kind::of(&self.args) == Kind::Replica;
+        let trusted_to = if is_trusted && self.scanned_from.is_some() { self.args.recovery_point } else { 0 };
+        let synced = SyncedStart::find(&file, segment.size(), bounds, trusted_to)
+            .map_err(StorageError::of("read", &path))?;
+        let validated_from = synced.last_position;
+
+        let unsynced_bytes = segment.size() - synced.end_position;
+        if unsynced_bytes >= LARGE_SEGMENT_BYTES {
+            tracing::info!("Recovering segment {} ({} MiB)", path.display(), unsynced_bytes >> 20);
         }
 
         // Make sure that the disk really holds what the scan will read from the page cache.
-        if segment.size() > 0 {
-            durable::sync_and_verify(&path).map_err(StorageError::of("verify", &path))?;
+        if unsynced_bytes > 0 {
+            durable::sync_and_verify(&path, synced.end_position)
+                .map_err(StorageError::of("verify", &path))?;
         }
 
         // Validate the batches, and ignore everything from the first torn write on. Any invalid batch before
         // that point counts as corruption.
-        let mut checked = recovery::check(&file, Bounds { base_offset, limit }, self.synced_to)
+        let mut checked = recovery::check(&file, bounds, self.synced_to, synced)
             .map_err(StorageError::of("read", &path))?;
         let torn = checked.damage.iter().position(|damage| self.is_torn(at, damage));
         let torn = torn.map(|torn| checked.cut_before(torn));
@@ -513,7 +528,8 @@ impl Opening {
         // Replace the segment with one that has the new size and fresh indexes.
         let size = checked.file_size - removed_bytes;
         let mut segment = Segment::existing(&self.dir, base_offset, size, &self.config, self.args.now_ms);
-        segment.recover(checked.damage.is_empty() || removed_bytes > 0)?;
+        let is_intact = checked.damage.is_empty() || removed_bytes > 0;
+        segment.recover(if is_intact { validated_from } else { size })?;
         self.segments[at] = segment;
         if at + 1 < self.segments.len() {
             self.segments[at].release()?;

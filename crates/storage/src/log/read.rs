@@ -164,7 +164,7 @@ impl Log {
         // Keep the `.log` file open if it has unsynced data, so that the next sync reports any write error.
         // Also keep it open with `preallocate`, because sealing the segment only frees the reserved space if
         // the file is open.
-        let keeps_file = self.recovery_point < self.log_end_offset || self.config.preallocate;
+        let keeps_file = self.synced_offset < self.log_end_offset || self.config.preallocate;
         if keeps_file { self.active_mut().release_indexes() } else { self.active_mut().release() }
     }
 

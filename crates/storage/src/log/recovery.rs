@@ -12,7 +12,7 @@
 use std::io;
 use std::ops::Range;
 
-use protocol::batch::BatchHeader;
+use protocol::batch::{BatchHeader, MAGIC};
 
 use super::epoch_scan::EpochScan;
 use crate::scan::{
@@ -68,11 +68,74 @@ impl Checked {
     }
 }
 
-/// Reads and validates every byte of a segment. Writes at or above the offset `synced_to` may be incomplete.
-pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::Result<Checked> {
+/// The batches at the start of a segment that are known to be synced, and whose headers are in order.
+///
+/// The last of them is validated with the rest of the segment, because no following header has confirmed its
+/// length and its offsets.
+pub(super) struct SyncedStart {
+    /// The position of the last batch.
+    pub(super) last_position: u64,
+    /// The position after the last batch.
+    pub(super) end_position: u64,
+    /// The result for the batches before the last one.
+    checked: Checked,
+}
+
+impl SyncedStart {
+    /// No batches, so that the whole segment is validated.
+    pub(super) fn none(bounds: Bounds) -> Self {
+        let checked = Checked { next_offset: bounds.base_offset, ..Checked::default() };
+        Self { last_position: 0, end_position: 0, checked }
+    }
+
+    /// Reads the batch headers up to the offset `recovery_point`, or up to the first one that is unusual.
+    pub(super) fn find(
+        file: &SegmentFile,
+        size: u64,
+        bounds: Bounds,
+        recovery_point: i64,
+    ) -> io::Result<Self> {
+        let mut start = Self::none(bounds);
+        let mut scan = BatchScan::new(file, 0, size, Depth::Header);
+        let mut last: Option<BatchHeader> = None;
+        let mut next_offset = bounds.base_offset;
+
+        while next_offset < recovery_point
+            && let Step::Batch(header) = scan.step()?
+        {
+            let is_known = header.magic == MAGIC && header.codec().is_some();
+            let is_next = header.base_offset == next_offset && bounds.hold(&header);
+            if !is_known || !is_next || header.next_offset() > recovery_point {
+                break;
+            }
+
+            // The producer state is rebuilt from the transaction markers, so they are validated in full.
+            if header.is_control() && !matches!(scan.check_last()?, Step::Batch(_)) {
+                break;
+            }
+
+            next_offset = header.next_offset();
+            start.last_position = scan.position();
+            start.end_position = scan.next_position();
+            if let Some(confirmed) = last.replace(header) {
+                add_batch(&mut start.checked, &confirmed);
+            }
+        }
+        Ok(start)
+    }
+}
+
+/// Reads and validates every byte of a segment after its synced start. Writes at or above the offset
+/// `synced_to` may be incomplete.
+pub(super) fn check(
+    file: &SegmentFile,
+    bounds: Bounds,
+    synced_to: i64,
+    start: SyncedStart,
+) -> io::Result<Checked> {
     let file_size = file.len()?;
-    let mut checked = Checked { file_size, next_offset: bounds.base_offset, ..Checked::default() };
-    let mut scan = BatchScan::new(file, 0, file_size, Depth::Checked);
+    let mut checked = Checked { file_size, ..start.checked };
+    let mut scan = BatchScan::new(file, start.last_position, file_size, Depth::Checked);
     let mut search = Search::new(file, file_size, bounds);
     // Only set if there was an offset gap before the previous batch. Holds the byte range of that batch, and
     // the first offset of the gap.

@@ -1,15 +1,11 @@
-//! Rolls segments, and shortens the log at either end: truncation, retention and advancing the log start
-//! offset.
+//! Rolls segments, truncates the log, and advances the log start offset.
 
 use super::Log;
-use super::api::{Kind, PendingDeletion};
+use super::api::PendingDeletion;
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::FileKind;
 use crate::segment::Segment;
-
-/// A timestamp up to this far in the future is ordinary clock skew, and does not deserve a warning.
-const CLOCK_SKEW_MS: i64 = 60_000;
 
 impl Log {
     /// Rolls a new segment at the log end, unless the active one is empty. Returns the base offset of the
@@ -29,17 +25,27 @@ impl Log {
         active.seal()?;
         self.snapshot_producers(base_offset)?;
 
-        if self.flushing_to >= self.log_end_offset {
-            // Sync the old segment's indexes now. A flush up to the log end has already started, which can
-            // move the recovery point to the start of the new segment. Later flushes and recovery would both
-            // skip the old segment.
+        // The next flush syncs the old segment's indexes. That is too late if a checkpoint already makes
+        // recovery skip that segment.
+        if self.is_end_checkpointed() {
             self.sync_active_indexes(base_offset)?;
         }
+        let is_all_synced = self.recovery_point() == base_offset && !self.has_unsynced_indexes();
 
         // Record any offset gap before the new segment in the manifest. A follower creates such a gap when
         // the leader's log has one.
         self.record_roll(&(self.log_end_offset..base_offset))?;
-        self.begin_segment(base_offset, now_ms)
+        self.begin_segment(base_offset, now_ms)?;
+
+        if is_all_synced {
+            self.sealed_to = base_offset;
+        }
+        Ok(())
+    }
+
+    /// Whether a roll at the log end would wait for a sync.
+    pub(super) fn roll_syncs(&self) -> bool {
+        self.is_end_checkpointed() && self.has_unsynced_indexes() || self.needs_manifest_to_roll()
     }
 
     /// Creates a new segment and makes it the active one.
@@ -118,12 +124,10 @@ impl Log {
 
         // Move all offsets, epochs and producer state back to the new end.
         self.dir_changes += 1;
-        self.indexes_synced_at = -1;
-        self.flushing_to = self.flushing_to.min(end);
         self.log_end_offset = end;
         self.log_start_offset = self.log_start_offset.min(end);
         self.high_watermark = self.high_watermark.clamp(self.log_start_offset, end);
-        self.recovery_point = self.recovery_point.min(end);
+        self.forget_syncs_from(end);
         self.clean_offset = self.clean_offset.min(end);
         self.debug_check();
 
@@ -159,10 +163,8 @@ impl Log {
         self.log_start_offset = offset;
         self.log_end_offset = offset;
         self.high_watermark = offset;
-        self.recovery_point = self.recovery_point.min(offset);
+        self.forget_syncs_from(offset);
         self.clean_offset = 0;
-        self.indexes_synced_at = -1;
-        self.flushing_to = self.flushing_to.min(offset);
 
         self.record_truncation(0)?;
         self.clear_epochs()?;
@@ -187,145 +189,7 @@ impl Log {
         is_higher
     }
 
-    /// Deletes the segments below the log start offset. If `cleanup.policy` contains `delete`, also applies
-    /// `retention.ms` and `retention.bytes`. Segments with records at or above the high watermark are kept.
-    /// The files are only renamed, and the caller removes them after `file.delete.delay.ms`.
-    pub fn apply_retention(&mut self, now_ms: i64) -> Result<PendingDeletion, StorageError> {
-        let mut pending_deletion = PendingDeletion::default();
-
-        if self.config.cleanup_delete && !self.config.is_cleanup_suspended {
-            // Time-based retention. A negative limit disables it.
-            let limit = self.config.retention_ms;
-            if limit >= 0 {
-                let end = self.deletable(|log, at| {
-                    let age = now_ms.saturating_sub(log.retention_time(at)?);
-                    let age = age.saturating_add(log.segment_older_by(at));
-                    log.warn_of_future_timestamp(at, age);
-                    Ok(age > limit)
-                })?;
-                self.remove_front(end, now_ms, &mut pending_deletion)?;
-            }
-
-            // Size-based retention. A segment is deleted only if the rest of the log is still at least as
-            // large as the limit.
-            if let Ok(limit) = u64::try_from(self.config.retention_bytes) {
-                let mut size = self.size();
-                let end = self.deletable(|log, at| {
-                    let segment = log.segments[at].size();
-                    let fits = size.saturating_sub(segment) >= limit && size > limit;
-                    size -= segment;
-                    Ok(fits)
-                })?;
-                self.remove_front(end, now_ms, &mut pending_deletion)?;
-            }
-        }
-
-        // Segments below the log start offset are deleted under every cleanup policy.
-        let end = self.deletable(|log, at| {
-            Ok(log.segments.get(at + 1).is_some_and(|next| next.base_offset() <= log.log_start_offset))
-        })?;
-        self.remove_front(end, now_ms, &mut pending_deletion)?;
-        Ok(pending_deletion)
-    }
-
-    /// Logs a warning, once, if the segment at index `at` has a timestamp in the future. Time-based retention
-    /// stops at such a segment, so all later segments are retained too.
-    fn warn_of_future_timestamp(&mut self, at: usize, age_ms: i64) {
-        let is_blocked = age_ms < -CLOCK_SKEW_MS;
-        if is_blocked && !self.is_retention_blocked {
-            tracing::warn!(
-                log = %self.segments[at].path(FileKind::Log).display(),
-                ahead_ms = age_ms.unsigned_abs(),
-                "a future timestamp blocks time-based retention of this segment and all later ones"
-            );
-        }
-        self.is_retention_blocked = is_blocked;
-    }
-
-    /// Counts the leading segments that lie entirely below the high watermark and satisfy `should_delete`.
-    fn deletable(
-        &mut self,
-        mut should_delete: impl FnMut(&mut Log, usize) -> Result<bool, StorageError>,
-    ) -> Result<usize, StorageError> {
-        for at in 0..self.segments.len() {
-            let end = self.segment_end_offset(at);
-            let empty_active = at + 1 == self.segments.len() && self.segments[at].size() == 0;
-            if end > self.high_watermark || empty_active || !should_delete(self, at)? {
-                return Ok(at);
-            }
-        }
-        Ok(self.segments.len())
-    }
-
-    /// The timestamp from which retention measures the age of the segment at index `at`. If that segment's
-    /// file was deleted externally, the timestamp of the following segment is used, so that both expire
-    /// together.
-    fn retention_time(&self, mut at: usize) -> Result<i64, StorageError> {
-        loop {
-            match self.segment_time(at) {
-                Err(error) if error.missing_segment().is_some() && at + 1 < self.segments.len() => at += 1,
-                time => return time,
-            }
-        }
-    }
-
-    /// The largest timestamp in a segment, or the modification time of its file if it has no timestamps.
-    fn segment_time(&self, at: usize) -> Result<i64, StorageError> {
-        let segment = &self.segments[at];
-        let largest = segment.largest().map_err(|e| segment.as_storage_error(e))?;
-        if largest.timestamp >= 0 {
-            return Ok(largest.timestamp);
-        }
-
-        let path = segment.path(FileKind::Log);
-        let modified =
-            std::fs::metadata(&path).and_then(|m| m.modified()).map_err(StorageError::of("stat", path))?;
-        let since = modified.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        Ok(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
-    }
-
-    /// Deletes the first `count` segments. If that includes the active segment, a new one is rolled first.
-    fn remove_front(
-        &mut self,
-        count: usize,
-        now_ms: i64,
-        pending_deletion: &mut PendingDeletion,
-    ) -> Result<(), StorageError> {
-        if count == 0 {
-            return Ok(());
-        }
-
-        self.cancel_swap()?;
-        if count == self.segments.len() {
-            self.roll_at(self.log_end_offset, now_ms)?;
-        }
-
-        let first = self.segments[count].base_offset();
-
-        // A power loss can keep any of the unsynced changes of a directory. An older segment could then come
-        // back without the later ones, or no segment could be left to tell the log end offset. So the
-        // manifest announces the deletion.
-        let is_announced = self.kind == Kind::Replica && (count > 1 || self.dir_changes > self.dir_synced);
-        if is_announced {
-            self.manifest().update(|entries| entries.deleting_below = first)?;
-        }
-
-        self.advance_log_start(first);
-        self.dir_changes += 1;
-        for segment in self.segments.drain(..count).collect::<Vec<_>>() {
-            self.delete_segment(&segment, pending_deletion)?;
-        }
-        self.truncate_epochs_to(first)?;
-        self.trim_producers(pending_deletion)?;
-
-        if is_announced {
-            durable::sync_dir(&self.dir)?;
-            self.manifest().update(|entries| entries.deleting_below = 0)?;
-        }
-        Ok(())
-    }
-
-    fn delete_segment(
+    pub(super) fn delete_segment(
         &mut self,
         segment: &Segment,
         pending_deletion: &mut PendingDeletion,

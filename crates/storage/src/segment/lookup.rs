@@ -385,20 +385,15 @@ impl Segment {
         }
     }
 
-    /// Truncates the file to the segment's size and rebuilds the indexes. Called after recovery has validated
-    /// all batches.
-    ///
-    /// `is_intact` is false if damaged batches had to stay in the file. Reads then keep checking the batch
-    /// headers.
-    pub(crate) fn recover(&mut self, is_intact: bool) -> Result<(), StorageError> {
+    /// Truncates the file to the segment's size and rebuilds the indexes. Called after recovery has found the
+    /// batches from the position `valid_from` on to be valid. Reads keep checking the headers before it.
+    pub(crate) fn recover(&mut self, valid_from: u64) -> Result<(), StorageError> {
         let file = self.file()?;
         let path = self.path(FileKind::Log);
         if file.len().map_err(StorageError::of("stat", &path))? > self.size {
             file.set_len(self.size).map_err(StorageError::of("truncate", &path))?;
         }
-        if is_intact {
-            self.trusted_from = 0;
-        }
+        self.trusted_from = valid_from;
 
         let mut lazy = std::mem::take(self.lazy.get_mut());
         let result = self.write_new_indexes(&mut lazy);

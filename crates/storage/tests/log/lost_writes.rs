@@ -3,10 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use minikafka_storage::names::FileKind;
+use minikafka_storage::names::{FileKind, MANIFEST_FILE};
 use minikafka_storage::{LogConfig, OpenArgs};
 
-use super::whole::{assert_whole, compacted, config, cut, follow, path, size};
+use super::whole::{
+    assert_whole, compacted, config, cut, follow, path, remove_segment, size, stopped, written,
+};
 use super::{NOW, open, read_all, temp_dir};
 
 /// The size of the file has reached the disk, but only three batches have.
@@ -101,25 +103,17 @@ fn recovery_recognizes_a_torn_sector_wherever_the_batch_begins() {
     }
 }
 
-/// The power fails while retention deletes two segments, and only the deletion of the second has reached the disk.
+/// Earlier releases deleted several segments at once, after they had announced that in the manifest. Here, only the
+/// deletion of the second has reached the disk.
 #[test]
-fn segment_that_survives_an_interrupted_deletion_is_not_served_and_is_no_sign_of_damage() {
+fn segment_that_survives_an_announced_deletion_is_not_served_and_is_no_sign_of_damage() {
     let temp = temp_dir();
-    let dir = temp.path().join("t-0");
-    let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
-    (0..40).for_each(|offset| follow(&mut log, offset, 0));
-    log.flush(40).unwrap();
-    log.set_high_watermark(40);
-    log.advance_log_start(20);
+    let dir = written(temp.path());
+    remove_segment(&dir, 10);
+    let manifest = "0\nsynced 30\ngap -1 20\n";
+    let crc = crc32c::crc32c(manifest.as_bytes());
+    fs::write(dir.join(MANIFEST_FILE), format!("{manifest}crc {crc}\n")).unwrap();
 
-    // A folder in the place of the temporary file stops the deletion before its last step.
-    fs::create_dir(dir.join("leader-epoch-checkpoint.tmp")).unwrap();
-    assert!(log.apply_retention(NOW).is_err());
-    fs::remove_dir(dir.join("leader-epoch-checkpoint.tmp")).unwrap();
-    let oldest = path(&dir, FileKind::Log, 0);
-    fs::rename(oldest.with_added_extension("deleted"), oldest).unwrap();
-
-    let crashed = OpenArgs { clean_shutdown: false, recovery_point: 40, ..OpenArgs::new_log(NOW) };
-    let (log, report) = open(&dir, &config(), crashed);
+    let (log, report) = open(&dir, &config(), stopped(false));
     assert_eq!((log.log_start_offset(), log.log_end_offset(), report.missing_from), (20, 40, None));
 }

@@ -61,7 +61,8 @@ impl Normal {
         while let Some(start) = find_uuid(&line) {
             line.replace_range(start..start + 36, "<uuid>");
         }
-        // This default differs on purpose.
+        // These defaults differ on purpose.
+        line = line.replace("messages=9223372036854775807", "messages=1");
         line = numbers(&line).replace("assignment.interval.ms=1000", "assignment.interval.ms=0");
         if tool == "log-dirs" {
             line = sorted_partitions(&line);

@@ -99,6 +99,7 @@ fn another_value(entry: &DescribeConfigsResourceResult) -> Option<(String, Strin
         ("log.cleanup.policy", LIST) => "compact".to_owned(),
         ("max.decompressed.message.bytes", _) => "3600000".to_owned(),
         (name, _) if name.ends_with(".assignment.interval.ms") => "7".to_owned(),
+        ("log.flush.interval.messages", _) => (i64::MAX - 1).to_string(),
         ("compression.gzip.level", _) => "5".to_owned(),
         (_, BOOLEAN) => (value != "true").to_string(),
         (_, DOUBLE) => "0.25".to_owned(),

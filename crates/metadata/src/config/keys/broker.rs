@@ -8,6 +8,13 @@ use super::{
     BUFFERS, CLASSES, CLEANUP_POLICIES, COMPRESSION_TYPES, THREADS, TIERED_STORAGE, TIMESTAMP_TYPES,
 };
 
+/// The keys with another default on a node whose data does not outlive its process.
+pub(super) const WITH_TEMPORARY_DATA: &[ConfigDef] = &[long("log.flush.interval.messages")
+    .or("9223372036854775807")
+    .at_least(1)
+    .cluster_wide()
+    .does("Default for the topic property flush.messages.")];
+
 keys! {
 /// The effective configuration of a broker or controller. Addresses, voters and directories are in `NodeConfig`.
 pub struct BrokerConfig;
@@ -205,11 +212,12 @@ const KEYS = [
         .does("Directory for partition data, used if log.dirs is not set."),
     long("log.dir.failure.timeout.ms").or("30000"),
     string("log.dirs").shown_as_list().does("Comma-separated directories for partition data."),
-    long("log.flush.interval.messages").or("9223372036854775807").at_least(1).cluster_wide()
-        .does("Default for the topic property flush.messages."),
+    long("log.flush.interval.messages").or("1").at_least(1).cluster_wide()
+        .does("Default for the topic property flush.messages. Kafka's default is 9223372036854775807."),
     long("log.flush.interval.ms").cluster_wide().does("Default for the topic property flush.ms."),
     int("log.flush.offset.checkpoint.interval.ms").or("60000").at_least(0)
-        .does("How often log recovery points are checkpointed. They shorten recovery after a crash.")
+        .does("Longest time between checkpoints of the recovery points, which shorten recovery after a \
+               crash. They are also checkpointed with the high watermarks.")
         => log_flush_offset_checkpoint_interval_ms: i32,
     long("log.flush.scheduler.interval.ms").or("9223372036854775807")
         .does("Default for the topic property flush.ms if log.flush.interval.ms is not set."),

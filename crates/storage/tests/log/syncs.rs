@@ -1,0 +1,121 @@
+//! What a log knows to be synced, and what a restart after a crash makes of that.
+
+use std::fs;
+use std::path::Path;
+
+use minikafka_storage::names::FileKind;
+use minikafka_storage::{Log, OpenArgs, PendingDeletion};
+
+use super::whole::{config, cut, follow, path, size};
+use super::{NOW, batch, open, read_all, temp_dir};
+
+/// A log with one record in each batch. Ten of them fill a segment.
+fn synced(dir: &Path, records: i64) -> Log {
+    let (mut log, _) = open(dir, &config(), OpenArgs::new_log(NOW));
+    (0..records).for_each(|offset| follow(&mut log, offset, 0));
+    log.flush(records).unwrap();
+    log
+}
+
+fn crashed(recovery_point: i64) -> OpenArgs {
+    OpenArgs { clean_shutdown: false, recovery_point, ..OpenArgs::new_log(NOW) }
+}
+
+fn flip_bit(segment: &Path, position: usize) {
+    let mut bytes = fs::read(segment).unwrap();
+    bytes[position] ^= 1;
+    fs::write(segment, bytes).unwrap();
+}
+
+#[test]
+fn recovery_point_stays_in_a_rolled_segment_until_its_indexes_are_synced() {
+    let temp = temp_dir();
+    let mut log = synced(&temp.path().join("t-0"), 10);
+    assert!(!log.append_syncs(&batch(1, 100, NOW), NOW));
+
+    follow(&mut log, 10, 0);
+    assert_eq!((log.synced_offset(), log.recovery_point()), (10, 9));
+    log.flush(10).unwrap();
+    assert_eq!((log.synced_offset(), log.recovery_point()), (10, 10));
+}
+
+#[test]
+fn roll_at_a_checkpointed_recovery_point_syncs_the_indexes_at_once() {
+    let temp = temp_dir();
+    let mut log = synced(&temp.path().join("t-0"), 10);
+    assert_eq!(log.recovery_point_to_checkpoint(), 10);
+    assert!(log.append_syncs(&batch(1, 100, NOW), NOW));
+
+    follow(&mut log, 10, 0);
+    assert_eq!(log.recovery_point(), 10);
+}
+
+#[test]
+fn recovery_validates_records_only_from_the_last_synced_batch_on() {
+    for (damaged, is_found) in [(0, false), (4, false), (5, true), (6, true)] {
+        let temp = temp_dir();
+        let dir = temp.path().join("t-0");
+        drop(synced(&dir, 9));
+        flip_bit(&path(&dir, FileKind::Log, 0), (damaged + 1) * size() - 10);
+
+        let (log, report) = open(&dir, &config(), crashed(6));
+        assert_eq!((log.log_end_offset(), report.quarantined.len()), (9, usize::from(is_found)), "{damaged}");
+    }
+}
+
+#[test]
+fn damaged_header_below_the_recovery_point_costs_only_its_batch() {
+    // The last bytes of the base offset, of the length and of the last offset delta.
+    for field in [7, 11, 26] {
+        let temp = temp_dir();
+        let dir = temp.path().join("t-0");
+        drop(synced(&dir, 9));
+        flip_bit(&path(&dir, FileKind::Log, 0), 3 * size() + field);
+
+        let (log, report) = open(&dir, &config(), crashed(9));
+        assert_eq!((log.log_end_offset(), report.missing_from), (9, Some(3)), "{field}");
+        assert_eq!(read_all(&log, 0, 1 << 20).len(), 8 * size());
+    }
+}
+
+#[test]
+fn indexes_of_synced_records_are_rebuilt_after_a_crash() {
+    let temp = temp_dir();
+    let dir = temp.path().join("t-0");
+    synced(&dir, 9).close().unwrap();
+    let indexes = [FileKind::Index, FileKind::TimeIndex].map(|kind| path(&dir, kind, 0));
+    let whole = indexes.each_ref().map(|index| fs::read(index).unwrap());
+    indexes.iter().for_each(|index| cut(index, 0));
+
+    open(&dir, &config(), crashed(9));
+    assert_eq!(indexes.map(|index| fs::read(index).unwrap()), whole);
+}
+
+#[test]
+fn expired_segments_are_deleted_one_at_a_time_from_the_oldest() {
+    let temp = temp_dir();
+    let mut log = synced(&temp.path().join("t-0"), 40);
+    log.set_high_watermark(40);
+    log.advance_log_start(35);
+
+    let mut first_segments = Vec::new();
+    while let Some(expired) = log.next_expired() {
+        log.delete_expired(&expired, &mut PendingDeletion::default()).unwrap();
+        first_segments.push(log.first_segment_base_offset());
+    }
+    assert_eq!(first_segments, [10, 20, 30]);
+}
+
+#[test]
+fn truncation_during_the_sync_of_retention_cancels_the_deletion() {
+    let temp = temp_dir();
+    let mut log = synced(&temp.path().join("t-0"), 20);
+    log.set_high_watermark(20);
+    log.advance_log_start(10);
+    let expired = log.next_expired().unwrap();
+
+    log.truncate_fully_and_start_at(0).unwrap().remove().unwrap();
+    (0..20).for_each(|offset| follow(&mut log, offset, 1));
+    log.delete_expired(&expired, &mut PendingDeletion::default()).unwrap();
+    assert_eq!(read_all(&log, 0, 1 << 20).len(), 20 * size());
+}
