@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Once;
 
-use client::{Client, NewTopic, OffsetAt, Resource, Target, TopicPartition};
+use client::{Alteration, Client, ConfigEntry, NewTopic, OffsetAt, Resource, Target, TopicPartition};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use net::client::{ClientError, Connection};
@@ -16,7 +16,7 @@ use protocol::messages::{
 use uuid::Uuid;
 
 use crate::fencing;
-use crate::service::{Fetched, Topic, TopicDescription, TopicError};
+use crate::service::{Fetched, SYNC_CONFIG, Topic, TopicDescription, TopicError};
 
 const FETCH_BYTES: i32 = 1024 * 1024;
 /// From this version on, Fetch identifies a topic by its id.
@@ -26,6 +26,8 @@ const FETCH_VERSIONS: RangeInclusive<i16> = 4..=FETCH_WITH_IDS;
 const PRODUCE_VERSIONS: RangeInclusive<i16> = 3..=13;
 const DESCRIBE_CONFIGS_VERSIONS: RangeInclusive<i16> = 1..=4;
 const BROKER_RESOURCE: i8 = 4;
+/// The source of a config that is set for the topic itself.
+const TOPIC_SOURCE: i8 = 1;
 
 /// A topic and the client that reaches it.
 pub(crate) struct KafkaTopic {
@@ -35,6 +37,7 @@ pub(crate) struct KafkaTopic {
     /// Each kind of warning is logged once, because requests repeat the check.
     unchecked_warning: Once,
     rejection_warning: Once,
+    unsynced_warning: Once,
 }
 
 impl From<client::Error> for TopicError {
@@ -64,6 +67,7 @@ impl KafkaTopic {
             replicas,
             unchecked_warning: Once::new(),
             rejection_warning: Once::new(),
+            unsynced_warning: Once::new(),
         }
     }
 
@@ -82,6 +86,19 @@ impl KafkaTopic {
             Ok(mut found) => Ok(found.pop().map(|(_, topic)| topic)),
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(None),
             Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn configs(&self) -> Result<Vec<ConfigEntry>, TopicError> {
+        let resources = [Resource::Topic(self.name.clone())];
+        let described = self.client.admin().describe_configs(&resources).await?.all()?;
+        Ok(described.into_iter().flat_map(|(_, entries)| entries).collect())
+    }
+
+    async fn create_as(&self, topic: NewTopic) -> Result<(), client::Error> {
+        match self.client.admin().create_topics(&[topic]).await?.all() {
+            Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(error),
+            _ => Ok(()),
         }
     }
 
@@ -115,6 +132,16 @@ impl KafkaTopic {
     }
 }
 
+fn is_sync_config(entry: &ConfigEntry) -> bool {
+    let (key, value) = SYNC_CONFIG;
+    entry.name == key && entry.value.as_deref() == Some(value)
+}
+
+/// Whether the cluster lets nobody set a config. Managed services decide for themselves when they sync.
+fn is_unsupported_config(error: &client::Error) -> bool {
+    matches!(error.code(), Some(ErrorCode::POLICY_VIOLATION | ErrorCode::INVALID_CONFIG))
+}
+
 impl Topic for KafkaTopic {
     fn name(&self) -> &str {
         &self.name
@@ -128,19 +155,16 @@ impl Topic for KafkaTopic {
         let describe = async {
             let (admin, Some(topic)) = (self.client.admin(), self.find().await?) else { return Ok(None) };
 
-            let configs = admin.describe_configs(&[Resource::Topic(self.name.clone())]).await?.all()?;
-            let mut entries = configs.into_iter().flat_map(|(_, entries)| entries);
-            let policy = entries.find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value);
+            let configs = self.configs().await?;
+            let policy = configs.iter().find(|entry| entry.name == "cleanup.policy");
+            let policy = policy.and_then(|entry| entry.value.clone()).unwrap_or_default();
+            let is_own = configs.iter().any(|entry| is_sync_config(entry) && entry.source == TOPIC_SOURCE);
 
             let offsets =
                 admin.list_offsets([(TopicPartition::new(&self.name, 0), OffsetAt::Earliest)]).await.all()?;
             let start = offsets.first().and_then(|(_, found)| found.offset).unwrap_or(0);
-            Ok(Some(TopicDescription::new(
-                topic.id,
-                topic.partitions.len(),
-                policy.unwrap_or_default(),
-                start,
-            )))
+            let description = TopicDescription::new(topic.id, topic.partitions.len(), policy, start);
+            Ok(Some(description.with_own_sync_config(is_own)))
         };
         describe.boxed()
     }
@@ -155,12 +179,46 @@ impl Topic for KafkaTopic {
 
             let topic = NewTopic::new(&self.name, 1, self.replicas.min(brokers).max(1))
                 .config("cleanup.policy", "compact");
-            match admin.create_topics(&[topic]).await?.all() {
-                Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(error.into()),
-                _ => Ok(()),
+            let (key, value) = SYNC_CONFIG;
+            match self.create_as(topic.clone().config(key, value)).await {
+                Err(error) if is_unsupported_config(&error) => Ok(self.create_as(topic).await?),
+                created => Ok(created?),
             }
         };
         create.boxed()
+    }
+
+    fn set_sync_config(&self) -> BoxFuture<'_, Result<(), TopicError>> {
+        let set = async {
+            let (key, value) = SYNC_CONFIG;
+            let change = (key.to_owned(), Alteration::Set(value.to_owned()));
+            let changes = [(Resource::Topic(self.name.clone()), vec![change])];
+            let Err(error) = self.client.admin().alter_configs(&changes).await?.all() else { return Ok(()) };
+
+            // The broker's default may make the topic sync anyway.
+            if self.configs().await?.iter().any(is_sync_config) {
+                return Ok(());
+            }
+
+            if is_unsupported_config(&error) {
+                self.unsynced_warning.call_once(|| {
+                    tracing::warn!("The cluster does not allow {key}={value} for {}: {error}", self.name);
+                });
+                Ok(())
+            } else if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) {
+                let why = format!(
+                    "it lacks {key}={value}, so a power loss could give a schema's id to another schema. Set \
+                     that on the topic, or allow AlterConfigs on it"
+                );
+                self.unsynced_warning.call_once(|| {
+                    tracing::warn!("Refusing changes to {}, because {why}", self.name);
+                });
+                Err(TopicError::permanent(why))
+            } else {
+                Err(error.into())
+            }
+        };
+        set.boxed()
     }
 
     fn fetch(&self, id: Uuid, offset: i64) -> BoxFuture<'_, Result<Option<Fetched>, TopicError>> {

@@ -37,6 +37,10 @@ const STALE_AFTER: Duration = Duration::from_millis(500);
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(8);
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
+/// The config that makes every replica sync the topic's records. Serializers cache ids, so an id that a power
+/// loss has erased must not be given to another schema.
+pub const SYNC_CONFIG: (&str, &str) = ("flush.messages", "1");
+
 /// The topic of a registry. Only its partition 0 is used.
 pub trait Topic: Send + Sync {
     /// The topic's name.
@@ -48,8 +52,11 @@ pub trait Topic: Send + Sync {
     /// Returns `None` if the topic does not exist.
     fn describe(&self) -> BoxFuture<'_, Result<Option<TopicDescription>, TopicError>>;
 
-    /// Creates it as a compacted topic with one partition, unless it exists.
+    /// Creates it as a compacted topic with one partition and [`SYNC_CONFIG`], unless it exists.
     fn create(&self) -> BoxFuture<'_, Result<(), TopicError>>;
+
+    /// Adds [`SYNC_CONFIG`] to the topic's other configs.
+    fn set_sync_config(&self) -> BoxFuture<'_, Result<(), TopicError>>;
 
     /// Reads without waiting for new records. Returns `None` if the topic with this id is gone, or does not
     /// have the offset.
@@ -71,6 +78,7 @@ pub struct TopicDescription {
     partitions: usize,
     cleanup_policy: String,
     start_offset: i64,
+    has_own_sync_config: bool,
 }
 
 /// Batches from the log, and its high watermark.
@@ -92,7 +100,13 @@ pub struct TopicError {
 impl TopicDescription {
     /// `cleanup_policy` is the value of `cleanup.policy`.
     pub fn new(id: Uuid, partitions: usize, cleanup_policy: String, start_offset: i64) -> Self {
-        Self { id, partitions, cleanup_policy, start_offset }
+        Self { id, partitions, cleanup_policy, start_offset, has_own_sync_config: false }
+    }
+
+    /// Records whether [`SYNC_CONFIG`] is set for the topic itself. A broker's default may change.
+    #[must_use]
+    pub fn with_own_sync_config(self, has_own_sync_config: bool) -> Self {
+        Self { has_own_sync_config, ..self }
     }
 }
 
@@ -362,6 +376,7 @@ impl Registry {
         // The topic may have been changed since it was loaded.
         if let Some(description) = self.topic.describe().await? {
             check(&description)?;
+            self.ensure_syncs(&description).await?;
         }
 
         let topic = TopicProduceData::default()
@@ -380,6 +395,10 @@ impl Registry {
         }
     }
 
+    async fn ensure_syncs(&self, description: &TopicDescription) -> Result<(), TopicError> {
+        if description.has_own_sync_config { Ok(()) } else { self.topic.set_sync_config().await }
+    }
+
     async fn catch_up(&self, replay: &mut Replay) -> Result<(), TopicError> {
         let mut overlap = replay.overlap();
         loop {
@@ -388,6 +407,8 @@ impl Registry {
                 None => match self.topic.describe().await? {
                     Some(description) => {
                         check(&description)?;
+                        // Only a change needs the syncs, and it tries again.
+                        let _ = self.ensure_syncs(&description).await;
                         *replay.position.insert((description.id, description.start_offset))
                     }
                     None => break,

@@ -31,7 +31,7 @@ fn topic_is_created_by_the_first_registration_and_replicated() {
 
         assert_eq!(register(url, "s", 1), Some(1));
         let topic = kafka.get("topics/_schemas");
-        assert_eq!(topic["configs"], json!({"cleanup.policy": "compact"}));
+        assert_eq!(topic["configs"], json!({"cleanup.policy": "compact", "flush.messages": "1"}));
         assert_eq!(topic["partitions"][0]["isr"].as_array().unwrap().len(), 3);
 
         let leader = topic["partitions"][0]["leader"].as_i64().unwrap();
@@ -239,6 +239,54 @@ fn standalone_registry_warns_if_it_may_not_read_the_configs_of_the_broker() {
         .output
         .wait(0, WAIT_TIMEOUT, |line| line.contains("Allow DescribeConfigs").then_some(()))
         .unwrap();
+}
+
+#[test]
+fn existing_topic_gets_flush_messages_and_keeps_its_other_configs() {
+    for is_standalone in [false, true] {
+        let kafka = Steered::start(&[]);
+        let configs = json!({"cleanup.policy": "compact", "flush.messages": "10000", "segment.ms": "5000"});
+        kafka.put("topics/_schemas", json!({"configs": configs}));
+
+        let standalone = is_standalone.then(|| Standalone::spawn(kafka.bootstrap(), &[]));
+        let url = standalone.as_ref().map_or(kafka.schema_registry_url().to_owned(), Standalone::url);
+        assert_eq!(register(&url, "s", 1), Some(1));
+
+        let expected = json!({"cleanup.policy": "compact", "flush.messages": "1", "segment.ms": "5000"});
+        assert_eq!(kafka.get("topics/_schemas")["configs"], expected);
+    }
+}
+
+#[test]
+fn registry_that_may_not_alter_its_topic_takes_changes_only_if_the_broker_syncs() {
+    for (flush_messages, expected) in [(1, 200), (10_000, 500)] {
+        let kafka = Steered::start(&[
+            "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "--override=allow.everyone.if.no.acl.found=true",
+            "--steer=loopback",
+            &format!("--override=log.flush.interval.messages={flush_messages}"),
+        ]);
+        kafka.put("topics/_schemas", json!({"configs": {"cleanup.policy": "compact"}}));
+
+        let (topic, read, write, describe_configs, allow) = (2, 3, 4, 10, 3);
+        let acls = [read, write, describe_configs].map(|operation| {
+            AclCreation::default()
+                .with_resource_type(topic)
+                .with_resource_name("_schemas".into())
+                .with_resource_pattern_type(3)
+                .with_principal("User:*".into())
+                .with_host("*".into())
+                .with_operation(operation)
+                .with_permission_type(allow)
+        });
+        let mut wire = Wire::connect(kafka.address(1)).unwrap();
+        let created = wire.call(2, &CreateAclsRequest::default().with_creations(acls.into())).unwrap();
+        assert!(created.results.iter().all(|result| result.error_code == 0));
+
+        let registry = Standalone::spawn(kafka.bootstrap(), &[]);
+        assert_eq!(status(&registry.url(), "POST /subjects/s/versions"), Some(expected));
+        assert_eq!(status(&registry.url(), "GET /subjects"), Some(200));
+    }
 }
 
 /// Each client registers the same three schemas in its own way, and must read the records of all.

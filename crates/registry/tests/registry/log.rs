@@ -105,6 +105,10 @@ impl Topic for Log {
         self.request(|_| Some(()))
     }
 
+    fn set_sync_config(&self) -> BoxFuture<'_, Result<(), TopicError>> {
+        self.request(|_| Some(()))
+    }
+
     fn fetch(&self, _: Uuid, from: i64) -> BoxFuture<'_, Result<Option<Fetched>, TopicError>> {
         self.request(move |content| {
             let rest = &content.records[content.records.partition_point(|(offset, ..)| *offset < from)..];

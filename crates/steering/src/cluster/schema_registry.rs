@@ -1,17 +1,21 @@
 //! The cluster's Schema Registry. Like the rest of the control API, it accesses its topic in-process. The
 //! topic is created when the first schema or setting is written.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use metadata::image::TopicImage;
+use metadata::config::Overrides;
+use metadata::image::{ConfigResource, TopicImage};
 use net::ProcessMemory;
 use page::log::read_blocking;
 use protocol::messages::{ProduceRequest, ProduceResponse};
-use registry::{Fetched, Registry, Request, Response, TOPIC, Topic, TopicDescription, TopicError};
+use registry::{
+    Fetched, Registry, Request, Response, SYNC_CONFIG, TOPIC, Topic, TopicDescription, TopicError,
+};
 use uuid::Uuid;
 
 use super::Cluster;
@@ -59,9 +63,23 @@ fn unavailable(why: impl ToString) -> TopicError {
     TopicError::new(why, None)
 }
 
+fn owned((key, value): (&str, &str)) -> (String, String) {
+    (key.to_owned(), value.to_owned())
+}
+
 impl OwnTopic {
     fn cluster(&self) -> Result<Arc<Cluster>, TopicError> {
         self.0.upgrade().ok_or_else(|| unavailable("the cluster has stopped"))
+    }
+
+    /// The configs that are set for the topic itself.
+    fn own_configs(&self) -> Result<BTreeMap<String, String>, TopicError> {
+        let image = self.cluster()?.newest_metadata().map_err(unavailable)?;
+        let mut configs = BTreeMap::new();
+        image.configs.of(&ConfigResource::topic(TOPIC)).each(&mut |key, value| {
+            configs.insert(key.to_owned(), value.to_owned());
+        });
+        Ok(configs)
     }
 
     fn image(&self) -> Result<Option<Arc<TopicImage>>, TopicError> {
@@ -83,14 +101,16 @@ impl Topic for OwnTopic {
             let Some(topic) = self.image()? else { return Ok(None) };
 
             let configs = self.cluster()?.newest_broker().map_err(unavailable)?.topic_configs(TOPIC);
-            let policy = configs
-                .into_iter()
-                .find(|config| &*config.name == "cleanup.policy")
-                .and_then(|config| config.value);
-            let policy = policy.map(|policy| policy.to_string()).unwrap_or_default();
+            let policy = configs.iter().find(|config| &*config.name == "cleanup.policy");
+            let policy = policy.and_then(|config| config.value.as_deref());
+            let (key, value) = SYNC_CONFIG;
+            let is_own = self.own_configs()?.get(key).is_some_and(|own| own == value);
+
             // Report 0 as the start offset. That is safe, because a read from offset 0 begins at the log
             // start offset.
-            Ok(Some(TopicDescription::new(topic.id, topic.partitions.len(), policy, 0)))
+            let policy = policy.unwrap_or_default().to_owned();
+            let description = TopicDescription::new(topic.id, topic.partitions.len(), policy, 0);
+            Ok(Some(description.with_own_sync_config(is_own)))
         };
         describe.boxed()
     }
@@ -107,11 +127,22 @@ impl Topic for OwnTopic {
             let spec = TopicWish {
                 partitions: Some(1),
                 replicas: Some(cluster.brokers().count().clamp(1, REPLICAS) as i16),
-                configs: Some([("cleanup.policy".to_owned(), "compact".to_owned())].into()),
+                configs: Some([("cleanup.policy", "compact"), SYNC_CONFIG].map(owned).into()),
             };
             cluster.create_unless_exists(TOPIC, &spec).await.map_err(unavailable)
         };
         create.boxed()
+    }
+
+    fn set_sync_config(&self) -> BoxFuture<'_, Result<(), TopicError>> {
+        let set = async {
+            // An update replaces all of the topic's configs.
+            let mut configs = self.own_configs()?;
+            configs.extend([owned(SYNC_CONFIG)]);
+            let spec = TopicWish { partitions: None, replicas: None, configs: Some(configs) };
+            self.cluster()?.create_or_update_topic(TOPIC, &spec).await.map_err(unavailable)
+        };
+        set.boxed()
     }
 
     fn fetch(&self, id: Uuid, offset: i64) -> BoxFuture<'_, Result<Option<Fetched>, TopicError>> {

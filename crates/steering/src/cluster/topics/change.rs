@@ -129,7 +129,11 @@ pub(in crate::cluster) fn check_code(code: i16, message: Option<&StrBytes>) -> R
 }
 
 impl Cluster {
-    pub(super) async fn create_or_update_topic(&self, name: &str, spec: &TopicWish) -> Result<(), Problem> {
+    pub(in crate::cluster) async fn create_or_update_topic(
+        &self,
+        name: &str,
+        spec: &TopicWish,
+    ) -> Result<(), Problem> {
         spec.check()?;
         let is_there = self.newest_metadata()?.topics.by_name(name).is_some();
         if !is_there || spec.partitions.is_some() {
