@@ -27,7 +27,7 @@ use super::{AFTERWARDS, AtEnd, COMBINED, LOOK_AGAIN, PARTITIONS, Run, SHOWN};
 use super::{acknowledged, compacted, limits, observer, replicas, successors};
 use crate::cluster::{Cluster, Mode, Role};
 use crate::faults::power::{LoopDisk, PrivateMounts};
-use crate::node::{Node, Target};
+use crate::node::{NO_SYNCS, Node, Target};
 use crate::random::Random;
 use crate::verify::history::{Event, History, PartitionId, now, violations};
 
@@ -62,8 +62,10 @@ const ACCIDENT_SETTINGS: &[(&str, &str)] =
 /// What happens to the machines in a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Faults {
-    /// They lose power.
+    /// They lose power, at least once all together.
     Power,
+    /// They lose power, and have Kafka's default of `log.flush.interval.messages`.
+    Unsynced,
     /// Their disks run full or fail. Some also lose power.
     Disk,
 }
@@ -73,13 +75,14 @@ impl Faults {
     pub fn name(self) -> &'static str {
         match self {
             Faults::Power => "power",
+            Faults::Unsynced => "unsynced",
             Faults::Disk => "disk",
         }
     }
 
     /// Whether several brokers lose unsynced records at once in this round.
     pub fn may_lose_records(self, round: u64) -> bool {
-        self == Faults::Power && Durability::of_round(round) == Durability::Lossy
+        self == Faults::Unsynced && Durability::without_syncs(round) == Durability::Lossy
     }
 }
 
@@ -97,7 +100,10 @@ pub fn round(
     let has_zookeeper = matches!(mode, Mode::ZooKeeper(_));
     let mut random = Random::of_round(seed, number);
     let plan = match faults {
-        Faults::Power => Plan::with_power_loss(number, has_zookeeper, &mut random),
+        Faults::Power => Plan::with_power_loss(number, Durability::Synced, has_zookeeper, &mut random),
+        Faults::Unsynced => {
+            Plan::with_power_loss(number, Durability::without_syncs(number), has_zookeeper, &mut random)
+        }
         Faults::Disk => Plan::with_accident(number, has_zookeeper, &mut random),
     };
     println!("round {number}: {:?}, {:?}, {} machines", plan.file_system, plan.durability, plan.machines);
@@ -132,8 +138,7 @@ impl Round {
     fn prepare(mode: Mode, seed: u64, plan: &Plan, more: &[(&str, &str)], random: Random) -> Round {
         let mounts = PrivateMounts::enter();
         let mut settings = [super::SETTINGS, SETTINGS].concat();
-        settings
-            .extend((plan.durability == Durability::Synced).then_some(("log.flush.interval.messages", "1")));
+        settings.extend((plan.durability != Durability::Synced).then_some(NO_SYNCS));
         settings.extend(plan.flushes_periodically.then_some(("log.flush.interval.ms", "150")));
         if plan.accident.is_some() {
             settings.extend(ACCIDENT_SETTINGS);

@@ -35,7 +35,8 @@ impl Kind {
         match round % ROUNDS_EACH {
             _ if is_beside_apache() || !Need::Root.is_met() || !Need::LoopDevices.is_met() => Kind::Process,
             0..=2 => Kind::Process,
-            4 | 5 if !Faults::Power.may_lose_records(round) => Kind::Machines(Faults::Power),
+            4 => Kind::Machines(Faults::Power),
+            5 if !Faults::Unsynced.may_lose_records(round) => Kind::Machines(Faults::Unsynced),
             _ => Kind::Machines(Faults::Disk),
         }
     }

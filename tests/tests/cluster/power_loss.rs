@@ -10,16 +10,21 @@ use minikafka_tests::node::{Node, Target};
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
 
-/// The short form: one round for each kind of durability. The first also loses power at the first start.
-const FEW_ROUNDS: &[u64] = &[0, 1, 2];
-
 minikafka_tests::in_both_modes!(
     #[ignore = "needs loop devices"]
-    power_loss_under_load_violates_no_invariant
+    power_loss_of_all_nodes_loses_nothing_by_default,
+    #[ignore = "needs loop devices"]
+    power_loss_without_syncs_violates_no_invariant
 );
 
-fn power_loss_under_load_violates_no_invariant(mode: Mode) {
-    soak::run(mode, FEW_ROUNDS, |_| Kind::Machines(Faults::Power));
+/// The short form is one round, which also loses power at the first start.
+fn power_loss_of_all_nodes_loses_nothing_by_default(mode: Mode) {
+    soak::run(mode, &[0], |_| Kind::Machines(Faults::Power));
+}
+
+/// In the short form, one machine loses power, and then several.
+fn power_loss_without_syncs_violates_no_invariant(mode: Mode) {
+    soak::run(mode, &[1, 2], |_| Kind::Machines(Faults::Unsynced));
 }
 
 /// Each segment is copied before a topic is created, and all other files after it.

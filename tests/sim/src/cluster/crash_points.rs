@@ -55,7 +55,6 @@ pub(super) fn plan(operation: Operation) -> Plan {
         ("orders", Policy::Keep)
     };
     let mut settings = BTreeMap::from([
-        ("log.flush.interval.messages", 1),
         ("log.cleaner.backoff.ms", 5_000),
         ("log.cleaner.delete.retention.ms", 86_400_000),
         ("log.segment.delete.delay.ms", 0),

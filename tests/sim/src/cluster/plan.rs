@@ -96,6 +96,9 @@ const SETTINGS: &[(&str, &[u64])] = &[
     ("replica.lag.time.max.ms", &[1_000, 3_000]),
 ];
 
+/// Kafka's default, which half of the plans have.
+const NO_SYNCS: (&str, u64) = ("log.flush.interval.messages", i64::MAX.unsigned_abs());
+
 /// A plan with a slow network leaves out these features, which change leaders or the group on purpose, or need clients
 /// that misbehave.
 const UNSTEADY_FEATURES: [Feature; 3] = [Feature::Outage, Feature::TopicChanges, Feature::Zombies];
@@ -115,12 +118,10 @@ impl Plan {
 
         let mut settings: BTreeMap<_, _> =
             SETTINGS.iter().map(|(key, values)| (*key, random.pick(values))).collect();
-        settings.extend(random.pick(&[
-            None,
-            None,
-            Some(("log.flush.interval.messages", 1)),
-            Some(("log.flush.interval.ms", 1_000)),
-        ]));
+        let (syncs, flush_ms) =
+            random.pick(&[(false, None), (true, None), (true, None), (false, Some(1_000))]);
+        settings.extend((!syncs).then_some(NO_SYNCS));
+        settings.extend(flush_ms.map(|ms| ("log.flush.interval.ms", ms)));
 
         let work = Work {
             transactional_producers: random.pick(&[1, 2]),
@@ -203,7 +204,7 @@ impl Plan {
 
     /// Whether a record is on the disks of its replicas before it is acknowledged.
     pub(super) fn syncs_every_write(&self) -> bool {
-        self.settings.contains_key("log.flush.interval.messages")
+        !self.settings.contains_key(NO_SYNCS.0)
     }
 
     pub(super) fn mounts(&self, id: i32) -> &'static [&'static str] {

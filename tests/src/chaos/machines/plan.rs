@@ -9,18 +9,18 @@ pub(super) const METADATA_MACHINE: usize = 4;
 /// What a round may expect of acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Durability {
-    /// `log.flush.interval.messages=1`: nothing is lost, whichever machines lose power.
+    /// The default: nothing is lost, whichever machines lose power.
     Synced,
-    /// One machine at a time loses power, so replication keeps everything.
+    /// Syncs are off. One machine at a time loses power, so replication keeps everything.
     Replicated,
-    /// Several brokers lose unsynced records at once. The replicas must still end up equal.
+    /// Syncs are off, and several brokers lose records at once. The replicas must still end up equal.
     Lossy,
 }
 
 impl Durability {
-    /// The durability of a round with power loss.
-    pub(super) fn of_round(round: u64) -> Durability {
-        [Durability::Synced, Durability::Replicated, Durability::Lossy][(round % 3) as usize]
+    /// The durability of a round without syncs. Any four consecutive rounds have both on each file system.
+    pub(super) fn without_syncs(round: u64) -> Durability {
+        [Durability::Replicated, Durability::Lossy][(round / 2 % 2) as usize]
     }
 }
 
@@ -161,17 +161,22 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Any six consecutive rounds cover every combination of file system and durability.
-    pub(super) fn with_power_loss(round: u64, has_zookeeper: bool, random: &mut Random) -> Plan {
+    /// Rounds alternate between the file systems.
+    pub(super) fn with_power_loss(
+        round: u64,
+        durability: Durability,
+        has_zookeeper: bool,
+        random: &mut Random,
+    ) -> Plan {
         let file_system = [FileSystem::Ext4, FileSystem::Xfs][(round % 2) as usize];
-        let durability = Durability::of_round(round);
         let machines = if random.between(0, 4) == 0 || has_zookeeper { METADATA_MACHINE } else { 3 };
         let at_first_start =
             round.is_multiple_of(5).then(|| soon_after_start((1..=machines).collect(), random));
         let mut under_load = Vec::new();
         for _ in 0..random.between(1, 3) {
             let count = match durability {
-                Durability::Synced => pick(&[1, 2, machines, machines], random),
+                Durability::Synced if under_load.is_empty() => machines,
+                Durability::Synced => pick(&[1, 2, machines], random),
                 Durability::Replicated => 1,
                 Durability::Lossy => pick(&[2, 3, machines], random),
             };
@@ -224,9 +229,10 @@ impl Plan {
         // Replication alone protects acknowledged records only if a single broker loses power.
         let outage = (random.between(0, 4) == 0).then(|| soon_after_start(hit.clone(), random));
         let must_sync = hit.len() > 1 && (loses_power || outage.is_some());
+        let syncs = must_sync || round.is_multiple_of(3);
         Plan {
             file_system,
-            durability: if must_sync { Durability::Synced } else { Durability::Replicated },
+            durability: if syncs { Durability::Synced } else { Durability::Replicated },
             machines,
             flushes_periodically: random.between(0, 3) == 0,
             at_first_start: None,
