@@ -15,7 +15,7 @@ use minikafka_bench::ladder::Ladder;
 use minikafka_bench::measure::distance::Distance;
 use minikafka_bench::measure::jobs::Job as HeavyJob;
 use minikafka_bench::measure::{
-    dev, distance, groups, idle, jobs, latency, rack, registry, requests, restart, startup, synced, tls,
+    dev, distance, groups, idle, jobs, latency, rack, registry, requests, restart, slow_syncs, startup, tls,
     transactions,
 };
 use minikafka_bench::placement::{Pinned, Placement};
@@ -23,7 +23,8 @@ use minikafka_bench::plan::Plan;
 use minikafka_bench::results::Results;
 use minikafka_bench::section::{
     BESIDE, CLIENT_LATENCY, CLIENTS, DEV, DISTANCE, GROUPS, GROUPS_FAILOVER, IDLE, JOBS, LATENCY, RACK,
-    REGISTRY, REPLICATED, REPLICATED_LATENCY, REQUESTS, RESTART, STARTUP, SYNCED, Section, TLS, TRANSACTIONS,
+    REGISTRY, REPLICATED, REPLICATED_LATENCY, REQUESTS, RESTART, SLOW_SYNCS, STARTUP, Section, TLS,
+    TRANSACTIONS,
 };
 use minikafka_bench::server::{Server, Side};
 use minikafka_bench::turns::Rounds;
@@ -168,8 +169,8 @@ enum What {
     Distance,
     /// The client library beside rdkafka; only if it is named here
     Client,
-    /// flush.messages=1 with 5 ms for each sync (needs strace); only if it is named here, and nothing else is
-    Synced,
+    /// Writes with 5 ms for each sync (needs strace); only if it is named here, and nothing else is
+    SlowSyncs,
 }
 
 impl What {
@@ -204,9 +205,12 @@ struct Run {
     /// Only cells with this number of open requests on each connection
     #[arg(long)]
     in_flight: Option<usize>,
-    /// The servers to compare with: floor, kafka, before or dev; several with commas
+    /// The servers to compare with: floor, kafka, kafka-synced, ours, before or dev; several with commas
     #[arg(long, value_delimiter = ',', default_value = "floor")]
     vs: Vec<Side>,
+    /// Let minikafka sync, as it does by default. Otherwise it has Kafka's default, as `--vs ours` does
+    #[arg(long)]
+    synced: bool,
     /// Measure minikafka alone
     #[arg(long, conflicts_with = "vs")]
     alone: bool,
@@ -345,7 +349,7 @@ enum Other {
     Client(clients::Cell),
     ClientLatency,
     /// With this number of replicas.
-    Synced(usize),
+    SlowSyncs(usize),
 }
 
 /// `partitions` replaces the number of partitions of the idle cluster.
@@ -379,14 +383,14 @@ fn other_cells(partitions: Option<usize>) -> Vec<(String, Other)> {
     }
     cells.extend(clients::table().into_iter().map(|cell| (cell.to_string(), Other::Client(cell))));
     cells.push(("client-latency-1000".to_owned(), Other::ClientLatency));
-    cells.extend([1, 3].map(|replicas| (format!("synced-{replicas}r"), Other::Synced(replicas))));
+    cells.extend([1, 3].map(|replicas| (format!("slow-syncs-{replicas}r"), Other::SlowSyncs(replicas))));
     cells
 }
 
 impl Run {
     fn wants(&self, what: What) -> bool {
         // Only xtask knows how to build the other libraries, and does so if they are asked for.
-        let must_be_named = matches!(what, What::Client | What::Distance | What::Synced);
+        let must_be_named = matches!(what, What::Client | What::Distance | What::SlowSyncs);
         (self.what.is_empty() && !must_be_named) || self.what.contains(&what)
     }
 
@@ -444,7 +448,7 @@ impl Run {
             Other::ReplicatedLatency(_) | Other::Rack => What::Replicated,
             Other::Client(_) | Other::ClientLatency => What::Client,
             Other::Distance(_) => What::Distance,
-            Other::Synced(_) => What::Synced,
+            Other::SlowSyncs(_) => What::SlowSyncs,
         };
         let chosen = |(name, other): &(String, Other)| self.wants(what(*other)) && self.named(name);
         other_cells(self.partitions).into_iter().filter(chosen).collect()
@@ -489,14 +493,14 @@ impl Bench {
 }
 
 fn measure(run: &Run) -> io::Result<()> {
-    if run.wants(What::Synced) {
+    if run.wants(What::SlowSyncs) {
         if run.what.len() > 1 {
-            return Err(io::Error::other("`synced` slows down every sync, so it must run alone"));
+            return Err(io::Error::other("`slow-syncs` slows down every sync, so it must run alone"));
         }
-        synced::slow_down_syncs()?;
+        slow_syncs::slow_down_syncs()?;
     }
     let _pinned = Pinned::to(run.placement)?;
-    let mut sides = vec![Side::Ours];
+    let mut sides = vec![if run.synced { Side::Synced } else { Side::Ours }];
     sides.extend(run.vs.iter().filter(|_| !run.alone));
     let results = begin_results(run.results.clone())?;
     let mut bench = Bench { placement: run.placement, sides, results, section: "" };
@@ -545,11 +549,11 @@ fn measure_other(bench: &mut Bench, plan: &Plan, name: &str, other: Other) -> io
             let servers = sides.iter().map(|side| Server::start(*side)).collect::<io::Result<Vec<_>>>()?;
             bench.show(&TRANSACTIONS, name, &sides, &transactions::run(plan, &servers)?)
         }
-        Other::Synced(replicas) => {
+        Other::SlowSyncs(replicas) => {
             let sides = bench.without_floor();
             let start = if replicas == 1 { Server::start } else { Server::cluster };
             let servers = sides.iter().copied().map(start).collect::<io::Result<Vec<_>>>()?;
-            bench.show(&SYNCED, name, &sides, &synced::run(plan, &servers)?)
+            bench.show(&SLOW_SYNCS, name, &sides, &slow_syncs::run(plan, &servers)?)
         }
         Other::Tls => {
             let sides = bench.without_floor();

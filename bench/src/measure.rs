@@ -10,7 +10,7 @@ pub mod rack;
 pub mod registry;
 pub mod requests;
 pub mod restart;
+pub mod slow_syncs;
 pub mod startup;
-pub mod synced;
 pub mod tls;
 pub mod transactions;

@@ -19,7 +19,9 @@ pub fn svg(title: &str, rows: &[Row]) -> String {
         draw_section(section, &mut y, &mut body);
     }
     let mut legend = String::new();
-    let sides = [Side::Ours, Side::Before, Side::Dev, Side::Floor, Side::Kafka, Side::Rdkafka];
+    let mut sides: Vec<Side> = rows.iter().map(|row| row.side).collect();
+    sides.sort();
+    sides.dedup();
     for (i, side) in sides.into_iter().enumerate() {
         let x = LABELS + 90.0 * i as f64;
         let _ = write!(
@@ -52,7 +54,7 @@ fn draw_section(rows: &[Row], y: &mut f64, body: &mut String) {
     *y += 8.0;
     let top = *y;
     for row in rows {
-        if row.side == Side::Ours {
+        if row.is_first {
             *y += GAP;
             let _ = write!(body, "<text x='10' y='{}'>{}</text>", *y + 10.0, escape(&row.cell));
         }
@@ -90,6 +92,8 @@ fn draw_section(rows: &[Row], y: &mut f64, body: &mut String) {
 pub(crate) fn colour(side: Side) -> &'static str {
     match side {
         Side::Ours => "#1f77b4",
+        Side::Synced => "#08306b",
+        Side::KafkaSynced => "#67000d",
         Side::Before => "#9ecae1",
         Side::Dev => "#2ca02c",
         Side::Floor => "#999999",

@@ -80,7 +80,7 @@ fn measure(table: &Table, dir: &Path, is_trial: bool) -> io::Result<Vec<Value>> 
 }
 
 fn markdown(table: &Table, rows: &[Value]) -> io::Result<String> {
-    let names: Vec<_> = table.sides.iter().map(|side| name(*side)).collect();
+    let names: Vec<_> = table.sides.iter().map(|side| name(*side, table.sides)).collect();
     let mut text = format!("| | {} |\n|---|{}\n", names.join(" | "), "--:|".repeat(names.len()));
     for figure in table.rows {
         text.push_str(&markdown_row(figure, table.sides, rows)?);
@@ -117,11 +117,18 @@ fn update_readme(table: &Table, rows: &[Value], is_trial: bool) -> io::Result<()
     if is_trial { Ok(()) } else { fs::write(&path, page) }
 }
 
-fn name(side: Side) -> String {
+/// The heading of a column. It says whether the side syncs only in a table that has both kinds.
+fn name(side: Side, all: &[Side]) -> String {
+    let kafka = format!("Apache Kafka {}", setup::NEW_KAFKA);
+    let has_both = all.contains(&Side::Synced);
     match side {
+        Side::Synced => "minikafka, synced (default)".to_owned(),
+        Side::KafkaSynced => format!("{kafka}, synced"),
+        Side::Ours if has_both => "minikafka, unsynced".to_owned(),
+        Side::Kafka if has_both => format!("{kafka}, unsynced (default)"),
         Side::Ours => "minikafka".to_owned(),
+        Side::Kafka => kafka,
         Side::Floor => "Baseline".to_owned(),
-        Side::Kafka => format!("Apache Kafka {}", setup::NEW_KAFKA),
         other => other.to_string(),
     }
 }

@@ -19,6 +19,8 @@ pub struct Row {
     pub cell: String,
     /// The measured server.
     pub side: Side,
+    /// Whether this is the first side, with which the others are compared.
+    pub is_first: bool,
     /// The medians of all columns.
     pub values: Vec<f64>,
     /// The ratio of minikafka to this side, for the columns that are compared.
@@ -77,6 +79,7 @@ pub fn rows(section: &'static Section, cell: &str, sides: &[Side], rounds: &Roun
             section,
             cell: cell.to_owned(),
             side: *side,
+            is_first: n == 0,
             values: section.columns.iter().enumerate().map(|(i, c)| summary(c.least, column(n, i))).collect(),
             ratios: columns.map(ratio).collect(),
         }
@@ -90,7 +93,7 @@ fn summary(least: bool, numbers: Vec<f64>) -> f64 {
 
 /// The heading of a section, as text.
 pub fn heading(section: &Section) -> String {
-    let mut line = format!("{:<32} {:<6}", section.name, "");
+    let mut line = format!("{:<32} {:<12}", section.name, "");
     for column in section.columns {
         let _ = write!(line, "{:>1$}", column.name, width(column.name));
     }
@@ -99,8 +102,8 @@ pub fn heading(section: &Section) -> String {
 
 /// A row as text.
 pub fn line(row: &Row) -> String {
-    let cell = if row.side == Side::Ours { row.cell.as_str() } else { "" };
-    let mut line = format!("{cell:<32} {:<6}", row.side);
+    let cell = if row.is_first { row.cell.as_str() } else { "" };
+    let mut line = format!("{cell:<32} {:<12}", row.side);
     for (value, column) in row.values.iter().zip(row.section.columns) {
         let width = width(column.name);
         if value.is_nan() {

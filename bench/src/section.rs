@@ -120,8 +120,8 @@ pub const BESIDE: Section = Section {
     drawn: 1,
 };
 
-/// Produce requests per second with `flush.messages=1` and slow syncs, from 1 and from 16 producers.
-pub const SYNCED: Section = Section {
+/// Produce requests per second with slow syncs, from 1 and from 16 producers.
+pub const SLOW_SYNCS: Section = Section {
     name: "slow syncs",
     columns: &[compared("req/s of 1", 0), compared("req/s of 16", 0), column("16 to 1", 1)],
     drawn: 1,

@@ -12,7 +12,7 @@ use minikafka_tests::certificates::{Authority, STORE_PASSWORD, shown};
 use minikafka_tests::cluster::{Cluster, Layout, Quorum, Role};
 use minikafka_tests::faults::network::Network;
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Node, Target};
+use minikafka_tests::node::{NO_SYNCS, Node, Target};
 use minikafka_tests::setup::NEW_KAFKA;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::Wire;
@@ -30,10 +30,12 @@ const KAFKA_JVM: &[&str] = &[
     "-XX:MaxInlineLevel=15",
     "-Djava.awt.headless=true",
 ];
+type Property = (&'static str, &'static str);
+
 /// Both programs delete the files of deleted topics at once.
-const PROPERTIES: &[(&str, &str)] = &[("log.segment.delete.delay.ms", "0")];
+const PROPERTIES: &[Property] = &[("log.segment.delete.delay.ms", "0")];
 /// The properties of the nodes in a cluster. All others have Kafka's defaults.
-const CLUSTER_PROPERTIES: &[(&str, &str)] = &[
+const CLUSTER_PROPERTIES: &[Property] = &[
     ("log.segment.delete.delay.ms", "0"),
     ("min.insync.replicas", "2"),
     ("offsets.topic.replication.factor", "3"),
@@ -47,10 +49,12 @@ const ONLY_RUNNING: &str = "dev is compared only in cells with one node that run
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The kind of server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Side {
-    /// minikafka: a build of this workspace, or the binary in `MINIKAFKA_BIN`.
+    /// minikafka without syncs: a build of this workspace, or the binary in `MINIKAFKA_BIN`.
     Ours,
+    /// The same with its default, so it syncs.
+    Synced,
     /// Another build of minikafka: the binary in `MINIKAFKA_BEFORE`.
     Before,
     /// The same binary as `minikafka dev`, with steering and the journal. Only for cells with one running node.
@@ -59,6 +63,8 @@ pub enum Side {
     Floor,
     /// Apache Kafka, from its jars.
     Kafka,
+    /// Apache Kafka with `log.flush.interval.messages=1`.
+    KafkaSynced,
     /// No server, but the client library that [`crate::clients`] compares with.
     Rdkafka,
 }
@@ -67,10 +73,25 @@ impl Side {
     /// The program of its nodes.
     pub(crate) fn target(self) -> Target {
         match self {
-            Side::Kafka => Target::Apache,
+            Side::Kafka | Side::KafkaSynced => Target::Apache,
             Side::Before => Target::Before,
-            Side::Ours | Side::Dev | Side::Floor | Side::Rdkafka => Target::Ours,
+            Side::Ours | Side::Synced | Side::Dev | Side::Floor | Side::Rdkafka => Target::Ours,
         }
+    }
+
+    /// Whether it needs time to compile its code.
+    pub(crate) fn is_jvm(self) -> bool {
+        matches!(self, Side::Kafka | Side::KafkaSynced)
+    }
+
+    /// `common`, and the property that decides whether this side syncs.
+    fn properties(self, common: &[Property]) -> Vec<Property> {
+        let own = match self {
+            Side::Ours | Side::Before | Side::Dev => Some(NO_SYNCS),
+            Side::KafkaSynced => Some((NO_SYNCS.0, "1")),
+            Side::Synced | Side::Kafka | Side::Floor | Side::Rdkafka => None,
+        };
+        common.iter().copied().chain(own).collect()
     }
 }
 
@@ -78,10 +99,12 @@ impl fmt::Display for Side {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
             Side::Ours => "ours",
+            Side::Synced => "synced",
             Side::Before => "before",
             Side::Dev => "dev",
             Side::Floor => "floor",
             Side::Kafka => "kafka",
+            Side::KafkaSynced => "kafka-synced",
             Side::Rdkafka => "rdkafka",
         })
     }
@@ -96,7 +119,9 @@ impl FromStr for Side {
             "dev" => Ok(Side::Dev),
             "floor" => Ok(Side::Floor),
             "kafka" => Ok(Side::Kafka),
-            _ => Err("minikafka is compared with floor, kafka, before or dev".to_owned()),
+            "kafka-synced" => Ok(Side::KafkaSynced),
+            "ours" => Ok(Side::Ours),
+            _ => Err("minikafka is compared with floor, kafka, kafka-synced, ours, before or dev".to_owned()),
         }
     }
 }
@@ -163,7 +188,7 @@ impl Server {
         } else if side == Side::Floor {
             Process::Floor(Floors::prepare(1)?)
         } else {
-            let mut node = Node::prepared(side.target(), PROPERTIES);
+            let mut node = Node::prepared(side.target(), &side.properties(PROPERTIES));
             node.set_apache_version(NEW_KAFKA);
             node.set_jvm_options(KAFKA_JVM);
             node.format();
@@ -196,7 +221,11 @@ impl Server {
         }
         let targets = [side.target(); CLUSTER.len()];
         let quorum = Quorum::Dynamic(CLUSTER.len());
-        Ok(Server::started(side, Cluster::prepared(&targets, &CLUSTER, quorum, CLUSTER_PROPERTIES), own))
+        Ok(Server::started(
+            side,
+            Cluster::prepared(&targets, &CLUSTER, quorum, &side.properties(CLUSTER_PROPERTIES)),
+            own,
+        ))
     }
 
     /// Like [`Server::cluster_with`], on the nodes of a network. Only threads that have entered it can connect.
@@ -207,7 +236,7 @@ impl Server {
     ) -> Server {
         let mode = Quorum::Dynamic(CLUSTER.len()).into();
         let layout = Layout { targets: &[side.target(); CLUSTER.len()], roles: &CLUSTER, mode };
-        Server::started(side, Cluster::in_network(network, layout, CLUSTER_PROPERTIES), own)
+        Server::started(side, Cluster::in_network(network, layout, &side.properties(CLUSTER_PROPERTIES)), own)
     }
 
     fn started(
@@ -231,7 +260,9 @@ impl Server {
             let dir = tempfile::Builder::new().prefix("minikafka-bench-").tempdir()?;
             // The other side has no metrics either. They cost more than the journal.
             let mut words = vec![format!("--data={}", dir.path().display()), "--metrics=off".to_owned()];
-            words.extend(PROPERTIES.iter().map(|(key, value)| format!("--override={key}={value}")));
+            words.extend(
+                side.properties(PROPERTIES).iter().map(|(key, value)| format!("--override={key}={value}")),
+            );
             let kafka = Steered::start(&words.iter().map(String::as_str).collect::<Vec<_>>());
             return Ok(Server { side, topics: Cell::new(0), process: Process::Dev(kafka, dir) });
         }

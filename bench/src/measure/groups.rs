@@ -44,7 +44,7 @@ pub fn run(plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
         let groups = (0..GROUPS).map(|group| format!("bench-{group}")).collect();
         let mut members = Members::join(server, &topic, groups)?;
         let warm = Instant::now() + plan.jvm_warm;
-        while server.side == Side::Kafka && Instant::now() < warm {
+        while server.side.is_jvm() && Instant::now() < warm {
             members.beat()?;
         }
         all.push(members);

@@ -31,7 +31,7 @@ pub fn replicated(partitions: usize, plan: &Plan, sides: &[Side]) -> io::Result<
     let rounds = |side: &Side| {
         let cluster = Server::cluster(*side)?;
         Topics::of(&cluster)?.create(partitions)?;
-        std::thread::sleep(if *side == Side::Kafka { plan.jvm_warm } else { SETTLE });
+        std::thread::sleep(if side.is_jvm() { plan.jvm_warm } else { SETTLE });
         (0..plan.rounds.min(3)).map(|_| window(cluster.pids())).collect()
     };
     sides.iter().map(rounds).collect()

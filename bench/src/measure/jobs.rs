@@ -113,7 +113,7 @@ fn rounds(
         let needs_cluster = matches!(job, Job::NewReplica) && side != Side::Floor;
         let server = if needs_cluster { Server::cluster(side) } else { Server::start(side) }?;
         let warm = Instant::now() + plan.jvm_warm;
-        while side == Side::Kafka && Instant::now() < warm {
+        while side.is_jvm() && Instant::now() < warm {
             round(&server)?;
         }
         servers.push(server);

@@ -16,7 +16,7 @@ use protocol::batch::{BatchBuilder, batches};
 use crate::frames::{FETCH_VERSION, Frames, PRODUCE_VERSION, encode, fetch_request};
 use crate::load::Answers;
 use crate::plan::Plan;
-use crate::server::{Server, Side};
+use crate::server::Server;
 use crate::topic::Topics;
 use crate::turns::{self, Rounds};
 use crate::usage::Span;
@@ -34,7 +34,7 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Measures `rate` records per second on all servers. The columns are those of [`crate::section::LATENCY`].
 pub fn run(rate: u64, plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
-    for server in servers.iter().filter(|server| server.side == Side::Kafka) {
+    for server in servers.iter().filter(|server| server.side.is_jvm()) {
         let warm = Instant::now() + plan.jvm_warm;
         while Instant::now() < warm {
             round(rate, plan, server)?;

@@ -13,7 +13,7 @@ use crate::cell::{Cell, Kind, RECOMPRESSING, now_ms};
 use crate::frames::Frames;
 use crate::load::{Limit, Load, Walk};
 use crate::plan::Plan;
-use crate::server::{Server, Side};
+use crate::server::Server;
 use crate::topic::Topics;
 use crate::turns::{self, Rounds};
 use crate::usage::{self, Span, Syscalls};
@@ -32,7 +32,7 @@ const FILL_REQUESTS: u64 = 100_000;
 /// Lets a JVM run every cell before the first one is measured. Otherwise, the first cell would pay for compiling the code that
 /// they all share.
 pub fn warm_up(cells: &[Cell], plan: &Plan, servers: &[Server]) -> io::Result<()> {
-    for server in servers.iter().filter(|server| server.side == Side::Kafka) {
+    for server in servers.iter().filter(|server| server.side.is_jvm()) {
         for cell in cells {
             let warm = Instant::now() + plan.jvm_warm;
             repeat(cell, plan, server, |_| Ok(Instant::now() < warm))?;

@@ -34,7 +34,7 @@ pub fn run(plan: &Plan, sides: &[Side]) -> io::Result<Rounds> {
     let config = Arc::new(trusting(&authority)?);
     let start = |side: &Side| Server::with_tls(*side, &authority);
     let servers: Vec<(Server, SocketAddr)> = sides.iter().map(start).collect::<io::Result<_>>()?;
-    for (server, protected) in servers.iter().filter(|(server, _)| server.side == Side::Kafka) {
+    for (server, protected) in servers.iter().filter(|(server, _)| server.side.is_jvm()) {
         let warm = Instant::now() + plan.jvm_warm;
         while Instant::now() < warm {
             round(plan, server, *protected, &config)?;

@@ -15,7 +15,7 @@ use protocol::messages::{
 use protocol::{ErrorCode, StrBytes};
 
 use crate::plan::Plan;
-use crate::server::{Server, Side};
+use crate::server::Server;
 use crate::topic::Topics;
 use crate::turns::{self, Rounds};
 use crate::usage::Span;
@@ -35,7 +35,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Measures all servers. The columns are those of [`crate::section::TRANSACTIONS`].
 pub fn run(plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
-    for server in servers.iter().filter(|server| server.side == Side::Kafka) {
+    for server in servers.iter().filter(|server| server.side.is_jvm()) {
         let warm = Instant::now() + plan.jvm_warm;
         while Instant::now() < warm {
             round(plan, server)?;

@@ -1,7 +1,7 @@
 //! The tables of `docs/performance.md`, with the commands that measure them, and the figures that the README repeats.
 
 use crate::compare::sheet::{CONSUMED, FAILOVER, LATENCY, OTHERS, PRODUCED, SERVER_TIME};
-use crate::server::Side::{self, Floor, Kafka, Ours, Rdkafka};
+use crate::server::Side::{self, Floor, Kafka, KafkaSynced, Ours, Rdkafka, Synced};
 
 pub(super) struct Table {
     pub(super) heading: &'static str,
@@ -137,11 +137,29 @@ pub(super) const TABLES: &[Table] = &[
     },
     Table {
         heading: "Synced writes",
-        runs: &["synced --only 1r --vs kafka --rounds 3"],
-        sides: &[Ours, Kafka],
+        runs: &[
+            "produce transactions --only 100B-1c-1p --only produce-16KiB-1c-1p --only 16KiB-100c-1p \
+             --only produce-1MiB --only 200p --only transactions --synced --vs kafka-synced,ours,kafka --rounds 5 \
+             --seconds 0.5 --jvm-warm 8 --no-syscalls",
+            "replicated --only 16KiB --synced --vs kafka-synced,ours,kafka --rounds 5 --seconds 0.5 --jvm-warm 20 \
+             --no-syscalls",
+            "slow-syncs --synced --vs kafka-synced,ours,kafka --rounds 3 --seconds 1",
+        ],
+        sides: &[Synced, KafkaSynced, Ours, Kafka],
         rows: &[
-            ("One producer, requests/s", "synced-1r", "req/s of 1"),
-            ("16 producers, requests/s", "synced-1r", "req/s of 16"),
+            ("One 100-byte record at a time, thousand requests/s", "produce-100B-1c-1p-1k", "kreq/s"),
+            ("The same with 64 in flight", "produce-100B-1c-1p-64k", "kreq/s"),
+            ("16 KiB batches, MB/s", "produce-16KiB-1c-1p-5k", "MB/s"),
+            ("The same from 100 connections", "produce-16KiB-100c-1p-5k", "MB/s"),
+            ("The same with lz4 to 200 partitions", "produce-16KiB-lz4-1c-200p-5k", "MB/s"),
+            ("The same to three replicas", "replicated-16KiB-1c-1p-5k", "MB/s"),
+            ("The same to 100 partitions with three replicas", "replicated-16KiB-3c-100p-5k", "MB/s"),
+            ("1 MiB batches, MB/s", "produce-1MiB-1c-1p-5k", "MB/s"),
+            ("Transactions/s", "transactions", "txn/s"),
+            ("5 ms syncs: one producer, requests/s", "slow-syncs-1r", "req/s of 1"),
+            ("5 ms syncs: 16 producers", "slow-syncs-1r", "req/s of 16"),
+            ("5 ms syncs: one producer, three replicas", "slow-syncs-3r", "req/s of 1"),
+            ("5 ms syncs: 16 producers, three replicas", "slow-syncs-3r", "req/s of 16"),
         ],
     },
     Table {
