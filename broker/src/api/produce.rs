@@ -89,6 +89,8 @@ struct Appending<'a> {
     /// Collects the results of the batches that wait for replication or an fsync. `None` until there is such
     /// a batch.
     ack: Option<Arc<PendingAck>>,
+    /// Whether any of those batches waits for a follower.
+    waits_for_followers: bool,
 }
 
 /// Handles a Produce request.
@@ -145,12 +147,21 @@ fn handle(
     // Append each partition's batch. The partitions succeed or fail independently.
     let permits = produced.permits.take().map(Permits::take);
     let has_transactional_id = request.has_transactional_id();
-    let mut appending =
-        Appending { ctx, header, produced, acks, has_transactional_id, permits, guard: None, ack: None };
+    let mut appending = Appending {
+        ctx,
+        header,
+        produced,
+        acks,
+        has_transactional_id,
+        permits,
+        guard: None,
+        ack: None,
+        waits_for_followers: false,
+    };
     for TopicResult { topic, partitions } in &mut request.topics {
         partitions.iter_mut().for_each(|result| appending.produce(topic, result, frame));
     }
-    let ack = appending.ack;
+    let Appending { ack, waits_for_followers, .. } = appending;
 
     // With acks=0 there is no response, so closing the connection is the only way to report an error.
     if acks == 0 {
@@ -178,13 +189,13 @@ fn handle(
     let listener = listener.clone();
     let deadline = tokio::time::Instant::now() + request.timeout;
     RequestOutcome::Pending(Box::pin(async move {
-        if acks == 1 {
-            // With acks=1, only an fsync is pending. Wait without a timeout, because in Kafka the request's
-            // timeout applies only to replication. If the disk hangs, the stall detector ends the wait.
-            ack.completed().await;
-        } else {
+        if waits_for_followers {
             // Batches that are still waiting at the deadline get REQUEST_TIMED_OUT.
             let _ = tokio::time::timeout_at(deadline, ack.completed()).await;
+        } else {
+            // Only the leader's fsync is pending. Wait without a timeout, because in Kafka the request's
+            // timeout applies only to replication. If the disk hangs, the stall detector ends the wait.
+            ack.completed().await;
         }
 
         let mut topics = request.topics;
@@ -435,6 +446,8 @@ impl Appending<'_> {
             _ => None,
         };
 
+        self.waits_for_followers |=
+            self.acks == -1 && result.ack.is_some() && (state.isr.len() > 1 || !state.needs_sync());
         if result.ack.is_none() && !info.duplicate {
             state.acknowledge_unsynced();
         }
