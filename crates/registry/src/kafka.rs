@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Once;
 
-use client::{Alteration, Client, ConfigEntry, NewTopic, OffsetAt, Resource, Target, TopicPartition};
+use client::{Alteration, Client, NewTopic, OffsetAt, Resource, Target, TopicPartition};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use net::client::{ClientError, Connection};
@@ -16,7 +16,7 @@ use protocol::messages::{
 use uuid::Uuid;
 
 use crate::fencing;
-use crate::service::{Fetched, SYNC_CONFIG, Topic, TopicDescription, TopicError};
+use crate::service::{Fetched, SYNC_CONFIG, Syncs, Topic, TopicDescription, TopicError};
 
 const FETCH_BYTES: i32 = 1024 * 1024;
 /// From this version on, Fetch identifies a topic by its id.
@@ -26,8 +26,6 @@ const FETCH_VERSIONS: RangeInclusive<i16> = 4..=FETCH_WITH_IDS;
 const PRODUCE_VERSIONS: RangeInclusive<i16> = 3..=13;
 const DESCRIBE_CONFIGS_VERSIONS: RangeInclusive<i16> = 1..=4;
 const BROKER_RESOURCE: i8 = 4;
-/// The source of a config that is set for the topic itself.
-const TOPIC_SOURCE: i8 = 1;
 
 /// A topic and the client that reaches it.
 pub(crate) struct KafkaTopic {
@@ -89,12 +87,6 @@ impl KafkaTopic {
         }
     }
 
-    async fn configs(&self) -> Result<Vec<ConfigEntry>, TopicError> {
-        let resources = [Resource::Topic(self.name.clone())];
-        let described = self.client.admin().describe_configs(&resources).await?.all()?;
-        Ok(described.into_iter().flat_map(|(_, entries)| entries).collect())
-    }
-
     async fn create_as(&self, topic: NewTopic) -> Result<(), client::Error> {
         match self.client.admin().create_topics(&[topic]).await?.all() {
             Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(error),
@@ -132,11 +124,6 @@ impl KafkaTopic {
     }
 }
 
-fn is_sync_config(entry: &ConfigEntry) -> bool {
-    let (key, value) = SYNC_CONFIG;
-    entry.name == key && entry.value.as_deref() == Some(value)
-}
-
 /// Whether the cluster lets nobody set a config. Managed services decide for themselves when they sync.
 fn is_unsupported_config(error: &client::Error) -> bool {
     matches!(error.code(), Some(ErrorCode::POLICY_VIOLATION | ErrorCode::INVALID_CONFIG))
@@ -155,16 +142,17 @@ impl Topic for KafkaTopic {
         let describe = async {
             let (admin, Some(topic)) = (self.client.admin(), self.find().await?) else { return Ok(None) };
 
-            let configs = self.configs().await?;
-            let policy = configs.iter().find(|entry| entry.name == "cleanup.policy");
-            let policy = policy.and_then(|entry| entry.value.clone()).unwrap_or_default();
-            let is_own = configs.iter().any(|entry| is_sync_config(entry) && entry.source == TOPIC_SOURCE);
+            let configs = admin.describe_configs(&[Resource::Topic(self.name.clone())]).await?.all()?;
+            let config =
+                |key: &str| configs.iter().flat_map(|(_, entries)| entries).find(|entry| entry.name == key);
+            let policy = config("cleanup.policy").and_then(|entry| entry.value.clone()).unwrap_or_default();
+            let syncs = config(SYNC_CONFIG.0)
+                .map_or(Syncs::No, |entry| Syncs::of(entry.value.as_deref(), entry.source));
 
             let offsets =
                 admin.list_offsets([(TopicPartition::new(&self.name, 0), OffsetAt::Earliest)]).await.all()?;
             let start = offsets.first().and_then(|(_, found)| found.offset).unwrap_or(0);
-            let description = TopicDescription::new(topic.id, topic.partitions.len(), policy, start);
-            Ok(Some(description.with_own_sync_config(is_own)))
+            Ok(Some(TopicDescription::new(topic.id, topic.partitions.len(), policy, start, syncs)))
         };
         describe.boxed()
     }
@@ -195,25 +183,16 @@ impl Topic for KafkaTopic {
             let changes = [(Resource::Topic(self.name.clone()), vec![change])];
             let Err(error) = self.client.admin().alter_configs(&changes).await?.all() else { return Ok(()) };
 
-            // The broker's default may make the topic sync anyway.
-            if self.configs().await?.iter().any(is_sync_config) {
-                return Ok(());
-            }
-
             if is_unsupported_config(&error) {
                 self.unsynced_warning.call_once(|| {
                     tracing::warn!("The cluster does not allow {key}={value} for {}: {error}", self.name);
                 });
                 Ok(())
             } else if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) {
-                let why = format!(
+                Err(TopicError::permanent(format!(
                     "it lacks {key}={value}, so a power loss could give a schema's id to another schema. Set \
                      that on the topic, or allow AlterConfigs on it"
-                );
-                self.unsynced_warning.call_once(|| {
-                    tracing::warn!("Refusing changes to {}, because {why}", self.name);
-                });
-                Err(TopicError::permanent(why))
+                )))
             } else {
                 Err(error.into())
             }

@@ -42,7 +42,9 @@ pub use self::remote::Remote;
 pub use self::schema::{EncodeOptions, Feature, Format, Style, fuzz};
 pub use self::schemas::{SchemaText, Schemas, Transport};
 pub use self::server::Server;
-pub use self::service::{Fetched, Registry, SYNC_CONFIG, Suspended, Topic, TopicDescription, TopicError};
+pub use self::service::{
+    Fetched, Registry, SYNC_CONFIG, Suspended, Syncs, Topic, TopicDescription, TopicError,
+};
 pub use self::wire::{Codec, Decoded, Decoder, SchemaId};
 
 /// The default name of the topic.

@@ -35,6 +35,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const STALE_AFTER: Duration = Duration::from_millis(500);
 /// How long a read waits for a repair. It must cover several large batches, and leave time to respond.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(8);
+/// How long loading the topic waits for the controller to set [`SYNC_CONFIG`].
+const SYNC_CONFIG_WAIT: Duration = Duration::from_millis(300);
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The config that makes every replica sync the topic's records. Serializers cache ids, so an id that a power
@@ -78,7 +80,30 @@ pub struct TopicDescription {
     partitions: usize,
     cleanup_policy: String,
     start_offset: i64,
-    has_own_sync_config: bool,
+    syncs: Syncs,
+}
+
+/// Whether a topic has [`SYNC_CONFIG`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Syncs {
+    /// It has another value.
+    No,
+    /// It has the value through a broker's default, which may change.
+    ByDefault,
+    /// The value is set for the topic itself.
+    Always,
+}
+
+impl Syncs {
+    /// Classifies the topic's effective value of the config. `source` is its source in DescribeConfigs.
+    pub fn of(value: Option<&str>, source: i8) -> Self {
+        const TOPIC_SOURCE: i8 = 1;
+        match (value == Some(SYNC_CONFIG.1), source) {
+            (false, _) => Self::No,
+            (true, TOPIC_SOURCE) => Self::Always,
+            (true, _) => Self::ByDefault,
+        }
+    }
 }
 
 /// Batches from the log, and its high watermark.
@@ -99,14 +124,8 @@ pub struct TopicError {
 
 impl TopicDescription {
     /// `cleanup_policy` is the value of `cleanup.policy`.
-    pub fn new(id: Uuid, partitions: usize, cleanup_policy: String, start_offset: i64) -> Self {
-        Self { id, partitions, cleanup_policy, start_offset, has_own_sync_config: false }
-    }
-
-    /// Records whether [`SYNC_CONFIG`] is set for the topic itself. A broker's default may change.
-    #[must_use]
-    pub fn with_own_sync_config(self, has_own_sync_config: bool) -> Self {
-        Self { has_own_sync_config, ..self }
+    pub fn new(id: Uuid, partitions: usize, cleanup_policy: String, start_offset: i64, syncs: Syncs) -> Self {
+        Self { id, partitions, cleanup_policy, start_offset, syncs }
     }
 }
 
@@ -376,7 +395,9 @@ impl Registry {
         // The topic may have been changed since it was loaded.
         if let Some(description) = self.topic.describe().await? {
             check(&description)?;
-            self.ensure_syncs(&description).await?;
+            if description.syncs == Syncs::No {
+                self.topic.set_sync_config().await?;
+            }
         }
 
         let topic = TopicProduceData::default()
@@ -395,10 +416,6 @@ impl Registry {
         }
     }
 
-    async fn ensure_syncs(&self, description: &TopicDescription) -> Result<(), TopicError> {
-        if description.has_own_sync_config { Ok(()) } else { self.topic.set_sync_config().await }
-    }
-
     async fn catch_up(&self, replay: &mut Replay) -> Result<(), TopicError> {
         let mut overlap = replay.overlap();
         loop {
@@ -407,8 +424,11 @@ impl Registry {
                 None => match self.topic.describe().await? {
                     Some(description) => {
                         check(&description)?;
-                        // Only a change needs the syncs, and it tries again.
-                        let _ = self.ensure_syncs(&description).await;
+                        if description.syncs != Syncs::Always {
+                            // Reads must not depend on this. A change tries again if it needs to.
+                            let _ =
+                                tokio::time::timeout(SYNC_CONFIG_WAIT, self.topic.set_sync_config()).await;
+                        }
                         *replay.position.insert((description.id, description.start_offset))
                     }
                     None => break,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use minikafka_registry::{Fetched, Registry, Topic, TopicDescription, TopicError};
+use minikafka_registry::{Fetched, Registry, Syncs, Topic, TopicDescription, TopicError};
 use parking_lot::Mutex;
 use protocol::batch::{BatchBuilder, batches};
 use protocol::messages::{ProduceRequest, ProduceResponse};
@@ -26,6 +26,8 @@ pub(crate) struct Content {
     /// If set, requests are kept here instead of being appended.
     pub(crate) delayed: Option<Vec<ProduceRequest>>,
     pub(crate) cleanup_policy: Option<&'static str>,
+    /// If set, the topic lacks its own `flush.messages`, and no controller is there to set it.
+    pub(crate) syncs: Option<Syncs>,
 }
 
 #[derive(Clone, Default)]
@@ -97,6 +99,7 @@ impl Topic for Log {
                 1,
                 content.cleanup_policy.unwrap_or("compact").to_owned(),
                 0,
+                content.syncs.unwrap_or(Syncs::Always),
             )))
         })
     }
@@ -106,7 +109,7 @@ impl Topic for Log {
     }
 
     fn set_sync_config(&self) -> BoxFuture<'_, Result<(), TopicError>> {
-        self.request(|_| Some(()))
+        std::future::pending().boxed()
     }
 
     fn fetch(&self, _: Uuid, from: i64) -> BoxFuture<'_, Result<Option<Fetched>, TopicError>> {

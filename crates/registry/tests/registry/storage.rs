@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use minikafka_registry::Syncs;
 use serde_json::{Value, json};
 
 use crate::log::Log;
@@ -21,6 +22,19 @@ async fn id_of_a_deleted_schema_is_not_reused_after_compaction_and_a_restart() {
     let registry = log.registry();
     assert_eq!(register_fixed(&registry, "s", 2).await["id"], 2);
     assert_eq!(call(&registry, "GET /subjects?deleted=true").await, json!(["s"]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_needs_a_controller_only_if_the_topic_does_not_sync() {
+    let log = Log::default();
+    register_fixed(&log.registry(), "s", 1).await;
+
+    log.0.lock().syncs = Some(Syncs::ByDefault);
+    assert_eq!(register_fixed(&log.registry(), "t", 2).await["id"], 2);
+
+    log.0.lock().syncs = Some(Syncs::No);
+    assert_eq!(register_fixed(&log.registry(), "u", 3).await["error_code"], 50002);
+    assert_eq!(call(&log.registry(), "GET /subjects").await, json!(["s", "t"]));
 }
 
 #[tokio::test(start_paused = true)]

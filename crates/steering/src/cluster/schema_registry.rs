@@ -14,7 +14,7 @@ use net::ProcessMemory;
 use page::log::read_blocking;
 use protocol::messages::{ProduceRequest, ProduceResponse};
 use registry::{
-    Fetched, Registry, Request, Response, SYNC_CONFIG, TOPIC, Topic, TopicDescription, TopicError,
+    Fetched, Registry, Request, Response, SYNC_CONFIG, Syncs, TOPIC, Topic, TopicDescription, TopicError,
 };
 use uuid::Uuid;
 
@@ -101,16 +101,15 @@ impl Topic for OwnTopic {
             let Some(topic) = self.image()? else { return Ok(None) };
 
             let configs = self.cluster()?.newest_broker().map_err(unavailable)?.topic_configs(TOPIC);
-            let policy = configs.iter().find(|config| &*config.name == "cleanup.policy");
-            let policy = policy.and_then(|config| config.value.as_deref());
-            let (key, value) = SYNC_CONFIG;
-            let is_own = self.own_configs()?.get(key).is_some_and(|own| own == value);
+            let config = |key: &str| configs.iter().find(|config| *config.name == *key);
+            let policy = config("cleanup.policy").and_then(|config| config.value.as_deref());
+            let policy = policy.unwrap_or_default().to_owned();
+            let syncs = config(SYNC_CONFIG.0)
+                .map_or(Syncs::No, |config| Syncs::of(config.value.as_deref(), config.config_source));
 
             // Report 0 as the start offset. That is safe, because a read from offset 0 begins at the log
             // start offset.
-            let policy = policy.unwrap_or_default().to_owned();
-            let description = TopicDescription::new(topic.id, topic.partitions.len(), policy, 0);
-            Ok(Some(description.with_own_sync_config(is_own)))
+            Ok(Some(TopicDescription::new(topic.id, topic.partitions.len(), policy, 0, syncs)))
         };
         describe.boxed()
     }
