@@ -2,7 +2,7 @@
 //! crate.
 
 use parking_lot::MutexGuard;
-use storage::{PendingDeletion, StorageError};
+use storage::{ExpiredSegments, PendingDeletion, StorageError};
 
 use crate::clock;
 use crate::replica::manager::ReplicaManager;
@@ -39,14 +39,18 @@ pub(crate) fn apply_locked(
     }
 
     let delay_ms = state.settings.log.file_delete_delay_ms;
+    let released = state.without_activating().log.release_idle();
+    let expired = released.and_then(|()| match files {
+        Some(_) => find_expired(replicas, partition, &mut state),
+        None => Ok(None),
+    });
+    drop(state);
+
     let mut deleted = PendingDeletion::default();
-    let mut result = state.without_activating().log.release_idle();
-    if result.is_ok() && files.is_some() {
-        result = expire(replicas, partition, &mut state)
-            .and_then(|()| delete_expired(replicas, partition, state, &mut deleted));
-    } else {
-        drop(state);
-    }
+    let result = expired.and_then(|expired| match expired {
+        Some(expired) => delete(replicas, partition, &expired, &mut deleted),
+        None => Ok(()),
+    });
     drop(files);
 
     if let Err(error) = result {
@@ -60,62 +64,55 @@ pub(crate) fn apply_locked(
     segments
 }
 
-/// Advances the log start offset past the expired segments.
-fn expire(
+fn find_expired(
     replicas: &ReplicaManager,
     partition: &Partition,
     state: &mut Locked<'_>,
-) -> Result<(), StorageError> {
+) -> Result<Option<ExpiredSegments>, StorageError> {
     // Retention may roll the active segment.
     state.expect_syncs();
     let is_idle = state.is_idle();
     let log = &mut state.without_activating().log;
-    let log_start = log.log_start_offset();
 
     // When the disk has only its reserved space left, appends are rejected, so no append will roll the active
     // segment. If all records are below the log start offset, roll the segment here, so that it can be
     // deleted.
-    if replicas.reserve_of(partition).is_reached() && log_start == log.log_end_offset() {
+    if replicas.reserve_of(partition).is_reached() && log.log_start_offset() == log.log_end_offset() {
         log.roll(clock::now_ms())?;
     }
-    log.expire(clock::now_ms())?;
+    let expired = log.find_expired(clock::now_ms())?;
 
     // The check may have loaded the indexes, so release them again.
     if is_idle {
         log.release()?;
     }
-
-    // Wake the delayed requests, so that they see the new log start offset.
-    if log.log_start_offset() != log_start {
-        state.mark_active();
-        partition.waiters.wake_all();
-    }
-    Ok(())
+    Ok(expired)
 }
 
-/// Deletes the segments below the log start offset. The partition is unlocked during each sync.
-fn delete_expired<'a>(
+/// Deletes the segments. The partition is unlocked during each sync.
+fn delete(
     replicas: &ReplicaManager,
-    partition: &'a Partition,
-    mut state: Locked<'a>,
+    partition: &Partition,
+    expired: &ExpiredSegments,
     deleted: &mut PendingDeletion,
 ) -> Result<(), StorageError> {
-    while let Some(expired) = state.log.next_expired() {
-        drop(state);
+    loop {
         let work = replicas.stall_detector().work(partition.log_dir());
         expired.sync()?;
         drop(work);
 
-        let Ok(locked) = partition.lock_unless_offline() else { break };
-        state = locked;
+        let Ok(mut state) = partition.lock_unless_offline() else { return Ok(()) };
         if partition.is_offline() || partition.is_deleted() {
-            break;
+            return Ok(());
         }
-        state.log.delete_expired(&expired, deleted)?;
+        let has_more = state.log.delete_expired(expired, deleted)?;
 
-        // The start of the oldest leader epoch has moved. If none of its remaining records are synced, the
-        // log may need a sync.
+        // Wake the delayed requests, so that they see the new log start offset. The start of the oldest
+        // leader epoch has moved too. If none of its remaining records are synced, the log may need a sync.
+        partition.waiters.wake_all();
         partition.request_sync(&mut state);
+        if !has_more {
+            return Ok(());
+        }
     }
-    Ok(())
 }

@@ -89,11 +89,6 @@ impl Locked<'_> {
         &mut self.state
     }
 
-    /// Marks the replica as active, after a change was made through [`Locked::without_activating`].
-    pub(crate) fn mark_active(&mut self) {
-        self.deref_mut();
-    }
-
     /// Announces that this thread may sync files before it releases the lock. If those syncs are slow, they
     /// stall this partition instead of its whole directory.
     pub(crate) fn expect_syncs(&mut self) {

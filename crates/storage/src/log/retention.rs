@@ -1,13 +1,13 @@
-//! Retention: advances the log start offset past the expired segments, and deletes them.
+//! Retention: deletes the expired segments, and those below the log start offset.
 //!
 //! A power loss can keep any of the unsynced changes of a directory. An older segment could then come back
 //! without the later ones, or no segment could be left to tell the log end offset. So segments are deleted
-//! one at a time, oldest first, each after a sync of the directory. The syncs need no lock on the log:
+//! one at a time, oldest first, each after a sync of the directory. The log start offset advances with each, so
+//! a crash does not move it back. The syncs need no lock on the log:
 //!
-//! 1. [`Log::expire`] advances the log start offset.
-//! 2. [`Log::next_expired`] returns the next deletion, until none is left.
-//! 3. [`ExpiredSegments::sync`] syncs the directory.
-//! 4. [`Log::delete_expired`] renames the files.
+//! 1. [`Log::find_expired`] decides which segments go.
+//! 2. [`ExpiredSegments::sync`] syncs the directory.
+//! 3. [`Log::delete_expired`] renames the files of the oldest. While more are left, step 2 comes again.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::names::FileKind;
 /// A timestamp up to this far in the future is ordinary clock skew, and does not deserve a warning.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
-/// The oldest segments of a log, which lie below its log start offset.
+/// The oldest segments of a log, which retention deletes.
 #[derive(Debug)]
 pub struct ExpiredSegments {
     dir: Arc<Path>,
@@ -44,67 +44,66 @@ impl Log {
     /// All steps of retention in one call. The files are only renamed, and the caller removes them after
     /// `file.delete.delay.ms`.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<PendingDeletion, StorageError> {
-        self.expire(now_ms)?;
-
         let mut pending_deletion = PendingDeletion::default();
-        while let Some(expired) = self.next_expired() {
+        if let Some(expired) = self.find_expired(now_ms)? {
             expired.sync()?;
-            self.delete_expired(&expired, &mut pending_deletion)?;
+            while self.delete_expired(&expired, &mut pending_deletion)? {
+                expired.sync()?;
+            }
         }
         Ok(pending_deletion)
     }
 
-    /// Advances the log start offset past the segments that exceed `retention.ms` or `retention.bytes`, if
-    /// `cleanup.policy` contains `delete`. Segments with records at or above the high watermark are kept. If
-    /// the active segment has expired, a new one is rolled.
-    pub fn expire(&mut self, now_ms: i64) -> Result<(), StorageError> {
-        if !self.config.cleanup_delete || self.config.is_cleanup_suspended {
-            return Ok(());
+    /// Finds the segments below the log start offset. If `cleanup.policy` contains `delete`, also finds those
+    /// that exceed `retention.ms` or `retention.bytes` and lie below the high watermark. If that includes the
+    /// active segment, a new one is rolled.
+    pub fn find_expired(&mut self, now_ms: i64) -> Result<Option<ExpiredSegments>, StorageError> {
+        let mut count = self.segment_index(self.log_start_offset);
+        if self.config.cleanup_delete && !self.config.is_cleanup_suspended {
+            count = count.max(self.count_expired_by_time(now_ms)?).max(self.count_expired_by_size()?);
+        }
+        if count == 0 {
+            return Ok(None);
         }
 
-        let count = self.count_expired_by_time(now_ms)?.max(self.count_expired_by_size()?);
         if count == self.segments.len() {
             self.roll_at(self.log_end_offset, now_ms)?;
         }
-        self.advance_log_start(self.segments[count].base_offset());
-        Ok(())
+        Ok(Some(ExpiredSegments {
+            dir: self.dir.clone(),
+            generation: self.generation,
+            end: self.segments[count].base_offset(),
+            // The metadata log needs no order, because a snapshot replaces its deleted segments.
+            needs_sync: self.kind == Kind::Replica && durable::is_persistent(&self.dir),
+        }))
     }
 
-    /// The segments to delete next, which is done under every cleanup policy. `None` if no segment lies
-    /// entirely below the log start offset.
-    pub fn next_expired(&self) -> Option<ExpiredSegments> {
-        let expired = self.segment_index(self.log_start_offset);
-        if expired == 0 {
-            return None;
-        }
-
-        // The metadata log needs no order, because a snapshot replaces its deleted segments.
-        let needs_sync = self.kind == Kind::Replica && durable::is_persistent(&self.dir);
-        let count = if needs_sync { 1 } else { expired };
-        let end = self.segments[count].base_offset();
-        Some(ExpiredSegments { dir: self.dir.clone(), generation: self.generation, end, needs_sync })
-    }
-
-    /// Renames the files of the segments, and adds them to `pending_deletion`. Does nothing if the log was
-    /// truncated or replaced after [`Log::next_expired`].
+    /// Renames the files of the oldest segment, or of all if they need no sync, and adds them to
+    /// `pending_deletion`. Returns whether more are left. Does nothing if the log was truncated or replaced
+    /// after [`Log::find_expired`].
     pub fn delete_expired(
         &mut self,
         expired: &ExpiredSegments,
         pending_deletion: &mut PendingDeletion,
-    ) -> Result<(), StorageError> {
+    ) -> Result<bool, StorageError> {
         if expired.generation != self.generation || !Arc::ptr_eq(&expired.dir, &self.dir) {
-            return Ok(());
+            return Ok(false);
         }
+
+        let left = self.segment_index(expired.end);
+        let count = if expired.needs_sync { left.min(1) } else { left };
+        let first = self.segments[count].base_offset();
 
         self.cancel_swap()?;
         self.dir_changes += 1;
-        let count = self.segment_index(expired.end);
+        self.advance_log_start(first);
         for segment in self.segments.drain(..count).collect::<Vec<_>>() {
             self.delete_segment(&segment, pending_deletion)?;
         }
 
-        self.truncate_epochs_to(expired.end)?;
-        self.trim_producers(pending_deletion)
+        self.truncate_epochs_to(first)?;
+        self.trim_producers(pending_deletion)?;
+        Ok(count < left)
     }
 
     /// The number of leading segments that are older than `retention.ms`. A negative limit disables it.
