@@ -842,7 +842,7 @@ impl PartitionState {
 /// next startup then finds the log shorter than its recovery point, concludes that records are missing, and
 /// reports an unclean shutdown. That keeps the controller from electing the replica before it has caught up.
 pub(crate) fn recovery_point(log: &Log, loss: Loss, may_be_elected: bool) -> i64 {
-    let on_disk = log.recovery_point_to_checkpoint();
+    let on_disk = log.recovery_point();
     let must_report = loss == Loss::Tail && may_be_elected && on_disk == log.log_end_offset();
     on_disk + i64::from(must_report)
 }

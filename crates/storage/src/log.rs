@@ -66,7 +66,7 @@ mod trim;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::atomic::AtomicBool;
 
 pub use ages::{AgeMark, LogAges};
 pub use api::{
@@ -102,9 +102,6 @@ pub struct Log {
     unflushed_bytes: u64,
     /// The segments that end at or below this offset are synced with their indexes and producer snapshots.
     sealed_to: i64,
-    /// The highest recovery point that a checkpoint may have for this log
-    /// ([`Log::recovery_point_to_checkpoint`]).
-    checkpointed_to: AtomicI64,
     /// The log end offset at the time the indexes of the active segment were last synced. -1 if they may be
     /// unsynced.
     indexes_synced_at: i64,

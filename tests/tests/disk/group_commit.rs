@@ -164,8 +164,8 @@ fn a_batch_is_not_acknowledged_or_visible_before_it_is_synced() {
     records.push_pair(1_700_000_000_000, None, Some(b"value"));
     let request = produce_request("t", 0, records.build().freeze());
     let held = hold_syncs(&it.node, "t-0");
-    // The timeout of a request does not apply with acks=1.
-    let waiting = [(1, 0), (1, 60_000), (-1, 60_000)].map(|(acks, timeout_ms)| {
+    // The timeout of a request applies only to replication.
+    let waiting = [(1, 0), (1, 60_000), (-1, 0), (-1, 60_000)].map(|(acks, timeout_ms)| {
         let mut wire = it.wire();
         let id =
             wire.send(9, &request.clone().with_acks(acks).with_timeout_ms(timeout_ms)).expect("it listens");
@@ -336,6 +336,31 @@ fn retention_does_not_block_a_partition_while_it_syncs() {
     it.wait_for_slow_disk_warning();
 
     assert_eq!(it.fetch("t", end - 1), (end, true));
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn a_synced_log_rolls_without_waiting_for_the_disk() {
+    let node = Node::prepared(Target::Ours, &[("replica.high.watermark.checkpoint.interval.ms", "50")]);
+    node.format();
+    let it = Synced { node: node.started(), metrics: String::new() };
+    let mut wire = it.wire();
+    assert_eq!(wire.create_topic("t", 1).expect("a response"), ErrorCode::NONE);
+    assert_eq!(wire.produce("t", 0, batch(&["value"])).expect("a response"), (ErrorCode::NONE, 0));
+    let checkpoint = it.node.data().join("recovery-point-offset-checkpoint");
+    wait_for("the log end is checkpointed", || {
+        std::fs::read_to_string(&checkpoint).is_ok_and(|text| text.contains("t 0 1"))
+    });
+
+    // A much later timestamp rolls the segment.
+    let mut records = BatchBuilder::new(0);
+    records.push_pair(1_750_000_000_000, None, Some(b"value"));
+    let _held = hold_syncs(&it.node, "t-0");
+    let id =
+        wire.send(9, &produce_request("t", 0, records.build().freeze()).with_acks(1)).expect("it listens");
+
+    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
+    assert!(it.node.data().join("t-0/00000000000000000001.log").exists());
 }
 
 /// The first roll of a log with unsynced records syncs its manifest, and holds the partition's lock meanwhile.

@@ -90,9 +90,9 @@ impl Log {
         Ok(info)
     }
 
-    /// Whether appending `records` will probably wait for a sync, which only some segment rolls do.
+    /// Whether appending `records` will probably wait for a sync, which at most its first roll does.
     pub fn append_syncs(&mut self, records: &[u8], now_ms: i64) -> bool {
-        if !self.roll_syncs() {
+        if !self.needs_manifest_to_roll() {
             return false;
         }
 

@@ -9,14 +9,13 @@
 //!
 //! Invariant: if a segment ends at or below the recovery point, all its files and their directory entries are
 //! synced. The indexes of later segments may be unsynced, because recovery rebuilds them. So after a roll, the
-//! recovery point stays inside the old segment until a flush has synced that segment's indexes.
+//! recovery point stays inside the old segment until a flush has synced that segment's indexes. A
+//! checkpoint from before the roll may still name the segment's end, so recovery also consults the manifest.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use super::Log;
-use super::api::Kind;
 use super::manifest::Listing;
 use crate::durable;
 use crate::error::{StorageError, is_shortage};
@@ -59,7 +58,7 @@ pub(super) fn sync_files(paths: &[PathBuf]) -> Result<(), StorageError> {
 }
 
 impl FlushJob {
-    /// Roughly how many bytes the job has to write to the disk.
+    /// The number of bytes that were appended since the previous flush began.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -109,24 +108,6 @@ impl Log {
 
         let first_unsynced = self.segment_index(self.sealed_to.max(self.first_segment_base_offset()));
         self.synced_offset.min(self.offset_limit(first_unsynced) - 1)
-    }
-
-    /// Like [`Log::recovery_point`], for a caller that writes the result to a checkpoint.
-    pub fn recovery_point_to_checkpoint(&self) -> i64 {
-        let recovery_point = self.recovery_point();
-        self.checkpointed_to.fetch_max(recovery_point, Ordering::Relaxed);
-        recovery_point
-    }
-
-    /// Whether a checkpoint may name the log end as the recovery point. If a new segment began there,
-    /// recovery would trust the indexes of the segment before it.
-    pub(super) fn is_end_checkpointed(&self) -> bool {
-        let checkpointed = match self.kind {
-            Kind::Replica => self.checkpointed_to.load(Ordering::Relaxed),
-            // The controller records the end of its log after each flush.
-            Kind::Metadata => self.synced_offset,
-        };
-        checkpointed >= self.log_end_offset
     }
 
     /// Collects the files that must be synced to make everything below `up_to` durable, or returns `None` if
@@ -276,7 +257,6 @@ impl Log {
     pub(super) fn forget_syncs_from(&mut self, end: i64) {
         self.synced_offset = self.synced_offset.min(end);
         self.sealed_to = self.sealed_to.min(self.active().base_offset());
-        self.checkpointed_to.fetch_min(end, Ordering::Relaxed);
         self.indexes_synced_at = -1;
     }
 
@@ -284,7 +264,7 @@ impl Log {
     pub fn close(&mut self) -> Result<(), StorageError> {
         self.seal()?;
         self.flush(i64::MAX)?;
-        self.sync_active_indexes(self.log_end_offset)
+        self.sync_active_indexes()
     }
 
     /// Whether [`Log::close`] has something to sync.
@@ -292,18 +272,18 @@ impl Log {
         self.recovery_point() < self.log_end_offset || self.has_unsynced_indexes()
     }
 
-    pub(super) fn has_unsynced_indexes(&self) -> bool {
+    fn has_unsynced_indexes(&self) -> bool {
         self.indexes_synced_at != self.log_end_offset && self.active().size() > 0
     }
 
     /// Syncs the files that an ordinary flush skips: the indexes of the active segment, and the producer
-    /// snapshot at `snapshot_offset`.
-    pub(super) fn sync_active_indexes(&mut self, snapshot_offset: i64) -> Result<(), StorageError> {
+    /// snapshot at the log end.
+    fn sync_active_indexes(&mut self) -> Result<(), StorageError> {
         if self.has_unsynced_indexes() {
             // Sync the `.log` file too, in case it was just truncated to the recovery point. An ordinary
             // flush would skip the file, because it has no unsynced records.
             sync_files(&FileKind::SEGMENT.map(|kind| self.active().path(kind)))?;
-            sync_files(&[self.dir.join(FileKind::Snapshot.name(snapshot_offset))])?;
+            sync_files(&[self.dir.join(FileKind::Snapshot.name(self.log_end_offset))])?;
             durable::sync_dir(&self.dir)?;
             self.indexes_synced_at = self.log_end_offset;
         }

@@ -11,7 +11,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::atomic::AtomicBool;
 
 use super::Log;
 use super::api::{Kind, OpenArgs, Quarantined, RecoveryReport};
@@ -94,6 +94,9 @@ impl Log {
         let trusted_to =
             if report.proved_loss { trusted_to.min(log.active().base_offset()) } else { trusted_to };
         log.open_producers(trusted_to, &inventory, args.now_ms)?;
+
+        // Sync any indexes that were rebuilt for a segment below the recovery point.
+        log.flush(log.synced_offset)?;
         Ok((log, report))
     }
 }
@@ -202,7 +205,8 @@ impl Opening {
 
         let recovery_point =
             if args.clean_shutdown { log_end_offset } else { args.recovery_point.min(log_end_offset) };
-        let sealed = segments.partition_point(|segment| segment.base_offset() <= recovery_point);
+        let trusted_to = self.scanned_from.map_or(recovery_point, |from| from.min(recovery_point));
+        let sealed = segments.partition_point(|segment| segment.base_offset() <= trusted_to);
         let sealed_to = segments[sealed.saturating_sub(1)].base_offset();
         // Have the next flush sync the directory if it is new, or if there was no clean shutdown. After a
         // process crash, its entries may still exist only in the page cache.
@@ -221,7 +225,6 @@ impl Opening {
             synced_offset: recovery_point,
             unflushed_bytes: 0,
             sealed_to,
-            checkpointed_to: AtomicI64::new(recovery_point),
             indexes_synced_at: if is_intact { log_end_offset } else { -1 },
             epochs,
             producers,
@@ -357,6 +360,15 @@ impl Opening {
         self.remember_missing(damaged)
     }
 
+    /// After a crash, the segments that end at or below this offset have synced indexes.
+    ///
+    /// The log may have rolled at the recovery point after that was checkpointed. Only the manifest tells
+    /// whether a flush has followed.
+    fn sealed_to(&self) -> i64 {
+        let point = self.args.recovery_point;
+        self.found.as_ref().map_or(point - 1, |manifest| manifest.synced_to.min(point))
+    }
+
     /// Finds the log end offset, recovering the segments that may contain torn writes. Adds the leader epochs
     /// of the recovered batches to `epochs`.
     fn find_end(&mut self, epochs: &mut Vec<EpochRun>) -> Result<i64, OpenError> {
@@ -366,14 +378,13 @@ impl Opening {
         // After a clean shutdown, the last batch headers normally give the end without a scan.
         let known_end = if self.args.clean_shutdown && is_contiguous { active.next_offset()? } else { None };
 
-        // Choose the first segment to recover. After a crash, that is the segment that contains the recovery
-        // point. After a clean shutdown, it is the last segment. If the last two segments may overlap,
-        // recover at least those two.
+        // Choose the first segment to recover. After a clean shutdown, it is the last segment. If the last
+        // two segments may overlap, recover at least those two.
         let newest = self.segments.len() - 1;
         let first = if self.args.clean_shutdown {
             newest
         } else {
-            let point = self.args.recovery_point;
+            let point = self.sealed_to();
             self.segments.partition_point(|segment| segment.base_offset() <= point).saturating_sub(1)
         };
         let first = if is_contiguous { first } else { first.min(newest - 1) };

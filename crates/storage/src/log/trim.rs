@@ -25,27 +25,10 @@ impl Log {
         active.seal()?;
         self.snapshot_producers(base_offset)?;
 
-        // The next flush syncs the old segment's indexes. That is too late if a checkpoint already makes
-        // recovery skip that segment.
-        if self.is_end_checkpointed() {
-            self.sync_active_indexes(base_offset)?;
-        }
-        let is_all_synced = self.recovery_point() == base_offset && !self.has_unsynced_indexes();
-
         // Record any offset gap before the new segment in the manifest. A follower creates such a gap when
         // the leader's log has one.
         self.record_roll(&(self.log_end_offset..base_offset))?;
-        self.begin_segment(base_offset, now_ms)?;
-
-        if is_all_synced {
-            self.sealed_to = base_offset;
-        }
-        Ok(())
-    }
-
-    /// Whether a roll at the log end would wait for a sync.
-    pub(super) fn roll_syncs(&self) -> bool {
-        self.is_end_checkpointed() && self.has_unsynced_indexes() || self.needs_manifest_to_roll()
+        self.begin_segment(base_offset, now_ms)
     }
 
     /// Creates a new segment and makes it the active one.

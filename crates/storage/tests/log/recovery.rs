@@ -17,11 +17,17 @@ fn config() -> LogConfig {
 
 /// A log that was not closed. It has several segments, and batches of two records and 271 bytes.
 fn written(temp: &Path) -> (PathBuf, Vec<u8>, usize) {
+    synced_to(temp, 0)
+}
+
+/// Like [`written`], with a flush up to this offset.
+fn synced_to(temp: &Path, offset: i64) -> (PathBuf, Vec<u8>, usize) {
     let dir = temp.join("t-0");
     let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
     for _ in 0..27 {
         append(&mut log, 2, 90);
     }
+    log.flush(offset).unwrap();
     let all = read_all(&log, 0, 1 << 20);
     (dir, all, batch(2, 90, NOW).len())
 }
@@ -87,7 +93,7 @@ fn appends_continue_at_the_log_end_after_recovery() {
 #[test]
 fn recovery_skips_the_segments_below_the_recovery_point() {
     let temp = super::temp_dir();
-    let (dir, ..) = written(temp.path());
+    let (dir, ..) = synced_to(temp.path(), 45);
     let (log, report) = crashed(&dir, 45);
     assert_eq!(report.scanned_segments, 1);
     assert_eq!(log.recovery_point(), 45);
@@ -230,7 +236,7 @@ fn assert_readable(log: &Log, all: &[u8], size: usize, damaged: Range<i64>) {
 #[test]
 fn batch_with_a_corrupt_header_is_not_served_and_the_others_stay_readable() {
     let temp = super::temp_dir();
-    let (dir, all, size) = written(temp.path());
+    let (dir, all, size) = synced_to(temp.path(), 50);
     let first = &segments(&dir)[0];
     let good = fs::read(first).unwrap();
     // An open finds damage after the last index entry. The batch before that entry is the last one that it does not see.

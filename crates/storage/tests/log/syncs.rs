@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use minikafka_storage::names::FileKind;
-use minikafka_storage::{Log, OpenArgs, PendingDeletion};
+use minikafka_storage::{Log, LogConfig, OpenArgs, PendingDeletion};
 
 use super::whole::{config, cut, follow, path, size};
 use super::{NOW, batch, open, read_all, temp_dir};
@@ -40,14 +40,22 @@ fn recovery_point_stays_in_a_rolled_segment_until_its_indexes_are_synced() {
 }
 
 #[test]
-fn roll_at_a_checkpointed_recovery_point_syncs_the_indexes_at_once() {
-    let temp = temp_dir();
-    let mut log = synced(&temp.path().join("t-0"), 10);
-    assert_eq!(log.recovery_point_to_checkpoint(), 10);
-    assert!(log.append_syncs(&batch(1, 100, NOW), NOW));
+fn indexes_of_a_segment_that_ends_at_the_recovery_point_are_trusted_only_after_a_flush() {
+    // The first roll happens without a manifest, and the second with one.
+    for (end, is_flushed) in [(10, false), (10, true), (20, false), (20, true)] {
+        let temp = temp_dir();
+        let dir = temp.path().join("t-0");
+        let mut log = synced(&dir, end);
+        follow(&mut log, end, 0);
+        if is_flushed {
+            log.flush(end).unwrap();
+        }
+        drop(log);
 
-    follow(&mut log, 10, 0);
-    assert_eq!(log.recovery_point(), 10);
+        let (log, report) = open(&dir, &config(), crashed(end));
+        assert_eq!(report.rebuilt_indexes.contains(&(end - 10)), !is_flushed, "{end}");
+        assert_eq!(log.recovery_point(), end);
+    }
 }
 
 #[test]
@@ -96,14 +104,15 @@ fn expired_segments_are_deleted_one_at_a_time_from_the_oldest() {
     let temp = temp_dir();
     let mut log = synced(&temp.path().join("t-0"), 40);
     log.set_high_watermark(40);
-    log.advance_log_start(35);
+    log.set_config(LogConfig { retention_bytes: 1, ..config() });
+    let expired = log.find_expired(NOW).unwrap().unwrap();
 
-    let mut first_segments = Vec::new();
-    while let Some(expired) = log.next_expired() {
-        log.delete_expired(&expired, &mut PendingDeletion::default()).unwrap();
-        first_segments.push(log.first_segment_base_offset());
+    // The log start offset never shows more than the files do.
+    assert_eq!(log.log_start_offset(), 0);
+    for (start, has_more) in [(10, true), (20, true), (30, false)] {
+        assert_eq!(log.delete_expired(&expired, &mut PendingDeletion::default()).unwrap(), has_more);
+        assert_eq!((log.log_start_offset(), log.first_segment_base_offset()), (start, start));
     }
-    assert_eq!(first_segments, [10, 20, 30]);
 }
 
 #[test]
@@ -112,7 +121,7 @@ fn truncation_during_the_sync_of_retention_cancels_the_deletion() {
     let mut log = synced(&temp.path().join("t-0"), 20);
     log.set_high_watermark(20);
     log.advance_log_start(10);
-    let expired = log.next_expired().unwrap();
+    let expired = log.find_expired(NOW).unwrap().unwrap();
 
     log.truncate_fully_and_start_at(0).unwrap().remove().unwrap();
     (0..20).for_each(|offset| follow(&mut log, offset, 1));
