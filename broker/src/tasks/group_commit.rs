@@ -22,6 +22,9 @@ const SYNCS_PER_DIR: usize = 128;
 /// The maximum number of concurrent syncs in all directories, which is half of tokio's blocking threads. Each
 /// directory gets an equal share, so that a hung disk cannot take the threads of the others.
 const SYNCS_PER_NODE: usize = 256;
+/// After this time, a thread that serves a queue goes back to tokio's pool. If a limit on processes keeps the
+/// pool from growing, its other jobs would otherwise never get a thread.
+const TURN: Duration = Duration::from_millis(20);
 /// How long a ListOffsets request waits for syncs. On a slower disk, it reports the offsets without them.
 const LIST_OFFSETS_WAIT: Duration = Duration::from_secs(1);
 /// The backoff after a sync has failed for a temporary reason, such as too many open files.
@@ -101,15 +104,22 @@ impl GroupCommit {
         }
         queue.threads += 1;
         drop(queue);
+        self.spawn(log_dir, partition);
+    }
 
+    fn spawn(self: &Arc<Self>, log_dir: usize, first: Arc<Partition>) {
         let group_commit = self.clone();
-        self.tasks.spawn_blocking(move || group_commit.serve(log_dir, partition));
+        self.tasks.spawn_blocking(move || group_commit.serve(log_dir, first));
     }
 
     /// Syncs `first`, and then the partitions in the directory's queue until it is empty.
     fn serve(self: &Arc<Self>, log_dir: usize, first: Arc<Partition>) {
+        let began = Instant::now();
         let mut next = Some(first);
         while let Some(partition) = next.filter(|_| !self.tasks.is_cancelled()) {
+            if began.elapsed() > TURN {
+                return self.spawn(log_dir, partition);
+            }
             let mut again = self.sync(log_dir, &partition).then_some(partition);
 
             // A replica that has moved goes on in the queue of its new directory.

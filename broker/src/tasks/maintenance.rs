@@ -203,17 +203,20 @@ pub(crate) fn sync_log(
     }
 
     // Prepare the job under the partition's lock.
-    let (log_dir, job) = {
+    let (log_dir, syncs_always, job) = {
         let mut state = partition.lock_unless_offline()?;
         state.flushed_at_ms = net::monotonic_ms();
-        (partition.log_dir(), state.log.prepare_flush(up_to))
+        (partition.log_dir(), state.settings.log.flush_messages == 1, state.log.prepare_flush(up_to))
     };
     let failed = |error| replicas.storage_failed_in(log_dir, partition, &error);
     let Some(job) = job.map_err(failed)? else { return Ok(()) };
 
+    // If the log syncs only now and then, the kernel has probably written most of these bytes already.
+    let dirty_bytes = if syncs_always { job.bytes() } else { 0 };
+
     // Run the job without the lock, so that appends and reads can continue.
     let began = std::time::Instant::now();
-    let work = replicas.stall_detector().work_of_size(log_dir, job.bytes());
+    let work = replicas.stall_detector().work_of_size(log_dir, dirty_bytes);
     let result = job.run_with_progress(|| work.record_progress());
     drop(work);
     partition.traffic.flushed(began);

@@ -467,7 +467,7 @@ async fn produce_to(client: &mut Client, topic: &str) -> i64 {
     let data = PartitionProduceData::default().with_records(Some(support::batch(1, &[b"v"])));
     let topic =
         TopicProduceData::default().with_name(support::topic_name(topic)).with_partition_data(vec![data]);
-    let request = ProduceRequest::default().with_acks(1).with_timeout_ms(1000).with_topic_data(vec![topic]);
+    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(1000).with_topic_data(vec![topic]);
     let response: ProduceResponse = client.call(ApiKey::PRODUCE, 9, &request).await;
     let partition = &response.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, 0);

@@ -81,11 +81,11 @@ impl ReplicaManager {
     fn make_logs_in(&self, log_dir: usize, new_logs: &[NewLog<'_>], attempt: &ApplyAttempt<'_>) {
         let names: HashSet<_> = new_logs.iter().map(|new_log| &new_log.name).collect();
         let operation = self.begin_file_operation(log_dir, names.iter().copied(), attempt);
-        let work = self.stall_detector().work(log_dir);
-        // Remove the checkpoint entries of earlier logs with these names, all in one write. An error can be
-        // ignored, because `make_log` does the same again for each log.
-        let _ = self.checkpoints.forget(log_dir, &self.dirs[log_dir].dir, &names);
-        drop((work, names));
+        if self.forget_checkpoints(log_dir, &names).is_err() {
+            // `create_log` tries again for each log, and handles the error.
+            return;
+        }
+        drop(names);
 
         // Sync the whole file system only on a node with a single directory. Such a sync can take long, and
         // would delay metadata changes for the other directories.
@@ -167,7 +167,8 @@ impl ReplicaManager {
         loop {
             let replica_counts: Vec<usize> = self.dirs.iter().map(|dir| dir.replicas()).collect();
             let log_dir = self.dir_for(local, settings, &replica_counts)?;
-            match self.make_log(log_dir, local, name, &settings.log, true) {
+            let forgotten = self.forget_checkpoints(log_dir, &HashSet::from([name]));
+            match forgotten.and_then(|()| self.make_log(log_dir, local, name, &settings.log, true)) {
                 Ok(log) => return Ok(log),
                 Err(error @ (ReplicaError::Open(OpenError::NotALog { .. }) | ReplicaError::NameClash(_))) => {
                     return Err(error);
@@ -260,6 +261,17 @@ impl ReplicaManager {
         if self.is_skipped(at) { Err(ReplicaError::DirectoryStalled) } else { Ok(at) }
     }
 
+    /// Removes the checkpoint entries of earlier logs with these names, so that new logs do not inherit them.
+    fn forget_checkpoints(
+        &self,
+        log_dir: usize,
+        names: &HashSet<&TopicPartition>,
+    ) -> Result<(), ReplicaError> {
+        let _work = self.stall_detector().work(log_dir);
+        Ok(self.checkpoints.forget(log_dir, &self.dirs[log_dir].dir, names)?)
+    }
+
+    /// Creates a log. The caller has called [`Self::forget_checkpoints`] for it.
     fn make_log(
         &self,
         log_dir: usize,
@@ -288,9 +300,6 @@ impl ReplicaManager {
             dir.mark_dir(&path, name, random_uuid(), STRAY)?;
         }
 
-        // Remove stale checkpoint entries first, so that the new log does not inherit the offsets of a
-        // deleted one.
-        self.checkpoints.forget(log_dir, dir, &HashSet::from([name]))?;
         let (mut log, _) =
             Log::open(&path, config.clone(), OpenArgs::new_log(clock::now_ms())).inspect_err(|_| {
                 // Remove the partition directory if it is empty. If it has files, the next attempt to create
