@@ -13,6 +13,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use protocol::ErrorCode;
 use protocol::messages::list_offsets_request::ListOffsetsPartition;
@@ -24,7 +25,9 @@ use storage::log::{TimestampOffset, offset_for_timestamp, offset_of_max_timestam
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Locked, LockedLog, Partition, PartitionState, ReadBound, Role};
 use crate::replica::stall_wait;
-use crate::tasks::group_commit;
+
+/// How long a request waits for syncs. On a slower disk, it reports the offsets without them.
+const SYNC_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
@@ -61,7 +64,7 @@ pub(crate) async fn handle(
     };
     if bound != ReadBound::LogEnd {
         let partitions = seen.iter().filter_map(|(topic, index)| replicas.by_name(topic, *index).ok());
-        group_commit::wait_for_acknowledged(partitions).await;
+        wait_for_acknowledged(partitions).await;
     }
     let lookup = Lookup { replicas, version, bound, any_replica: request.replica_id.0 == DEBUGGING_REPLICA };
 
@@ -230,6 +233,18 @@ impl Lookup {
             false if self.version >= 5 => Err(ErrorCode::OFFSET_NOT_AVAILABLE),
             false => Err(ErrorCode::LEADER_NOT_AVAILABLE),
         }
+    }
+}
+
+/// Waits briefly until the records that these partitions have acknowledged with acks=1 are synced.
+///
+/// In Kafka, the only replica of a partition counts such records in its latest offset at once, and programs
+/// that write and then ask for the end of the log rely on that.
+pub(super) async fn wait_for_acknowledged(partitions: impl Iterator<Item = Arc<Partition>>) {
+    let mut ack = None;
+    let _registrations: Vec<_> = partitions.filter_map(|it| it.await_acknowledged(&mut ack)).collect();
+    if let Some(ack) = ack {
+        let _ = tokio::time::timeout(SYNC_WAIT, ack.completed()).await;
     }
 }
 

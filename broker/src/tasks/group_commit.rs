@@ -25,8 +25,6 @@ const SYNCS_PER_NODE: usize = 256;
 /// After this time, a thread that serves a queue goes back to tokio's pool. If a limit on processes keeps the
 /// pool from growing, its other jobs would otherwise never get a thread.
 const TURN: Duration = Duration::from_millis(20);
-/// How long a ListOffsets request waits for syncs. On a slower disk, it reports the offsets without them.
-const LIST_OFFSETS_WAIT: Duration = Duration::from_secs(1);
 /// The backoff after a sync has failed for a temporary reason, such as too many open files.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -78,18 +76,6 @@ pub(crate) async fn wait_for_syncs(replicas: &ReplicaManager) {
         replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();
     if let Some(ack) = ack {
         ack.completed().await;
-    }
-}
-
-/// Waits briefly until the records that these partitions have acknowledged with acks=1 are synced.
-///
-/// In Kafka, the only replica of a partition counts such records in its latest offset at once, and programs
-/// that write and then ask for the end of the log rely on that.
-pub(crate) async fn wait_for_acknowledged(partitions: impl Iterator<Item = Arc<Partition>>) {
-    let mut ack = None;
-    let _registrations: Vec<_> = partitions.filter_map(|it| it.await_acknowledged(&mut ack)).collect();
-    if let Some(ack) = ack {
-        let _ = tokio::time::timeout(LIST_OFFSETS_WAIT, ack.completed()).await;
     }
 }
 

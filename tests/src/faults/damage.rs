@@ -132,6 +132,9 @@ pub fn damage(data: &Path, topic: &str, kind: Kind, random: &mut Random) -> Opti
         _ if Kind::TAIL.contains(&kind) => harm_tail(&mut new, kind, random),
         _ => garble(&mut new, random),
     }?;
+    if matches!(kind, Kind::FlipTail | Kind::ZeroTail | Kind::GroupsTail) {
+        have_recovery_check(&path);
+    }
     if how == DELETED {
         fs::remove_file(&path).ok()?;
     } else {
@@ -141,6 +144,26 @@ pub fn damage(data: &Path, topic: &str, kind: Kind, random: &mut Random) -> Opti
     let shown = path.strip_prefix(data).unwrap_or(&path).display().to_string();
     let what = format!("{kind:?}: {shown}: {how}; offsets {hits:?}");
     Some(Damage { what, before: (path, old), hits })
+}
+
+/// Makes the next startup of a killed node validate all records of a segment, as if the node had not yet checkpointed
+/// their syncs. Whether it has depends on timing.
+pub fn have_recovery_check(segment: &Path) {
+    let folder = segment.parent().expect("a partition's folder");
+    let (topic, partition) =
+        folder.file_name().and_then(|name| name.to_str()?.rsplit_once('-')).expect("a partition");
+    let base_offset: i64 =
+        segment.file_stem().and_then(|stem| stem.to_str()?.parse().ok()).expect("a segment");
+    let checkpoint = folder.with_file_name("recovery-point-offset-checkpoint");
+    let Ok(text) = fs::read_to_string(&checkpoint) else { return };
+
+    let entry = format!("{topic} {partition} ");
+    let lowered = |line: &str| match line.strip_prefix(&entry).and_then(|offset| offset.parse::<i64>().ok()) {
+        Some(offset) => format!("{entry}{}\n", offset.min(base_offset)),
+        None => format!("{line}\n"),
+    };
+    fs::write(checkpoint, text.lines().map(lowered).collect::<String>())
+        .expect("the checkpoint can be written");
 }
 
 const DELETED: &str = "deleted";

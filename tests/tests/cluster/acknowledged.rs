@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
+use minikafka_tests::faults::damage::have_recovery_check;
 use minikafka_tests::node::Target;
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{batch, name, produce_request};
@@ -164,6 +165,7 @@ fn zero(cluster: &Cluster, id: usize, topic: &str, which: &[usize]) {
     let places: Vec<_> = places.collect();
     which.iter().for_each(|n| bytes[places[*n].clone()].fill(0));
     fs::write(&path, bytes).expect("the segment can be written");
+    have_recovery_check(&path);
 }
 
 #[test]
@@ -387,7 +389,7 @@ fn a_replica_that_lost_records_while_it_was_down_does_not_lead() {
 /// The only broker of a topic is down while the topic is deleted.
 #[test]
 fn a_recreated_topic_does_not_inherit_the_old_log_start_offset() {
-    let mut cluster = cluster(&[]);
+    let mut cluster = cluster(&[("replica.high.watermark.checkpoint.interval.ms", "600000")]);
     write_thirty(&cluster, "t", &[2]);
     delete_records(&cluster, 2, "t", 20);
     cluster.node_mut(2).stop();
@@ -396,7 +398,7 @@ fn a_recreated_topic_does_not_inherit_the_old_log_start_offset() {
     write_thirty(&cluster, "t", &[2]);
     cluster.node_mut(2).kill();
     let synced = fs::read_to_string(cluster.node(2).data().join("recovery-point-offset-checkpoint"));
-    assert!(synced.is_ok_and(|synced| !synced.contains("t 0 30")), "the new records are not synced");
+    assert!(synced.is_ok_and(|synced| !synced.contains("t 0 30")), "the new records are not checkpointed");
     cluster.node_mut(2).start();
     assert_eq!(cluster.produce("t", 0, "goes on"), 30);
     assert_eq!(cluster.wire(2).log_start("t", 0).expect("an answer to ListOffsets"), 0);

@@ -307,7 +307,7 @@ fn large_format_conversions_do_not_block_small_ones() {
     let end = |wire: &mut Wire, partition| wire.fetch("t", partition, 0, 1).expect("a response").1;
     wait_for("all places are taken", || (1..9).all(|partition| end(&mut wire, partition) > 0));
     let light = produced(0, &two_records(BatchBuilder::new(0).codec(Codec::Gzip, None)));
-    let response = call(&mut wire, ApiKey::PRODUCE, 2, fields![1i16, 30_000, 1, "t", 1, light]);
+    let response = call(&mut wire, ApiKey::PRODUCE, 2, fields![-1i16, 30_000, 1, "t", 1, light]);
     assert_eq!(response, fields![t0(), 0i16, 0i64, -1i64, 0]);
     assert_eq!(fetch(&mut wire, 2, 0, 1000), (0, vec![(1, Codec::Gzip, 0), (1, Codec::Gzip, 1)]));
     assert!((1..9).all(|partition| end(&mut wire, partition) < rounds.into()), "no place was freed");

@@ -191,7 +191,7 @@ fn recovery_does_not_reopen_a_transaction_whose_marker_was_compacted() {
     end_transaction(&cluster, 1, false);
     write_until(&cluster, &[1], 4, &[1, 2]);
     cluster.node_mut(1).kill();
-    // The checkpoint is written once a minute, so it may be this old.
+    // The checkpoint is written only periodically, so it may be this old.
     let checkpoint = cluster.node(1).data().join("recovery-point-offset-checkpoint");
     std::fs::write(checkpoint, format!("0\n1\nt 0 {second}\n")).expect("the checkpoint is written");
     cluster.node_mut(1).start();

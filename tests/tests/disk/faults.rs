@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use minikafka_tests::faults::{Injection, SmallDisk};
 use minikafka_tests::needs::Need;
-use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{NO_SYNCS, Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::verify::ledger::{Ledger, Value};
 use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{Wire, batch};
@@ -222,6 +222,7 @@ fn running_out_of_file_descriptors_takes_no_directory_offline() {
     disks.node.set("log.segment.bytes", Some("1048576"));
     disks.node.set("replica.high.watermark.checkpoint.interval.ms", Some("20"));
     // A log that waits for a flush does not become idle, so it keeps its files open.
+    disks.node.set(NO_SYNCS.0, Some(NO_SYNCS.1));
     disks.node.set("log.flush.interval.ms", Some("3600000"));
     disks.node.restart();
     let from = disks.node.output().len();

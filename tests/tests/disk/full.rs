@@ -7,6 +7,7 @@ use std::process::Command;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::faults::SmallDisk;
+use minikafka_tests::faults::damage::have_recovery_check;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::Target;
 use minikafka_tests::scrape::Scrape;
@@ -162,7 +163,9 @@ fn a_corrupt_batch_is_repaired_on_a_disk_too_small_for_two_copies_of_the_log(mod
         cluster.node_mut(2).kill();
         let mut damaged = whole.clone();
         damaged[position..][..length].fill(0);
-        fs::write(cluster.node(2).data().join("t-0/00000000000000000000.log"), damaged).unwrap();
+        let segment = cluster.node(2).data().join("t-0/00000000000000000000.log");
+        fs::write(&segment, damaged).unwrap();
+        have_recovery_check(&segment);
 
         cluster.start_all();
         wait_for("the log is whole", || cluster.log_bytes(2, "t", 0) == whole);
