@@ -786,7 +786,9 @@ fn start_background(
 
     // Compaction, fsyncs and free space.
     background.spawn(cleaner::run(ctx.clone(), background.clone()));
-    background.spawn(group_commit::run(ctx.replicas.clone(), task_receivers.syncs, background.clone()));
+    let syncs =
+        group_commit::run(ctx.replicas.clone(), task_receivers.syncs, Handle::current(), background.clone());
+    background.spawn_on(syncs, control);
     for log_dir in 0..ctx.replicas.dirs().len() {
         background.spawn(free_space::run(ctx.replicas.clone(), log_dir, background.cancelled()));
     }

@@ -80,6 +80,8 @@ pub(crate) struct StallDetector {
     activity: AtomicU8,
     quiet_checks: AtomicU32,
     check_now: Notify,
+    /// Notified when a directory has just stalled ([`StallDetector::next_stall`]).
+    stalls: Notify,
     /// Signalled when a directory recovers or goes offline.
     changes: watch::Sender<()>,
     /// A clock in microseconds that only the periodic stall checks advance. It therefore excludes time during
@@ -170,6 +172,7 @@ impl StallDetector {
             activity: AtomicU8::new(ASLEEP),
             quiet_checks: AtomicU32::new(0),
             check_now: Notify::new(),
+            stalls: Notify::new(),
             changes: watch::Sender::new(()),
             awake_us: AtomicU64::new(0),
             operations: Mutex::default(),
@@ -315,6 +318,16 @@ impl StallDetector {
     /// Wakes all tasks that wait for a directory, so that they check it again.
     pub(crate) fn changed(&self) {
         self.changes.send_replace(());
+    }
+
+    /// Reports that a directory has just stalled.
+    pub(crate) fn announce_stall(&self) {
+        self.stalls.notify_one();
+    }
+
+    /// Waits for [`StallDetector::announce_stall`]. Only one task may do that.
+    pub(crate) async fn next_stall(&self) {
+        self.stalls.notified().await;
     }
 
     /// Waits until the next check is due.

@@ -5,12 +5,16 @@
 //! when the queue is empty.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use net::tasks::Tasks;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{NextSync, Partition};
@@ -31,6 +35,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 struct GroupCommit {
     replicas: Arc<ReplicaManager>,
     tasks: Tasks,
+    /// The partitions that have requested a sync.
+    requests: Mutex<mpsc::UnboundedReceiver<Arc<Partition>>>,
     /// One queue for each log directory.
     queues: Vec<Mutex<Queue>>,
     threads_per_dir: usize,
@@ -43,26 +49,30 @@ struct Queue {
     threads: usize,
 }
 
-/// Schedules each partition that requests a sync, until `tasks` are cancelled.
+/// Keeps a task on the `data` runtime that schedules the requested syncs, until `tasks` are cancelled. This
+/// function must run on another runtime.
 ///
-/// This task usually runs on the thread that has appended, once that connection has handled its buffered
-/// requests. So pipelined requests share their first sync.
+/// That task usually runs on the thread that has appended, once that connection has handled its buffered
+/// requests. So pipelined requests share their first sync. If that thread hangs on a disk first, no other
+/// thread can take the task over, so it is replaced whenever a directory stalls.
 pub(crate) async fn run(
     replicas: Arc<ReplicaManager>,
-    mut requests: mpsc::UnboundedReceiver<Arc<Partition>>,
+    requests: mpsc::UnboundedReceiver<Arc<Partition>>,
+    data: Handle,
     tasks: Tasks,
 ) {
     let cancel = tasks.cancelled();
     let queues: Vec<_> = replicas.dirs().iter().map(|_| Mutex::default()).collect();
     let threads_per_dir = (SYNCS_PER_NODE / queues.len().max(1)).clamp(1, SYNCS_PER_DIR);
-    let group_commit = Arc::new(GroupCommit { replicas, tasks, queues, threads_per_dir });
+    let requests = Mutex::new(requests);
+    let group_commit = Arc::new(GroupCommit { replicas, tasks, requests, queues, threads_per_dir });
 
-    let schedule_all = async {
-        while let Some(partition) = requests.recv().await {
-            group_commit.schedule(partition);
-        }
-    };
-    cancel.run_until_cancelled(schedule_all).await;
+    while !cancel.is_cancelled() {
+        let stop = cancel.child_token();
+        group_commit.tasks.spawn_on(group_commit.clone().schedule_requested(stop.clone()), &data);
+        cancel.run_until_cancelled(group_commit.replicas.stall_detector().next_stall()).await;
+        stop.cancel();
+    }
 }
 
 /// Waits until the records that are currently waiting for a sync have been synced.
@@ -80,6 +90,21 @@ pub(crate) async fn wait_for_syncs(replicas: &ReplicaManager) {
 }
 
 impl GroupCommit {
+    /// Schedules each partition that requests a sync, until `stop` is cancelled.
+    async fn schedule_requested(self: Arc<Self>, stop: CancellationToken) {
+        // The channel wakes only the task that polled it last, so a task that was replaced must not poll it.
+        let next = |context: &mut Context<'_>| {
+            let mut requests = self.requests.lock();
+            if stop.is_cancelled() { Poll::Ready(None) } else { requests.poll_recv(context) }
+        };
+        let schedule_all = async {
+            while let Some(partition) = poll_fn(next).await {
+                self.schedule(partition);
+            }
+        };
+        stop.run_until_cancelled(schedule_all).await;
+    }
+
     /// Queues a partition, and starts a thread for it unless its directory has the maximum.
     fn schedule(self: &Arc<Self>, partition: Arc<Partition>) {
         let log_dir = partition.log_dir();

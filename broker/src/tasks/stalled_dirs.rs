@@ -56,7 +56,8 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
             match health {
                 DirHealth::Recovered => replicas.dir_recovered(dir_index),
                 DirHealth::Stalled(duration) if duration <= WAKE_OTHERS_FOR => {
-                    replicas.wake_others(dir_index)
+                    replicas.wake_others(dir_index);
+                    stall_detector.announce_stall();
                 }
                 DirHealth::Stalled(_) | DirHealth::Responsive => {}
             }
