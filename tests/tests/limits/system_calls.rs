@@ -3,7 +3,7 @@
 
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::process::{Strace, tally};
-use minikafka_tests::node::{Node, Target};
+use minikafka_tests::node::{NO_SYNCS, Node, Target};
 use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
@@ -12,9 +12,20 @@ use crate::alone;
 
 #[test]
 #[ignore = "needs strace"]
-fn a_produce_needs_one_file_write_and_one_socket_write() {
+fn an_unsynced_produce_needs_one_file_write_and_one_socket_write() {
+    check_produce(&[NO_SYNCS], &[]);
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn a_synced_produce_also_needs_one_sync_on_another_thread() {
+    check_produce(&[], &["fdatasync", "futex", "sched_yield", "write"]);
+}
+
+/// `more` are the calls that each request may need besides its reads and writes.
+fn check_produce(properties: &[(&str, &str)], more: &[&str]) {
     let _alone = alone();
-    let mut node = Node::fresh(Target::from_env(), &[]);
+    let mut node = Node::fresh(Target::from_env(), properties);
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     wire.create_topic("hot", 1).expect("an answer");
     let records = batch(&[vec![b'x'; 16 << 10]]);
@@ -35,12 +46,14 @@ fn a_produce_needs_one_file_write_and_one_socket_write() {
     Need::Minikafka.require();
     let wanted =
         ["recvfrom", "pwritev", "pwrite64", "sendto", "writev", "sendmsg", "epoll_wait", "epoll_pwait"];
-    let others: Vec<_> = counts.iter().filter(|(name, n)| **n >= 50 && !wanted.contains(name)).collect();
+    let is_wanted = |name: &&str| wanted.contains(name) || more.contains(name);
+    let others: Vec<_> = counts.iter().filter(|(name, n)| **n >= 50 && !is_wanted(name)).collect();
     assert!(others.is_empty(), "repeats besides: {others:?}");
     let count = |names: &[&str]| names.iter().filter_map(|n| counts.get(n)).sum::<usize>();
     assert!((190..=210).contains(&count(&["pwritev", "pwrite64"])), "one write to the file each: {counts:?}");
     assert!((190..=210).contains(&count(&["sendto", "writev", "sendmsg"])), "one answer each: {counts:?}");
     assert!(count(&["recvfrom"]) <= 620, "a few reads each: {counts:?}");
+    assert!(count(&["fsync", "fdatasync"]) <= 220, "at most one sync each: {counts:?}");
     node.stop();
 }
 

@@ -15,6 +15,13 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use tempfile::TempDir;
 
+/// The differences that the changelog announces: a command, a part of its recorded output, and what it prints there now.
+const CHANGED: [(&str, &str, &str); 1] = [(
+    "tool topics --describe --topic _schemas",
+    "cleanup.policy=compact",
+    "cleanup.policy=compact,flush.messages=1",
+)];
+
 #[test]
 #[ignore = "needs curl"]
 fn commands_behave_as_in_release_dbc5723d() {
@@ -176,8 +183,10 @@ impl Step {
             return Some(format!("exit code {code} instead of {}: {output:#?}", self.code));
         }
         if !self.is_inventory {
-            return (output != self.output)
-                .then(|| format!("printed {output:#?} instead of {:#?}", self.output));
+            let change = CHANGED.iter().find(|(command, ..)| *command == self.command);
+            let updated = |line: &String| change.map_or(line.clone(), |(_, old, new)| line.replace(old, new));
+            let expected: Vec<_> = self.output.iter().map(updated).collect();
+            return (output != expected).then(|| format!("printed {output:#?} instead of {expected:#?}"));
         }
         let [recorded, found]: [BTreeSet<&str>; 2] =
             [&self.output[..], output].map(|lines| lines.iter().flat_map(|line| line.split(' ')).collect());

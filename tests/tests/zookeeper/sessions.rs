@@ -7,7 +7,7 @@ use minikafka_tests::certificates::{Authority, STORE_PASSWORD, shown};
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::faults::relay::Relay;
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{LOOPBACK, Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{LOOPBACK, NO_SYNCS, Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::{self, Scrape};
 use minikafka_tests::wait::until_value;
 use protocol::ErrorCode;
@@ -60,7 +60,8 @@ fn a_broker_does_not_register_in_an_emptied_zookeeper() {
 
 #[test]
 fn a_broker_whose_znode_is_deleted_registers_again() {
-    let mut cluster = prepared(1, &[LONG_SESSION]);
+    // A write that waits for its sync can fail when the broker is deposed, and the retry would then be a duplicate.
+    let mut cluster = prepared(1, &[LONG_SESSION, NO_SYNCS]);
     cluster.start_all();
     cluster.create_assigned(1, "t", &[&[1]]);
     let mut znodes = cluster.znodes();
@@ -75,7 +76,7 @@ fn a_broker_whose_znode_is_deleted_registers_again() {
 /// session.
 #[test]
 fn the_brokers_ids_znode_is_recreated_only_while_the_cluster_id_exists() {
-    let mut cluster = prepared(1, &[LONG_SESSION]);
+    let mut cluster = prepared(1, &[LONG_SESSION, NO_SYNCS]);
     let relay = behind_relay(&mut cluster, 1);
     cluster.start_all();
     cluster.create_assigned(1, "t", &[&[1]]);
