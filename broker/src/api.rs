@@ -42,10 +42,9 @@ use protocol::messages::{
     AddRaftVoterResponse, AllocateProducerIdsResponse, AlterClientQuotasResponse,
     AlterPartitionReassignmentsResponse, AlterPartitionResponse, AlterUserScramCredentialsResponse,
     ControlledShutdownResponse, CreateAclsResponse, CreateDelegationTokenRequest, CreatePartitionsResponse,
-    CreateTopicsResponse, DeleteAclsResponse, DeleteTopicsResponse, DescribeQuorumResponse,
-    ElectLeadersResponse, ExpireDelegationTokenRequest, ListPartitionReassignmentsResponse,
-    RemoveRaftVoterResponse, RenewDelegationTokenRequest, UnregisterBrokerResponse,
-    UnregisterControllerResponse, UpdateFeaturesResponse,
+    DeleteAclsResponse, DescribeQuorumResponse, ElectLeadersResponse, ExpireDelegationTokenRequest,
+    ListPartitionReassignmentsResponse, RemoveRaftVoterResponse, RenewDelegationTokenRequest,
+    UnregisterBrokerResponse, UnregisterControllerResponse, UpdateFeaturesResponse,
 };
 use protocol::old_versions::is_old;
 use protocol::request::HeaderView;
@@ -120,8 +119,10 @@ enum Handler {
 ///    ([`topic_ids`]).
 /// 4. The handler, wrapped in the method of [`Call`] that invokes it:
 ///    - `immediate` and `deferred` pass the broker, the client and the request to a synchronous or asynchronous handler.
+///    - `guarded` is `deferred`, after a function that may close the connection instead.
 ///    - `group` passes the group coordinator, the client and the request.
 ///    - `controller` forwards the frame unchanged, and takes the type of the response.
+///    - `screened` forwards too, but its function may change the request first, or respond instead.
 ///    - `control` (ZooKeeper mode) passes the components that apply control requests.
 ///    - `controller_here` (ZooKeeper mode) forwards the frame to the controller in this process.
 ///    - `raw` and `in_place` bypass [`Call`]. See [`Handler`].
@@ -154,6 +155,9 @@ macro_rules! apis {
     };
     (@controller [controller] ($response_type:ty), |$response:ident| $codes:expr) => {
         Handler::Decoded(|call, _| call.controller::<$response_type>(|$response, found| $codes.for_each(found)))
+    };
+    (@screened [controller] ($screen:expr), |$response:ident| $codes:expr) => {
+        Handler::Decoded(|call, out| call.screened($screen, |$response, found| $codes.for_each(found), out))
     };
     (@controller_here [cluster_action] ($response_type:ty), |$response:ident| $codes:expr) => {
         Handler::Decoded(|call, out| {
@@ -226,9 +230,9 @@ apis! {
     SASL_HANDSHAKE, BySize, [nothing], raw(sasl::illegal_state);
     API_VERSIONS, BySize, [nothing], raw(api_versions::handle_request);
     CREATE_TOPICS, BySize, [controller],
-        controller(CreateTopicsResponse), |a| a.topics.iter().map(|t| t.error_code);
+        screened(admin::topics::complete_creation), |a| a.topics.iter().map(|t| t.error_code);
     DELETE_TOPICS, BySize, [controller],
-        controller(DeleteTopicsResponse), |a| a.responses.iter().map(|t| t.error_code);
+        screened(admin::topics::screen_deletion), |a| a.responses.iter().map(|t| t.error_code);
     DELETE_RECORDS, BySize, [authorize::topics::delete_records],
         deferred(|b, _, request| admin::delete_records::handle(b.replicas.clone(), b.metadata.clone(), request)),
         |a| a.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code));

@@ -4,6 +4,7 @@
 pub(crate) mod auto_topics;
 pub(crate) mod controller_channel;
 pub(crate) mod lifecycle;
+pub(crate) mod own_settings;
 pub(crate) mod peers;
 pub(crate) mod producer_ids;
 pub(crate) mod request_queue;

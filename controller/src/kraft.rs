@@ -4,6 +4,5 @@ pub(crate) mod auto_join;
 pub(crate) mod bootstrap;
 pub mod format;
 pub(crate) mod newer_format;
-pub(crate) mod overruled_settings;
 pub(crate) mod raft_peers;
 pub(crate) mod registration;

@@ -47,7 +47,6 @@ pub use channel::{ActiveController, Unavailable};
 pub use handle::{ControllerError, ControllerHandle, EncodedResponse, InvalidRequest};
 pub use kraft::bootstrap::{BootstrapError, read_bootstrap};
 pub use kraft::newer_format::{Unreadable, check_readable, has_metadata};
-pub use kraft::overruled_settings::warn_of_overruled_settings;
 pub use liveness::connections::BrokerConnection;
 pub use metrics::{ControllerSnapshot, RaftSnapshot, TimesSnapshot};
 pub use publisher::Subscription;

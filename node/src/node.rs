@@ -380,19 +380,6 @@ async fn control_with_raft(
 
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let channel = Arc::new(controller_link(&handle, &settings, control, leniency));
-    // Warn about properties of this broker that the active controller overrules with its own values. Skip
-    // this under `dev`, where all nodes have the same properties.
-    if config.is_broker && slot.is_none() {
-        let own = broker_config.properties.clone();
-        let warning = controller::warn_of_overruled_settings(
-            handle.clone(),
-            channel.active.clone(),
-            own,
-            incarnation_id,
-        );
-        let cancelled = tasks.cancelled();
-        tasks.spawn_on(async move { cancelled.run_until_cancelled(warning).await.unwrap_or(()) }, control);
-    }
 
     let metadata = Box::new(LocalMetadata(handle.subscribe()));
     Ok(ControllerParts { handle, channel, metadata, tasks, member: None })

@@ -14,3 +14,4 @@ pub(crate) mod describe_log_dirs;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod describe_user_scram_credentials;
 pub(crate) mod list_config_resources;
+pub(crate) mod topics;

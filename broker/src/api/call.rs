@@ -354,6 +354,30 @@ impl Call {
         self.forwarded(reply, codes)
     }
 
+    /// Like [`Call::controller`], after `screen` has had the chance to change the request or to respond.
+    pub(super) fn screened<Req: Decodable + Encodable, Res: Decodable + Encodable + 'static>(
+        mut self,
+        screen: fn(&Context, i16, &mut Req) -> Option<Res>,
+        codes: CodesOf<Res>,
+        out: &mut Outbox,
+    ) -> RequestOutcome {
+        let version = self.responder.version;
+        let mut request = match self.decode() {
+            Ok(request) => request,
+            Err(reason) => return RequestOutcome::Close(reason),
+        };
+        if let Some(response) = screen(&self.ctx, version, &mut request) {
+            return self.responder.respond(&response, codes, out);
+        }
+
+        let mut frame = bytes::BytesMut::from(&self.frame[..self.body_start]);
+        if let Err(error) = request.encode(&mut frame, version) {
+            return RequestOutcome::Close(format!("cannot forward the request: {error}"));
+        }
+        self.frame = frame.freeze();
+        self.controller(codes)
+    }
+
     /// Passes another broker's request to the controller in this process (only in ZooKeeper mode). The sender
     /// needs the ClusterAction permission.
     pub(super) fn controller_here<Res: Decodable + Encodable + 'static>(

@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
+use crate::cluster::own_settings;
 use crate::config::{BrokerConfig, BrokerSettings};
 use crate::metadata_cache::{
     GROUP_METADATA_TOPIC, MetadataCache, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
@@ -134,7 +135,7 @@ impl AutoTopics {
     fn begin_named(self: &Arc<Self>, client: Option<(&Requester, &str)>, names: &[String]) -> Vec<Creation> {
         let settings = self.settings.load_full();
         let valid = names.iter().filter(|name| is_valid_name(name));
-        self.begin(client, valid.map(|name| creatable(&settings, &self.fixed, name)))
+        self.begin(client, valid.map(|name| creatable(&settings, name)))
     }
 
     /// Creates these topics, and waits until this broker can serve them or their creation has failed. If the
@@ -226,10 +227,13 @@ impl Drop for CreationTask {
 
 impl CreationTask {
     async fn run(&self, origin: Origin, client_id: &str) {
-        let AutoTopics { settings, controller, metadata, .. } = &*self.auto_topics;
-        let topics = self.without_lost_topics().await;
+        let AutoTopics { settings, fixed, controller, metadata, .. } = &*self.auto_topics;
+        let mut topics = self.without_lost_topics().await;
         if topics.is_empty() {
             return;
+        }
+        for topic in &mut topics {
+            own_settings::complete_topic(topic, &settings.load(), fixed, &metadata.image());
         }
 
         let request = CreateTopicsRequest::default()
@@ -283,8 +287,7 @@ impl CreationTask {
 
         if self.auto_topics.factor_warnings[at].is_over(Instant::now()) {
             let (_, key, clients) = INTERNAL_TOPICS[at];
-            let factor = creatable(&self.auto_topics.settings.load(), &self.auto_topics.fixed, name)
-                .replication_factor;
+            let factor = creatable(&self.auto_topics.settings.load(), name).replication_factor;
             let why = result.error_message.as_deref().unwrap_or_default();
             tracing::warn!(
                 "{clients} are blocked because the topic {name} cannot be created with {key}={factor}. \
@@ -315,9 +318,8 @@ fn log_failures(topics: &[CreatableTopicResult]) {
 }
 
 /// Builds the CreateTopics entry for a new topic. Internal topics have their own configuration. Other topics
-/// use the defaults in this broker's properties file, or the controller's defaults if the file sets none
-/// (KIP-1211).
-fn creatable(settings: &BrokerSettings, fixed: &StaticConfig, name: &str) -> CreatableTopic {
+/// get the defaults ([`own_settings`]).
+fn creatable(settings: &BrokerSettings, name: &str) -> CreatableTopic {
     let (partitions, replication, configs): (i32, i16, Vec<(&'static str, String)>) = match name {
         GROUP_METADATA_TOPIC => (
             settings.offsets_topic_num_partitions,
@@ -350,18 +352,7 @@ fn creatable(settings: &BrokerSettings, fixed: &StaticConfig, name: &str) -> Cre
                 ("retention.ms", "-1".to_owned()),
             ],
         ),
-        _ => {
-            // -1 selects the controller's default.
-            let own = |key, value| {
-                if fixed.leaves_to_controller(key) { -1 } else { value }
-            };
-            let replication = own("default.replication.factor", settings.default_replication_factor);
-            (
-                own("num.partitions", settings.num_partitions),
-                i16::try_from(replication).unwrap_or(i16::MAX),
-                Vec::new(),
-            )
-        }
+        _ => (own_settings::DEFAULT.into(), own_settings::DEFAULT, Vec::new()),
     };
 
     CreatableTopic::default()

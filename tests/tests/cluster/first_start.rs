@@ -10,9 +10,10 @@ use minikafka_tests::needs::Need;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::wait::wait_for;
-use minikafka_tests::wire::Wire;
+use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
-use protocol::messages::UnregisterControllerRequest;
+use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use protocol::messages::{CreateTopicsRequest, UnregisterControllerRequest};
 
 minikafka_tests::in_both_modes!(
     #[ignore = "needs root"]
@@ -83,21 +84,43 @@ fn the_client_port_refuses_connections_until_there_is_a_quorum() {
 }
 
 #[test]
-fn a_broker_warns_of_its_settings_that_the_controller_overrules() {
-    let same = [("num.partitions", "3")];
-    let mut cluster =
-        Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Mode::KRAFT, &same);
-    cluster.node(2).set("default.replication.factor", Some("3"));
-    cluster.node(2).set("min.insync.replicas", Some("2"));
-    cluster.node(2).set("unclean.leader.election.enable", Some("true"));
+fn a_brokers_file_holds_for_the_requests_that_it_forwards_to_a_dedicated_controller() {
+    let roles = [Role::Controller, Role::Broker, Role::Broker];
+    let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::KRAFT, &[]);
+    let own = [
+        ("num.partitions", "3"),
+        ("default.replication.factor", "2"),
+        ("min.insync.replicas", "2"),
+        ("delete.topic.enable", "false"),
+    ];
+    for (key, value) in own {
+        cluster.node(1).set(key, None);
+        cluster.node(2).set(key, Some(value));
+    }
     cluster.format();
     cluster.start_all();
 
-    let broker = cluster.node(2);
-    wait_for_line(broker, 0, "default.replication.factor=3, but the active controller has 1");
-    wait_for_line(broker, 0, "--entity-default --add-config min.insync.replicas=2");
-    wait_for_line(broker, 0, "unclean.leader.election.enable=true, but the active controller has false");
-    assert!(!broker.output().text(0).contains("num.partitions"));
+    let mut wire = cluster.wire(2);
+    let mut create = |topic: CreatableTopic| {
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+        let created = wire.call(7, &request).expect("a response").topics.remove(0);
+        let minimum =
+            created.configs.iter().flatten().find(|config| config.name.as_str() == "min.insync.replicas");
+        (created.num_partitions, created.replication_factor, minimum.and_then(|config| config.value.clone()))
+    };
+    let by_default = CreatableTopic::default()
+        .with_name(name("orders"))
+        .with_num_partitions(-1)
+        .with_replication_factor(-1);
+    assert_eq!(create(by_default), (3, 2, Some("2".into())));
+
+    let minimum =
+        CreatableTopicConfig::default().with_name("min.insync.replicas".into()).with_value(Some("1".into()));
+    let explicit =
+        CreatableTopic::default().with_name(name("logs")).with_num_partitions(1).with_replication_factor(1);
+    assert_eq!(create(explicit.with_configs(vec![minimum])), (1, 1, Some("1".into())));
+
+    assert_eq!(wire.delete_topic("orders").expect("a response"), ErrorCode::TOPIC_DELETION_DISABLED);
 }
 
 /// Tutorials edit the voters of a sample file, and leave its `advertised.listeners`.
