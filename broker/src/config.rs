@@ -5,7 +5,6 @@
 
 pub(crate) mod advertised;
 pub(crate) mod certificates;
-mod reserved_space;
 
 use std::sync::Arc;
 
@@ -27,8 +26,8 @@ use storage::{AppendOrigin, LogConfig, TopicPartition};
 use uuid::Uuid;
 
 use self::certificates::ListenerStores;
-pub use self::reserved_space::ReservedSpace;
 use crate::limits::connections::Capacity;
+pub use metadata::config::ReservedSpace;
 
 /// A listener of the broker.
 #[derive(Clone, Debug)]

@@ -268,7 +268,7 @@ pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &BrokerConfig) 
         default_replication_factor: i16::try_from(config.default_replication_factor).unwrap_or(1),
         delete_topic_enable: config.delete_topic_enable,
         session_timeout_ms: config.broker_session_timeout_ms.into(),
-        accepts_4_1_upgrades: node.accepts_4_1_upgrades,
+        accepts_4_1_upgrades: config.feature_accept_outdated_upgrades,
         has_authorizer: node.authorizer.is_some(),
         tokens: TokenSettings::of(&node.properties),
         fixed: Arc::new(node.properties.clone()),

@@ -3,5 +3,4 @@
 pub(crate) mod certificate_watcher;
 #[cfg(test)]
 mod effect_tests;
-pub(crate) mod own_keys;
 pub(crate) mod typos;

@@ -9,7 +9,6 @@ use metadata::config::{
     ConfigDef, Effect, Scope, broker_keys, changed_zookeeper_keys, dynamic_only_keys, group_keys, topic_keys,
     zookeeper_keys, zookeeper_topic_keys,
 };
-use settings::own_keys;
 
 use crate::cli::help::honoured;
 use crate::commands::dev;
@@ -106,13 +105,13 @@ fn dev_table() -> String {
 fn tables() -> BTreeMap<&'static str, String> {
     let mut tables = BTreeMap::from([
         ("dev", dev_table()),
-        ("own", table(own_keys::KEYS)),
+        ("own", resource_table(broker_keys().filter(|key| key.is_own))),
         ("zookeeper", broker_table(honoured(zookeeper_keys().chain(changed_zookeeper_keys())))),
         ("topics", resource_table(topic_keys())),
         ("zookeeper-topics", resource_table(zookeeper_topic_keys())),
         ("groups", resource_table(group_keys())),
     ]);
-    let keys = honoured(broker_keys().chain(dynamic_only_keys()));
+    let keys = honoured(broker_keys().filter(|key| !key.is_own).chain(dynamic_only_keys()));
     for (area, _) in AREAS {
         tables.insert(area, broker_table(keys.iter().copied().filter(|key| area_of(key.name) == area)));
     }

@@ -40,7 +40,7 @@ use uuid::Uuid;
 use self::controller_role::{ControllerLink, ControllerService, LocalMetadata, renew_certificates};
 use self::stored_config::reachable_host;
 use self::zookeeper_mode::{Joined, Session};
-use crate::config::own_keys::OwnProperties;
+use crate::config::certificate_watcher::CertificateWatcher;
 use crate::listener_security::NodeSecurity;
 use crate::log_dirs::OpenDirs;
 use crate::observe::{ObserveError, Observed, Observer};
@@ -134,23 +134,25 @@ pub(crate) fn run(
     config: NodeConfig,
     dirs: OpenDirs,
     cluster: Cluster,
-    own: &OwnProperties,
+    watcher: Option<CertificateWatcher>,
     slot: Option<&Arc<Slot>>,
     stop: Option<CancellationToken>,
 ) -> Result<Stop, NodeError> {
     let control = runtime("minikafka-control", 1)?;
     let data = runtime("minikafka-data", broker::serving_threads())?;
 
-    let probe = Probe::new(!own.metrics.is_empty());
-    let observer = if own.metrics.is_empty() {
+    let settings = BrokerSettings::of(&Layers::of(&config.properties));
+    let metrics = crate::observe::parse_listeners(&settings.metrics_listener.unwrap_or_default())?;
+    let probe = Probe::new(!metrics.is_empty());
+    let observer = if metrics.is_empty() {
         None
     } else {
         let observed =
             Observed::new(probe.clone(), config.is_broker, data.handle().clone(), control.handle().clone());
-        Some(Observer::start(&own.metrics, observed.with_voters(&config))?)
+        Some(Observer::start(&metrics, observed.with_voters(&config))?)
     };
 
-    let context = NodeContext { control: control.handle(), probe, observer, own, slot, stop };
+    let context = NodeContext { control: control.handle(), probe, observer, watcher, slot, stop };
     let stop =
         net::process::block_on(&data, serve(&config, dirs, cluster, context)).unwrap_or(Ok(Stop::Terminate));
 
@@ -169,7 +171,7 @@ struct NodeContext<'a> {
     control: &'a Handle,
     probe: Arc<Probe>,
     observer: Option<Observer>,
-    own: &'a OwnProperties,
+    watcher: Option<CertificateWatcher>,
     slot: Option<&'a Arc<Slot>>,
     stop: Option<CancellationToken>,
 }
@@ -193,19 +195,20 @@ async fn serve(
     cluster: Cluster,
     context: NodeContext<'_>,
 ) -> Result<Stop, NodeError> {
-    let NodeContext { control, probe, observer, own, slot, stop } = context;
+    let NodeContext { control, probe, observer, watcher, slot, stop } = context;
     let mut stops = match stop {
         Some(stop) => StopSignal::Token(stop),
         None => StopSignal::Signals(Signals::new()?),
     };
 
     let security = read_security(config, &cluster)?;
+    let memory_limit = limits::configured_memory(&config.properties);
     let capacity = match slot {
-        Some(slot) => limits::shared_capacity(own.memory_limit, slot.cluster_size()),
-        None => limits::capacity(own.memory_limit),
+        Some(slot) => limits::shared_capacity(memory_limit, slot.cluster_size()),
+        None => limits::capacity(memory_limit),
     };
-    let mut broker_config = broker_config(config, &dirs, &security, capacity, own);
-    own.certificate_watcher.iter().for_each(|watcher| watcher.start(&broker_config.stores));
+    let mut broker_config = broker_config(config, &dirs, &security, capacity);
+    watcher.iter().for_each(|watcher| watcher.start(&broker_config.stores));
     let bound = bind_broker(&mut broker_config, slot).await?;
 
     let controller = match cluster {
@@ -452,7 +455,6 @@ fn broker_config(
     dirs: &OpenDirs,
     security: &NodeSecurity,
     capacity: broker::Capacity,
-    own: &OwnProperties,
 ) -> BrokerConfig {
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let listeners = config
@@ -464,7 +466,8 @@ fn broker_config(
                 host: listener.host.clone(),
                 port: listener.port,
                 advertised: advertised.map(|a| (reachable_host(&a.host), a.port)),
-                advertises_reached: own.advertises_reached && advertised.is_some_and(|a| a.host.is_empty()),
+                advertises_reached: settings.advertise_reached_address
+                    && advertised.is_some_and(|a| a.host.is_empty()),
                 security_protocol: listener.protocol.code(),
                 protection: security.of_listener(&listener.name),
             }
@@ -473,11 +476,11 @@ fn broker_config(
 
     let mut log_dirs = broker::config::LogDirOptions::default();
     log_dirs.unreadable = dirs.unreadable(config);
-    log_dirs.reserved_space = own.reserved_space;
+    log_dirs.reserved_space = settings.log_dir_reserved_space;
 
     BrokerConfig {
         log_dirs,
-        waits_for_auto_created_topics: own.waits_for_auto_created_topics.unwrap_or(true),
+        waits_for_auto_created_topics: settings.auto_create_topics_wait_enable,
         node_id: config.node_id,
         cluster_id: dirs.cluster_id.clone(),
         incarnation_id: Uuid::nil(),

@@ -35,13 +35,15 @@ use container::HEALTH_ADDRESS;
 use controller::{ControllerHandle, ControllerSnapshot};
 use metadata::config::node::NodeConfig;
 use parking_lot::Mutex;
-use settings::own_keys::METRICS_LISTENER as KEY;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use self::peer_access::PeerAccess;
 use self::recent_metrics::{Totals, Windows};
 use crate::listener_security::NodeSecurity;
+
+/// The property with the addresses for metrics and health.
+pub(crate) const KEY: &str = "metrics.listener";
 
 /// Why the metrics listener does not start.
 #[derive(Debug, thiserror::Error)]

@@ -21,11 +21,11 @@ pub type Failure = Box<dyn Error>;
 ///
 /// The node does not start, or fails while it runs.
 pub fn start(mut properties: BTreeMap<String, String>, stop: CancellationToken) -> Result<(), Failure> {
-    let own = start::prepare(&mut properties, None)?;
+    let watcher = start::prepare(&mut properties, None)?;
     let mut config = start::configure(properties)?;
 
     let (dirs, cluster) = start::join(&mut config)?;
-    node::run(config, dirs, cluster, &own, None, Some(stop))?;
+    node::run(config, dirs, cluster, watcher, None, Some(stop))?;
     Ok(())
 }
 

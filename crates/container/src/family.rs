@@ -3,8 +3,6 @@
 //! Each variant has a tag, which sets `MINIKAFKA_IMAGE`. Like the original image, it ignores the variables of
 //! other variants. Only the plain tag accepts all variables, and guesses the variant from them.
 
-use settings::own_keys;
-
 use super::variables::{Meaning, Pairs, Rank, matches, meaning};
 
 /// The variable in which a tag names its family.
@@ -127,7 +125,7 @@ impl Family {
 
     /// Whether the original image reads this variable.
     fn reads(self, name: &str, value: &str) -> bool {
-        let is_own = |key: &str| own_keys::KEYS.iter().any(|(own, ..)| *own == key);
+        let is_own = |key: &str| metadata::config::broker_key(key).is_some_and(|key| key.is_own);
         match meaning(name, value) {
             Some(Meaning::Key(key, _)) if is_protection(&key) => true,
             Some(Meaning::Key(_, Rank::Bitnami)) => self == Self::Bitnami,

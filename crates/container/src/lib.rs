@@ -41,6 +41,7 @@ use settings::properties::process_environment;
 
 use self::family::Family;
 use self::files::read;
+pub use self::translate::set_for_container;
 use self::translate::{ContainerFiles, Translation, translate};
 use self::variables::Meaning;
 pub use self::variables::Pairs;

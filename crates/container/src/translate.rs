@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 
 use metadata::config::{ConfigError, StaticConfig};
 use security::jaas::JaasFile;
-use settings::own_keys;
 use settings::providers;
 
 use super::family::{self, Family};
@@ -137,7 +136,7 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
     if !properties.contains_key("log.dir") {
         add(&mut properties, "log.dirs", &container_files.data_dir);
     }
-    own_keys::set_for_container(&mut properties, &container_files.health);
+    set_for_container(&mut properties, &container_files.health);
     if let Some(class) = properties.get_mut("authorizer.class.name") {
         // Its name before Kafka 3.0.
         *class = class.replace("auth.SimpleAclAuthorizer", "authorizer.AclAuthorizer");
@@ -407,12 +406,23 @@ fn single_node(properties: &mut Pairs) {
     }
 }
 
-/// Resolves the placeholders, and keeps only Kafka's properties.
+/// Sets minikafka's own properties as a container needs them: health has a socket, whatever else the user has
+/// set.
+pub fn set_for_container(properties: &mut Pairs, health: &str) {
+    properties.entry("advertise.reached.address".to_owned()).or_insert_with(|| "true".to_owned());
+    let listeners = properties.entry("metrics.listener".to_owned()).or_default();
+    *listeners = match listeners.trim() {
+        "" | "off" => health.to_owned(),
+        others if others.contains(health) => others.to_owned(),
+        others => format!("{others},{health}"),
+    };
+}
+
+/// Resolves the placeholders, and validates each value.
 pub(crate) fn kafka_config(properties: &Pairs) -> Result<StaticConfig, ConfigError> {
-    let mut kafkas = properties.clone();
-    providers::resolve(&mut kafkas).map_err(|e| ConfigError::Invalid(e.to_string()))?;
-    own_keys::KEYS.iter().for_each(|(key, ..)| drop(kafkas.remove(*key)));
-    StaticConfig::new(kafkas)
+    let mut resolved = properties.clone();
+    providers::resolve(&mut resolved).map_err(|e| ConfigError::Invalid(e.to_string()))?;
+    StaticConfig::new(resolved)
 }
 
 /// The properties that have no effect.

@@ -35,6 +35,7 @@ pub mod listener_keys;
 pub mod listeners;
 pub mod node;
 pub mod quorum;
+mod reserved_space;
 pub mod response;
 mod share;
 mod text;
@@ -54,6 +55,7 @@ pub use keys::{
     zookeeper_keys, zookeeper_topic_keys,
 };
 pub use layers::{ConfigSource, ConfigSynonym, Layers, NoOverrides, Overrides, StaticConfig};
+pub use reserved_space::ReservedSpace;
 pub use share::{ShareGroupConfig, ShareStart};
 pub use value::{Value, parse, parse_dynamic};
 

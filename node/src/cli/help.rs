@@ -3,7 +3,6 @@
 use std::fmt::Write;
 
 use metadata::config::{ConfigDef, broker_keys, zookeeper_keys};
-use settings::own_keys;
 
 /// The end of `minikafka --help`.
 pub(crate) fn overview() -> String {
@@ -37,7 +36,6 @@ pub(crate) fn help() -> String {
             if default.is_empty() { "" } else { "=" }
         );
     };
-    own_keys::KEYS.iter().for_each(|(name, default, documentation)| add(name, default, documentation));
     for key in honoured(broker_keys().chain(zookeeper_keys())) {
         add(key.name, key.default.unwrap_or_default(), key.documentation());
     }

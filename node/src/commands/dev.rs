@@ -25,9 +25,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::RACK_AWARE_SELECTOR;
-use metadata::config::StaticConfig;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
+use metadata::config::{BrokerConfig, Layers, StaticConfig};
 use steering::{Access, NodeState, SettingsChange, Setup, Slot, Snapshot, Steer};
 use storage::dirs::{DirError, LogDir, MetaProperties};
 use tokio::runtime::{Builder, Runtime};
@@ -39,6 +39,7 @@ use crate::commands::format;
 use crate::commands::start::{self, StartError, configure};
 use crate::log_dirs;
 use crate::node::{self, NodeError};
+use crate::process::limits;
 
 /// The default replication factor, if there are enough brokers.
 const REPLICAS: u32 = 3;
@@ -338,7 +339,7 @@ fn setup(
 ) -> Result<(Setup, NodeConfig), StartError> {
     let data = data_dir.of_node(1).display().to_string();
     let mut properties = properties_of(first, &data, plan.properties.clone());
-    let own = start::prepare(&mut properties, plan.metrics.as_deref())?;
+    start::prepare(&mut properties, plan.metrics.as_deref())?;
     let mut config = NodeConfig::new(StaticConfig::new(properties)?)?;
     keep_data_dir_unsplit(&mut config, &data);
 
@@ -366,16 +367,14 @@ fn setup(
         )));
     }
 
+    let waits = BrokerConfig::of(&Layers::of(&config.properties)).auto_create_topics_wait_enable;
     let setup = Setup {
         nodes: (1..=first.brokers).map(|number| (id_of(number), data_dir.of_node(number))).collect(),
         host: first.host.clone(),
         steer: plan.steer,
         apis: plan.apis,
         settings: SettingsChange {
-            wait_for_auto_created_topics: plan
-                .settings
-                .wait_for_auto_created_topics
-                .or(own.waits_for_auto_created_topics),
+            wait_for_auto_created_topics: plan.settings.wait_for_auto_created_topics.or(Some(waits)),
             ..plan.settings
         },
         access,
@@ -383,10 +382,10 @@ fn setup(
         has_only_sasl: config.broker_listeners().all(|listener| {
             matches!(listener.protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
         }),
-        controllers: plan.controllers as usize,
+        controllers: first.controllers(),
         has_zookeeper: plan.zookeeper.is_some(),
         is_throw_away,
-        capacity: crate::process::limits::capacity(own.memory_limit),
+        capacity: limits::capacity(limits::configured_memory(&config.properties)),
     };
     Ok((setup, config))
 }
@@ -598,11 +597,10 @@ fn run_node(
     // Only one node can bind the address of `--metrics`, so it goes to the first node, and the others keep
     // their default. `--metrics off` applies to all nodes.
     let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");
-    let own = start::prepare(&mut properties, metrics)?;
+    let watcher = start::prepare(&mut properties, metrics)?;
     let mut config = configure(properties)?;
     keep_data_dir_unsplit(&mut config, &data);
     let durable = data_dir.is_durable(&config);
-    config.accepts_4_1_upgrades = own.accepts_4_1_upgrades.unwrap_or(!durable);
     if !durable {
         config.properties.set_data_temporary();
     }
@@ -614,7 +612,7 @@ fn run_node(
 
     let (mut dirs, cluster) = start::join(&mut config)?;
     dirs.durable = durable;
-    node::run(config, dirs, cluster, &own, slot, slot.map(|slot| slot.stop_signal()))?;
+    node::run(config, dirs, cluster, watcher, slot, slot.map(|slot| slot.stop_signal()))?;
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use metadata::config::StaticConfig;
 use registry::{Config, Listener, bitnami};
 use settings::{properties, providers};
 use tokio::net::TcpListener;
@@ -13,7 +14,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::cli::SchemaRegistryOptions;
-use crate::config::own_keys::take_memory_limit;
 use crate::observe;
 use crate::process::signals::{Signals, Stop};
 use crate::process::{limits, logging};
@@ -70,7 +70,8 @@ async fn serve(mut properties: Properties) -> Outcome<()> {
 
     let java_options =
         ["KAFKA_OPTS", "SCHEMA_REGISTRY_OPTS"].map(|name| std::env::var(name).unwrap_or_default());
-    let memory = limits::memory(take_memory_limit(&mut properties)?);
+    let limit = StaticConfig::new(properties.remove_entry("memory.limit.bytes").into_iter().collect());
+    let memory = limits::memory(limits::configured_memory(&limit.map_err(|error| error.to_string())?));
     let Config { server, listeners, warnings } = Config::new(&properties, &java_options.join(" "), memory)?;
     for warning in warnings.into_iter().chain(net::tls::java_options::warnings()) {
         tracing::warn!(target: "minikafka", "{warning}");

@@ -9,10 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::ListenerStores;
-use metadata::config::StaticConfig;
+use metadata::config::{BrokerConfig, Layers, StaticConfig};
 use net::tasks::Tasks;
 use net::tls::read_small_file;
-use settings::own_keys::CERTIFICATE_RELOAD as KEY;
 use settings::providers;
 
 /// Watches the files that `ssl.*` properties name, directly or through a config provider.
@@ -47,16 +46,18 @@ impl Contents {
 }
 
 impl CertificateWatcher {
-    /// Removes [`KEY`] from `properties`, and creates the watcher that it configures. The placeholders in
-    /// `properties` must still be unresolved. Returns `None` if the watcher is disabled.
-    pub(crate) fn take(properties: &mut BTreeMap<String, String>) -> Result<Option<Self>, String> {
-        let Some(value) = properties.remove(KEY) else { return Ok(None) };
-        let invalid = |_| format!("Invalid value {value} for configuration {KEY}: expected milliseconds");
-        let interval = Duration::from_millis(value.trim().parse().map_err(invalid)?);
+    /// Creates the watcher that `config` asks for, if any. `unresolved` has its properties with their
+    /// placeholders.
+    pub(crate) fn of(
+        config: &StaticConfig,
+        mut unresolved: BTreeMap<String, String>,
+    ) -> Result<Option<Self>, String> {
+        let interval_ms = BrokerConfig::of(&Layers::of(config)).certificate_reload_interval_ms;
+        let interval = Duration::from_millis(interval_ms.unsigned_abs());
         if interval.is_zero() {
             return Ok(None);
         }
-        let mut unresolved = properties.clone();
+
         unresolved.retain(|key, _| key.contains("ssl.") || key.starts_with("config.providers"));
         Ok(Some(Self { interval, loaded: Contents::read(unresolved.clone())?, unresolved }))
     }

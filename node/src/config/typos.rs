@@ -2,7 +2,6 @@
 
 use metadata::config::describe::may_be_shown;
 use metadata::config::{StaticConfig, broker_keys, zookeeper_keys};
-use settings::own_keys;
 
 /// The maximum edit distance of a suggestion. More distant names usually belong to plugins or other Kafka
 /// versions.
@@ -26,8 +25,7 @@ fn nearest(name: &str) -> Option<&'static str> {
         true => 1,
         false => strsim::osa_distance(normalized, known),
     };
-    let kafka = broker_keys().chain(zookeeper_keys()).map(|key| key.name);
-    let known = kafka.chain(own_keys::KEYS.map(|(name, ..)| name));
+    let known = broker_keys().chain(zookeeper_keys()).map(|key| key.name);
     let (edits, nearest) = known.map(|known| (edits(known), known)).min()?;
     (edits <= MAX_EDITS && nearest != name).then_some(nearest)
 }

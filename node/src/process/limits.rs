@@ -4,15 +4,22 @@ use std::io;
 use std::path::PathBuf;
 
 use broker::Capacity;
+use metadata::config::{BrokerConfig, Layers, StaticConfig};
 use net::ProcessMemory;
 
 use crate::process::platform::{memory_limit, raise_open_files};
 
 /// The minimum memory that a node assumes, even if the system does not report its memory.
-pub(crate) const MIN_MEMORY_BYTES: usize = 32 << 20;
+const MIN_MEMORY_BYTES: usize = 32 << 20;
 /// Connections may use six eighths of the file descriptors, and segments one eighth. The rest is for
 /// everything else.
 const EIGHTHS_FOR_CONNECTIONS: usize = 6;
+
+/// The value of `memory.limit.bytes`.
+pub(crate) fn configured_memory(properties: &StaticConfig) -> Option<usize> {
+    let bytes = BrokerConfig::of(&Layers::of(properties)).memory_limit_bytes?;
+    Some(usize::try_from(bytes).unwrap_or(usize::MAX))
+}
 
 /// The memory of this process. `configured` is the value of `memory.limit.bytes`.
 pub(crate) fn memory(configured: Option<usize>) -> ProcessMemory {

@@ -100,6 +100,8 @@ pub enum Check {
     PerIpOverrides,
     /// A version of Apache Kafka from 0.8.0 on, such as `2.8` or `2.8-IV1`.
     KafkaVersion,
+    /// A number of bytes, or a percentage.
+    ReservedSpace,
     /// Only `false` is accepted. The string is the complete error message if the value is `true`.
     OnlyFalse(&'static str),
 }
@@ -150,6 +152,8 @@ pub struct ConfigDef {
     pub internal: bool,
     /// Whether the key was added after Kafka 4.1. Such keys are hidden in ZooKeeper mode.
     pub newer: bool,
+    /// Whether only minikafka has the key.
+    pub is_own: bool,
     /// Whether Kafka 4.2 changed this key from a string to a list (KIP-1161). This affects only the type that
     /// DescribeConfigs reports in KRaft mode.
     pub is_shown_as_list: bool,
@@ -200,6 +204,7 @@ impl ConfigDef {
             effect: Effect::Idle(""),
             internal: false,
             newer: false,
+            is_own: false,
             is_shown_as_list: false,
             fallbacks: &[],
             predecessor: None,
@@ -289,6 +294,11 @@ impl ConfigDef {
 
     pub(super) const fn newer(mut self) -> Self {
         self.newer = true;
+        self
+    }
+
+    pub(super) const fn own(mut self) -> Self {
+        self.is_own = true;
         self
     }
 

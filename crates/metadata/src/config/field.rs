@@ -4,6 +4,7 @@
 //! Each struct is a copy of the values that were effective when it was created. Create a new one after a
 //! change.
 
+use super::reserved_space::ReservedSpace;
 use super::value::Value;
 
 /// `compression.type`.
@@ -122,6 +123,12 @@ impl Field for CompressionType {
 impl Field for TimestampType {
     fn from_value(value: Option<Value>) -> Self {
         if String::from_value(value) == "LogAppendTime" { Self::LogAppendTime } else { Self::CreateTime }
+    }
+}
+
+impl Field for ReservedSpace {
+    fn from_value(value: Option<Value>) -> Self {
+        String::from_value(value).parse().unwrap_or_default()
     }
 }
 

@@ -57,10 +57,6 @@ pub struct NodeConfig {
     pub bootstrap_servers: Vec<(String, u16)>,
     /// The authorizer's settings. `None` if no authorizer is configured, so every operation is allowed.
     pub authorizer: Option<AuthorizerSettings>,
-    /// Whether an upgrade to `metadata.version` 4.1 or `share.version` 1 succeeds without effect if the level
-    /// is already higher. The node sets this from minikafka's `feature.accept.outdated.upgrades` after it has
-    /// read Kafka's properties.
-    pub accepts_4_1_upgrades: bool,
     /// Warnings for the operator, one sentence each.
     pub warnings: Vec<String>,
     /// All properties.
@@ -147,7 +143,6 @@ impl NodeConfig {
                 &properties.list("controller.quorum.bootstrap.servers"),
             )?,
             authorizer: AuthorizerSettings::of(&properties)?,
-            accepts_4_1_upgrades: false,
             warnings: Vec::new(),
             properties,
         };

@@ -243,7 +243,7 @@ fn property_definitions_have_valid_defaults_and_fallbacks() {
     for fixed in [StaticConfig::default(), with_zookeeper(&[])] {
         assert!(fixed.topic_keys().iter().all(|key| fixed.topic_key(key.name) == Some(*key)));
     }
-    assert_eq!(broker_keys().filter(|key| !key.internal).count(), 350);
+    assert_eq!(broker_keys().filter(|key| !key.internal && !key.is_own).count(), 350);
     let mut removed: Vec<Json> = serde_json::from_str(KEYS_OF_3_9).unwrap();
     for key in zookeeper_keys() {
         let row = serde_json::json!([key.name, key.kind.name(), key.default, !key.is_dynamic()]);
@@ -668,4 +668,17 @@ fn invalid_stored_value_does_not_hide_the_cluster_default() {
         let layers = Layers { broker: &stored, cluster: &cluster, ..Layers::of(&fixed) };
         assert_eq!(TopicConfig::of(&NoOverrides, &layers).segment_ms, 5000, "{key}");
     }
+}
+
+#[test]
+fn own_properties_are_typed_and_read_only_like_any_other() {
+    for (name, value) in [
+        ("advertise.reached.address", "yes"),
+        ("log.dir.reserved.space", "5 GB"),
+        ("memory.limit.bytes", "1"),
+    ] {
+        let error = StaticConfig::new([(name.to_owned(), value.to_owned())].into()).unwrap_err();
+        assert!(error.to_string().contains(name), "{error}");
+    }
+    assert!(broker_keys().filter(|key| key.is_own).all(|key| !key.is_dynamic()));
 }

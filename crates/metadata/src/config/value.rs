@@ -4,6 +4,7 @@
 use std::fmt;
 
 use super::def::{Check, ConfigDef, Kind};
+use super::reserved_space::ReservedSpace;
 use super::text::{split_list, trim};
 use super::{ConfigError, connections, quorum};
 
@@ -115,6 +116,10 @@ fn ensure_valid(key: &ConfigDef, value: &Value) -> Result<(), ConfigError> {
             let why = format!("Version {text} is not a valid version");
             Err(ConfigError::invalid_value(key.name, text, &why))
         }
+        (Check::ReservedSpace, Value::Text(text)) => text
+            .parse::<ReservedSpace>()
+            .map(drop)
+            .map_err(|why| ConfigError::invalid_value(key.name, text, why)),
         (Check::OnlyFalse(why), Value::Boolean(true)) => Err(ConfigError::Invalid((*why).to_owned())),
         _ => Ok(()),
     }

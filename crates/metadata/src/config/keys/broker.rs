@@ -4,22 +4,56 @@
 
 use super::super::def::{Check, ConfigDef, boolean, class, double, int, list, long, short, string};
 use super::super::field::keys;
+use super::super::reserved_space::ReservedSpace;
 use super::{
     BUFFERS, CLASSES, CLEANUP_POLICIES, COMPRESSION_TYPES, THREADS, TIERED_STORAGE, TIMESTAMP_TYPES,
 };
 
 /// The keys with another default on a node whose data does not outlive its process.
-pub(super) const WITH_TEMPORARY_DATA: &[ConfigDef] = &[long("log.flush.interval.messages")
-    .or("9223372036854775807")
-    .at_least(1)
-    .cluster_wide()
-    .does("Default for the topic property flush.messages.")];
+pub(super) const WITH_TEMPORARY_DATA: &[ConfigDef] = &[
+    boolean("feature.accept.outdated.upgrades").own().or("true").does(OUTDATED_UPGRADES),
+    long("log.flush.interval.messages")
+        .or("9223372036854775807")
+        .at_least(1)
+        .cluster_wide()
+        .does("Default for the topic property flush.messages."),
+];
+
+const OUTDATED_UPGRADES: &str = "Whether a request to upgrade to metadata.version 4.1 or share.version 1 succeeds without \
+                                 effect if the level is already higher. Apache Kafka rejects it. Enabled in dev without --data.";
 
 keys! {
 /// The effective configuration of a broker or controller. Addresses, voters and directories are in `NodeConfig`.
 pub struct BrokerConfig;
 
 const KEYS = [
+    // Keys that only minikafka has.
+    boolean("advertise.reached.address").own().or("false")
+        .does("Whether a listener without an advertised host advertises the address that the client connected to, \
+               instead of the host name. Enabled in the container image.")
+        => advertise_reached_address: bool,
+    boolean("auto.create.topics.wait.enable").own().or("true")
+        .does("Whether a request that auto-creates a topic gets its response when the topic is ready. If false, the first \
+               response has a retriable error, as in Apache Kafka.")
+        => auto_create_topics_wait_enable: bool,
+    long("certificate.reload.interval.ms").own().or("0").at_least(0)
+        .does("How often to check the keystore and truststore files, including those read by config providers, \
+               and reload them if they have changed. Disabled if 0.")
+        => certificate_reload_interval_ms: i64,
+    boolean("feature.accept.outdated.upgrades").own().or("false").does(OUTDATED_UPGRADES)
+        => feature_accept_outdated_upgrades: bool,
+    string("log.dir.reserved.space").own().or("0").check(Check::ReservedSpace)
+        .does("The free space to reserve in each log directory, in bytes or as a percentage of the volume, such as 5%. \
+               Below it, only internal topics take records, and producers get a retriable error. Disabled if 0.")
+        => log_dir_reserved_space: ReservedSpace,
+    long("memory.limit.bytes").own().at_least(32 << 20)
+        .does("The memory that the process may use, which all brokers of dev share. If unset, it is the container's limit, or else \
+               the machine's memory.")
+        => memory_limit_bytes: Option<i64>,
+    string("metrics.listener").own()
+        .does("Comma-separated addresses that serve /metrics and /health: http://host:port or unix:/path. Disabled if unset.")
+        => metrics_listener: Option<String>,
+
     // Keys of the process itself: roles, quorum, metadata log, listeners, and limits for the network and for
     // requests.
     string("advertised.listeners").shown_as_list()

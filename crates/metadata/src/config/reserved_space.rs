@@ -17,7 +17,7 @@ pub enum ReservedSpace {
 
 impl ReservedSpace {
     /// The reserved bytes of a volume with this capacity.
-    pub(crate) fn bytes_of(self, capacity: u64) -> u64 {
+    pub fn bytes_of(self, capacity: u64) -> u64 {
         match self {
             Self::Off => 0,
             Self::Bytes(bytes) => bytes,
