@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use coordinator::dev::Connected;
+use net::reach::lifeline::Lifeline;
 use net::{ConnectionInfo, RetainedMemory};
 use protocol::{ErrorCode, Principal};
 
@@ -29,8 +30,12 @@ static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 pub struct ConnectionState {
     /// A sequence number. Connections that were opened later have higher numbers.
     pub(crate) number: u64,
+    /// When the connection was accepted, on the monotonic clock.
+    pub(crate) opened_ms: i64,
     pub(crate) listener: Arc<str>,
     pub(crate) peer: SocketAddr,
+    /// The address of this machine that the peer has connected to.
+    pub(crate) local: SocketAddr,
     /// The authenticated user.
     pub(crate) principal: Arc<Principal>,
     /// The address to report to this client for this broker, if it replaces the advertised address.
@@ -51,6 +56,8 @@ pub struct ConnectionState {
     pub(crate) connected: Option<Arc<Connected>>,
     /// Under `dev` with racks, learns what the fetches of this connection are served.
     pub(crate) fetch_observer: Option<Arc<dyn FetchObserver>>,
+    /// In ZooKeeper mode, set if the end of this connection shows the end of another broker's process.
+    pub(crate) lifeline: Option<Box<Lifeline>>,
     /// Keeps this connection in the count of open connections until it is dropped.
     _open: Option<OpenConnection>,
 }
@@ -88,8 +95,10 @@ impl ConnectionState {
     pub(crate) fn new(info: &ConnectionInfo, reached: Option<Reached>, open: OpenConnection) -> Self {
         Self {
             number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
+            opened_ms: net::monotonic_ms(),
             listener: info.listener.clone(),
             peer: info.peer,
+            local: info.local,
             principal: info.principal.clone(),
             reached: reached.map(Arc::new),
             produced: Produced::default(),
@@ -100,6 +109,7 @@ impl ConnectionState {
             release: None,
             connected: None,
             fetch_observer: None,
+            lifeline: None,
             _open: Some(open),
         }
     }
@@ -120,8 +130,10 @@ impl ConnectionState {
     pub(crate) fn without_connection(&self) -> Self {
         Self {
             number: self.number,
+            opened_ms: self.opened_ms,
             listener: self.listener.clone(),
             peer: self.peer,
+            local: self.local,
             principal: self.principal.clone(),
             reached: self.reached.clone(),
             produced: Produced::default(),
@@ -132,6 +144,7 @@ impl ConnectionState {
             release: None,
             connected: None,
             fetch_observer: None,
+            lifeline: None,
             _open: None,
         }
     }

@@ -122,6 +122,10 @@ impl Service for BrokerService {
         }
     }
 
+    fn peer_closed(&self, connection: &ConnectionState) {
+        connection.lifeline.iter().for_each(|lifeline| lifeline.peer_closed());
+    }
+
     fn sent(&self, labels: &[i16], took: Duration) {
         self.ctx.metrics.sent(labels, took);
     }

@@ -52,6 +52,7 @@ use std::time::Instant;
 use metadata::loader::Loader;
 use metadata::{MetadataDelta, MetadataImage};
 use net::monotonic_ms;
+use net::reach::lifeline::EndedProcesses;
 use protocol::ErrorCode;
 use protocol::messages::ControllerRegistrationRequest;
 use protocol::records::Record;
@@ -63,9 +64,7 @@ use crate::decide::{Rules, UNCLEAN_ELECTION};
 use crate::entropy::Entropy;
 use crate::error_response::reject;
 use crate::event::{DecidedResponse, Event, Request, Response};
-use crate::liveness::addresses::{AddressLearner, KnownAddresses};
 use crate::liveness::connections::BrokerConnections;
-use crate::liveness::probe::{LivenessProbes, Probe};
 use crate::liveness::{Liveness, LivenessUpdate};
 use crate::metrics::Metrics;
 use crate::publisher::Publisher;
@@ -129,12 +128,8 @@ pub(crate) struct Setup {
     pub(crate) commands: mpsc::Receiver<Command>,
     /// The connections of brokers to this controller.
     pub(crate) brokers: Arc<BrokerConnections>,
-    /// The addresses at which brokers have accepted a connection from this node.
-    pub(crate) addresses: KnownAddresses,
-    /// Whether this node follows the metadata while it is not active, and may become active.
-    pub(crate) is_standby: bool,
-    /// The ids of brokers whose last connection to this controller has closed.
-    pub(crate) departures: mpsc::Receiver<i32>,
+    /// The processes whose lifelines to this node have shown their end.
+    pub(crate) ended: EndedProcesses,
     /// Health checks. Responding to one shows that the loop is not stuck.
     pub(crate) pings: mpsc::Receiver<oneshot::Sender<()>>,
     /// Asks the loop to shut down gracefully.
@@ -155,7 +150,6 @@ impl Setup {
         let (command_sender, commands) = mpsc::channel(COMMANDS_MAX);
         let (ping_sender, pings) = mpsc::channel(PINGS_MAX);
         let (stop_sender, stop) = oneshot::channel();
-        let (brokers, departures) = BrokerConnections::new();
         let setup = Self {
             rules,
             periods,
@@ -166,20 +160,12 @@ impl Setup {
             publisher: Arc::new(Publisher::new()),
             metrics: Arc::default(),
             commands,
-            brokers,
-            addresses: KnownAddresses::default(),
-            is_standby: false,
-            departures,
+            brokers: Arc::default(),
+            ended: EndedProcesses::default(),
             pings,
             stop,
         };
         (setup, Senders { commands: command_sender, pings: ping_sender, stop: stop_sender })
-    }
-
-    /// Call this before `addresses` is shared.
-    pub(crate) fn set_leniency(&mut self, leniency: net::Leniency) {
-        self.addresses = KnownAddresses::new(&leniency);
-        self.leniency = leniency;
     }
 }
 
@@ -209,7 +195,6 @@ struct Active {
     /// See [`crate::decide::View::resume_at`].
     resume_at: Option<(uuid::Uuid, i32)>,
     delayed: DelayedResponses,
-    probes: LivenessProbes,
     rebalance_at: Option<i64>,
     unclean_at: i64,
     idle_at: Option<i64>,
@@ -223,7 +208,6 @@ struct Controller<S> {
     store: S,
     committed: Loader,
     active: Option<Active>,
-    learner: AddressLearner,
     snapshot_offset: i64,
     snapshot_bytes: u64,
     snapshot_due_at: Option<i64>,
@@ -247,10 +231,8 @@ enum Wake {
     Store(StoreEvent),
     Command(Command),
     Ping(oneshot::Sender<()>),
-    /// The last connection of this broker has closed.
-    Departure(i32),
-    /// A liveness probe has finished.
-    Probed(Probe),
+    /// A process has ended, or a broker's last connection has closed.
+    Departure,
     Timer,
     NoMoreCommands,
 }
@@ -264,7 +246,6 @@ impl<S: MetadataStore> Controller<S> {
             store,
             committed,
             active: None,
-            learner: AddressLearner::default(),
             snapshot_offset: 0,
             snapshot_bytes: 0,
             snapshot_due_at: None,
@@ -274,6 +255,7 @@ impl<S: MetadataStore> Controller<S> {
     async fn run(&mut self) -> Result<(), String> {
         let mut stopping = false;
         let mut commands_open = true;
+        let mut endings = self.setup.ended.subscribe();
 
         loop {
             // Wait for the next input. The branches are polled in order, so store events come before new
@@ -288,8 +270,8 @@ impl<S: MetadataStore> Controller<S> {
                     command.map_or(Wake::NoMoreCommands, Wake::Command)
                 }
                 Some(reply) = self.setup.pings.recv() => Wake::Ping(reply),
-                Some(broker) = self.setup.departures.recv() => Wake::Departure(broker),
-                probe = next_probe(&mut self.active) => Wake::Probed(probe),
+                Ok(()) = endings.changed() => Wake::Departure,
+                () = self.setup.brokers.last_closed() => Wake::Departure,
                 () = wait_until(deadline, now_ms) => Wake::Timer,
             };
 
@@ -310,8 +292,7 @@ impl<S: MetadataStore> Controller<S> {
                 Wake::Command(command) => self.on_commands(command)?,
                 // Responding fails only if the health check has stopped waiting, which is harmless.
                 Wake::Ping(reply) => drop(reply.send(())),
-                Wake::Departure(broker) => self.start_probe(|id| id == broker),
-                Wake::Probed(probe) => self.on_probe_result(probe)?,
+                Wake::Departure => self.suspect_ended_brokers()?,
                 Wake::Timer => {}
                 Wake::NoMoreCommands => commands_open = false,
             }
@@ -324,8 +305,6 @@ impl<S: MetadataStore> Controller<S> {
                 }
                 self.on_timer()?;
             }
-
-            self.learn_addresses();
 
             // Group commit: one flush covers everything that this iteration has appended.
             self.store.flush();
@@ -473,7 +452,6 @@ impl<S: MetadataStore> Controller<S> {
             unfinished: VecDeque::new(),
             resume_at: None,
             delayed: DelayedResponses::default(),
-            probes: LivenessProbes::default(),
             rebalance_at: self.setup.periods.rebalance_ms.map(|period| now_ms + period),
             unclean_at: now_ms + UNCLEAN_CHECK_MS,
             idle_at: self.setup.periods.idle_ms.map(|period| now_ms + period),
@@ -485,8 +463,8 @@ impl<S: MetadataStore> Controller<S> {
         self.decide(&Event::Activated { bootstrap, in_transaction }, None)?;
         self.register_itself()?;
 
-        // Probe the brokers, because some of them may have died together with the previous controller.
-        self.start_probe(|_| true);
+        // Some brokers may have died together with the previous controller.
+        self.suspect_ended_brokers()?;
 
         // Handle the requests that arrived during startup, such as the registration of this node's broker.
         // Their records then share one flush with the activation records.
@@ -788,13 +766,6 @@ impl<S: MetadataStore> Controller<S> {
         self.setup.metrics.set_snapshot_offset(end);
         self.snapshot_bytes = self.store.bytes_written();
         self.snapshot_due_at = None;
-    }
-}
-
-async fn next_probe(active: &mut Option<Active>) -> Probe {
-    match active {
-        Some(active) => active.probes.next().await,
-        None => std::future::pending().await,
     }
 }
 

@@ -51,11 +51,11 @@ pub enum Event {
         /// Broker epoch.
         epoch: i64,
     },
-    /// There is evidence that a broker's process has ended ([`crate::liveness::probe`]).
+    /// A broker's process has ended ([`crate::liveness`]).
     BrokerUnreachable {
         /// Broker id.
         broker: i32,
-        /// The epoch of the registration that was probed.
+        /// The epoch of that process's registration.
         epoch: i64,
     },
     /// In ZooKeeper mode, a broker has reported which of its replicas are in a failed log directory.

@@ -1,18 +1,22 @@
 //! The handle to a running controller in this process.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use metadata::MetadataImage;
 use metadata::authorizer::NodeAuthorizer;
+use metadata::authorizer::{Requester, Resource};
 use metadata::config::node::NodeConfig;
 use metadata::config::{BrokerConfig, StaticConfig};
 use metadata::tokens::TokenLogins;
 use net::client::ClientLimits;
+use net::reach::lifeline::{EndedProcesses, Lifeline};
 use parking_lot::Mutex;
 use protocol::ErrorCode;
+use protocol::acl::Operation;
 use protocol::request::RequestHeader;
 use protocol::scram::{ScramMechanism, TokenLogin};
 use protocol::versions::ApiKey;
@@ -99,6 +103,7 @@ pub(crate) struct Shared {
     pub(crate) leniency: net::Leniency,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) brokers: Arc<BrokerConnections>,
+    pub(crate) ended_processes: EndedProcesses,
     pub(crate) leaving: Leaving,
     pub(crate) raft: mpsc::Sender<RaftCommand>,
     /// The health check channels, one for each of the controller's threads.
@@ -137,6 +142,7 @@ impl Shared {
             leniency: setup.leniency.clone(),
             commands: senders.commands,
             brokers: Arc::clone(&setup.brokers),
+            ended_processes: setup.ended.clone(),
             leaving: Leaving::default(),
             raft: mpsc::channel(1).0,
             pings: vec![senders.pings],
@@ -168,8 +174,7 @@ impl ControllerHandle {
     /// Tracks which connections carry a broker's heartbeats. The server calls this for each request.
     ///
     /// The server must keep the returned value with the connection, pass it as `known` with the next request,
-    /// and drop it when the connection closes. When a broker's last heartbeat connection closes, the
-    /// controller probes that broker.
+    /// and drop it when the connection closes.
     pub fn record_heartbeat(
         &self,
         header: &RequestHeader,
@@ -184,6 +189,26 @@ impl ControllerHandle {
             }
             _ => known,
         }
+    }
+
+    /// The lifeline that an ApiVersions request claims its connection to be, if it counts as one. `ends` has
+    /// the addresses of the peer and of the listener.
+    pub fn accept_lifeline(
+        &self,
+        header: &RequestHeader,
+        body: &[u8],
+        ends: [SocketAddr; 2],
+        requester: &Requester,
+    ) -> Option<Lifeline> {
+        let request = protocol::guard::decode(header.api_version, body).ok()?;
+        let access = || self.access(requester.clone(), header.api_key);
+        self.ended_processes()
+            .accept(&request, ends, || access().may(Operation::ClusterAction, Resource::CLUSTER))
+    }
+
+    /// The processes of other nodes that are known to have ended.
+    pub fn ended_processes(&self) -> &EndedProcesses {
+        &self.shared.ended_processes
     }
 
     /// `node.id`.

@@ -4,8 +4,9 @@
 //! the caller passes the time.
 //!
 //! As in Apache Kafka, a broker that stops sending heartbeats is fenced when its session expires. If there is
-//! evidence that its process has ended ([`probe`]), the broker is *suspected*, and its session is shortened
-//! to 0.2 s. If the broker is alive after all, its next accepted heartbeat restores the full timeout. It
+//! [proof](net::reach::lifeline) that its process has ended, or a new process has taken its place, the broker
+//! is *suspected*, and its session is shortened to 0.2 s. That keeps the ISRs whole if all nodes are killed
+//! together. If the broker is alive after all, its next accepted heartbeat restores the full timeout. It
 //! sends that heartbeat as soon as it loses its connection or learns of a new controller (see
 //! `connection_lost` in `channel.rs`).
 //!
@@ -28,20 +29,29 @@
 //!    `lead` on the new leader, and `follow` on the others. The applier then publishes the new image, so that
 //!    clients can find the new leader.
 
-pub(crate) mod addresses;
 pub(crate) mod connections;
-pub(crate) mod probe;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use metadata::MetadataImage;
+use metadata::image::BrokerRegistration;
+use net::reach::lifeline::Incarnation;
 
 /// How long a broker that looks dead has to send a heartbeat, in milliseconds.
 pub const SUSPECT_TIMEOUT_MS: i64 = 200;
-/// The timeout for connecting to a broker's listener, to learn its address or to probe it. A timeout does not
-/// count as evidence that the broker is dead.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The process that has made a registration.
+pub(crate) fn incarnation(broker: &BrokerRegistration) -> Incarnation {
+    match broker.incarnation_id.as_u128() {
+        0 => incarnation_in_zookeeper(broker.id, broker.epoch),
+        id => Incarnation { node_id: broker.id, id },
+    }
+}
+
+/// A registration in ZooKeeper has no incarnation id, so its broker epoch stands in.
+pub(crate) fn incarnation_in_zookeeper(node_id: i32, epoch: i64) -> Incarnation {
+    Incarnation { node_id, id: epoch.unsigned_abs().into() }
+}
 
 /// What the controller remembers about one broker between two heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

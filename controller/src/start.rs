@@ -11,6 +11,7 @@ use metadata::config::node::NodeConfig;
 use metadata::config::{BrokerConfig, Layers};
 use metadata::tokens::TokenSettings;
 use net::client::{ClientLimits, ClientSecurity};
+use net::reach::lifeline::{self, Incarnation};
 use net::{monotonic_ms, process};
 use parking_lot::Mutex;
 use protocol::StrBytes;
@@ -33,7 +34,6 @@ use crate::kraft::bootstrap::{BootstrapError, read_bootstrap};
 use crate::kraft::format::bootstrap_records;
 use crate::kraft::raft_peers::RaftPeers;
 use crate::kraft::{auto_join, registration};
-use crate::metrics::Metrics;
 use crate::reset::ResetEpochs;
 use crate::store::LeaderAndEpoch;
 use crate::store::kraft::KraftStore;
@@ -93,8 +93,7 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     let rules = rules(node, args.cluster_id, &config).with_incarnation(args.broker_incarnation_id);
     let (mut setup, senders) =
         Setup::new(rules.with_floors(&args.reset_epochs), periods(node, &config), entropy()?);
-    setup.set_leniency(args.leniency.clone());
-    setup.is_standby = node.is_controller;
+    setup.leniency = args.leniency.clone();
     setup.bootstrap = first_records(node)?;
     setup.registration = registration(node.node_id, args.listeners, setup.entropy.id());
 
@@ -105,7 +104,10 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     let (raft_pings, raft_pinged) = mpsc::channel(PINGS_MAX);
     let [raft_runtime, runtime] = [OwnRuntime::new()?, OwnRuntime::new()?];
     let limits = connection_limits(&config, args.security);
-    let (peers, responses) = raft_peers(&raft_config, limits.clone(), &setup.metrics, raft_runtime.handle());
+    let (peers, responses) = raft_peers(&raft_config, limits.clone(), &setup, raft_runtime.handle());
+    let id = args.broker_incarnation_id.unwrap_or(setup.registration.incarnation_id).as_u128();
+    let own = watch::channel(Incarnation { node_id: node.node_id, id }).1;
+    runtime.handle().spawn(lifeline::keep_open(own, peers.other_voters(), Arc::new(limits.clone())));
     let quorum = Quorum::start(QuorumArgs {
         config: raft_config,
         log,
@@ -145,7 +147,7 @@ pub(crate) fn connection_limits(config: &BrokerConfig, security: ClientSecurity)
 fn raft_peers(
     config: &raft::Config,
     limits: ClientLimits,
-    metrics: &Metrics,
+    setup: &Setup,
     runtime: Handle,
 ) -> (RaftPeers, mpsc::Receiver<raft::Input>) {
     let request_timeout = Duration::from_millis(config.request_timeout_ms.unsigned_abs());
@@ -156,7 +158,7 @@ fn raft_peers(
         response_bytes: 2 * config.fetch_max_bytes,
         ..limits
     };
-    RaftPeers::new(limits, Arc::clone(&metrics.raft_traffic), config, runtime)
+    RaftPeers::new(limits, Arc::clone(&setup.metrics.raft_traffic), setup.ended.clone(), config, runtime)
 }
 
 /// Starts the task that keeps this controller registered. If auto-join is enabled, `joins` has an

@@ -9,7 +9,9 @@
 //! - v5 adds the ids of the cluster and the node that the client expects to reach (KIP-1242).
 
 use bytes::BytesMut;
+use metadata::authorizer::Resource;
 use net::{Outbox, RequestOutcome};
+use protocol::acl::Operation;
 use protocol::api_versions::{
     FeatureLevels, is_valid, put_api_versions, put_api_versions_error, put_api_versions_unsupported,
 };
@@ -37,6 +39,13 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
         Ok(request) => request,
         Err(e) => return RequestOutcome::Close(format!("undecodable ApiVersions request: {e}")),
     };
+
+    if let Some(ended) = ctx.controller.ended_processes() {
+        let is_node =
+            || ctx.access(connection, header.api_key).may(Operation::ClusterAction, Resource::CLUSTER);
+        connection.lifeline =
+            ended.accept(&request, [connection.peer, connection.local], is_node).map(Box::new);
+    }
 
     // If the client expected another cluster or node, its metadata is stale, and it must bootstrap again.
     let mut encoded = BytesMut::new();

@@ -63,6 +63,12 @@ pub trait ControllerChannel: Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
+    /// Where the other brokers' lifelines report. Only a channel in ZooKeeper mode has this, because only
+    /// there does a controller use the broker's listeners.
+    fn ended_processes(&self) -> Option<&net::reach::lifeline::EndedProcesses> {
+        None
+    }
+
     /// The broker epoch of this broker's newest registration. Only a channel in ZooKeeper mode has one,
     /// because it registers the broker again by itself, for example after a session expiry. Other channels
     /// return `None`.

@@ -1,4 +1,4 @@
-//! Chooses the brokers to probe, and acts on the results ([`crate::liveness::probe`]).
+//! Shortens the sessions of the brokers whose processes have ended.
 
 use metadata::image::BrokerRegistration;
 use net::Leniency;
@@ -6,9 +6,7 @@ use protocol::messages::BrokerRegistrationRequest;
 
 use super::Controller;
 use crate::event::{Event, Request};
-use crate::liveness::Liveness;
-use crate::liveness::addresses::BrokerProcess;
-use crate::liveness::probe::Probe;
+use crate::liveness::{Liveness, incarnation};
 use crate::store::MetadataStore;
 
 /// The extra time that the response to a topic change may wait for slow brokers to receive the new metadata.
@@ -28,54 +26,27 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    /// Finds out at which addresses the registered brokers accept connections from this node.
-    pub(super) fn learn_addresses(&mut self) {
-        let image = match &self.active {
-            Some(active) => active.tip.image(),
-            // Until a standby has caught up, its image may have addresses that are long gone.
-            None if self.setup.is_standby && self.setup.publisher.is_caught_up() => self.committed.image(),
-            None => return,
-        };
-        let others = image.cluster.brokers.values().filter(|broker| broker.id != self.setup.rules.node_id);
-        self.learner.follow(others.map(|broker| BrokerProcess::of(broker)).collect(), &self.setup.addresses);
+    /// Acts on the [lifelines](net::reach::lifeline) that have closed.
+    pub(super) fn suspect_ended_brokers(&mut self) -> Result<(), String> {
+        let Some(active) = &self.active else { return Ok(()) };
+        let brokers = active.tip.image().cluster.brokers.values();
+        let ended = brokers.filter(|broker| !broker.fenced && self.setup.ended.contains(incarnation(broker)));
+        let ended: Vec<(i32, i64)> = ended.map(|broker| (broker.id, broker.epoch)).collect();
+
+        ended
+            .into_iter()
+            .try_for_each(|(id, epoch)| self.suspect(id, epoch, "its host has closed its lifeline"))
     }
 
-    /// Probes the brokers that `is_selected` accepts, to find out whether their process has ended. Fenced
-    /// brokers and brokers with a connection to this controller are skipped. So is this node's own broker,
-    /// because it runs in the same process as the controller.
-    pub(super) fn start_probe(&mut self, is_selected: impl Fn(i32) -> bool) {
-        let Some(active) = &mut self.active else { return };
-
-        for broker in active.tip.image().cluster.brokers.values() {
-            if broker.fenced || broker.id == self.setup.rules.node_id {
-                continue;
-            }
-            if is_selected(broker.id) && !self.setup.brokers.has(broker.id) {
-                let known = self.setup.addresses.of(&BrokerProcess::of(broker));
-                active.probes.probe(broker.id, broker.epoch, known);
-            }
-        }
-    }
-
-    pub(super) fn on_probe_result(&mut self, probe: Probe) -> Result<(), String> {
-        let Probe { broker, epoch, has_ended, is_stale } = probe;
-
-        // Another probe was requested while this one was running, so the broker may have died or restarted
-        // since.
-        if is_stale {
-            self.start_probe(|id| id == broker);
-        }
-        if has_ended { self.suspect(broker, epoch, "its listeners refuse new ones") } else { Ok(()) }
-    }
-
-    /// Shortens the session of a broker that looks dead, unless it has a connection to this controller.
+    /// Shortens the session of a broker that looks dead. While it has a connection to this controller, its
+    /// last heartbeat may still arrive, which would restore the session.
     fn suspect(&mut self, broker: i32, epoch: i64, evidence: &str) -> Result<(), String> {
         let is_suspected = self.active.as_ref().is_some_and(|active| active.liveness.is_suspected(broker));
         if is_suspected || self.setup.brokers.has(broker) {
             return Ok(());
         }
 
-        tracing::info!(broker, epoch, "The broker looks dead: its connections have closed, and {evidence}");
+        tracing::info!(broker, epoch, "The broker looks dead: {evidence}");
         self.decide(&Event::BrokerUnreachable { broker, epoch }, None)
     }
 
@@ -123,11 +94,11 @@ pub(super) fn log_expiry(liveness: &Liveness, broker: i32, session_timeout_ms: i
 
 #[cfg(test)]
 mod tests {
+    use metadata::image::Endpoint;
     use protocol::messages::broker_registration_request::Listener;
     use uuid::Uuid;
 
     use super::*;
-    use crate::liveness::addresses::tests::process;
 
     #[test]
     fn new_process_is_a_restart_only_with_a_directory_or_the_listeners_of_the_previous_one() {
@@ -135,7 +106,12 @@ mod tests {
             id: 3,
             epoch: 7,
             incarnation_id: Uuid::from_u128(1),
-            listeners: process("old", &[9092]).listeners,
+            listeners: vec![Endpoint {
+                name: "PLAINTEXT".to_owned(),
+                host: "old".to_owned(),
+                port: 9092,
+                security_protocol: 0,
+            }],
             features: Vec::new(),
             rack: None,
             fenced: false,

@@ -75,7 +75,7 @@ async fn controller_acts_on_znodes_written_by_brokers_and_tools() {
     setup.rules.reassignments_await_all_replicas = true;
     let ensemble = Ensemble::open(connect.clone(), Duration::from_secs(1));
     let (settings, Links { deletions: replicas, .. }) =
-        Settings::new(Sessions::new(ensemble), 9, tokio::sync::watch::channel(-1).1);
+        Settings::new(Sessions::new(ensemble), 9, tokio::sync::watch::channel(-1).1, Default::default());
     let store = ZooKeeperStore::start(settings, Entropy::from_seed([1; 32]));
     let running = async { run(setup, store).await.unwrap() };
     let requests = async {

@@ -20,11 +20,12 @@ use std::time::Duration;
 
 use net::LogPause;
 use net::client::{Backoff, ClientError, ClientLimits, Connection, Connector, Traffic};
+use net::reach::lifeline::{self, EndedProcesses};
 use protocol::ErrorCode;
 use protocol::features::KRAFT_VERSION;
 use raft::effect::TWO_QUORUMS;
 use raft::message::{Request, Response};
-use raft::{Address, Input, Peer, SendError};
+use raft::{Address, Input, Peer, SendError, VoterSet};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -60,6 +61,12 @@ pub(crate) struct RaftPeers {
     listener: Arc<str>,
     slots: HashMap<Peer, watch::Sender<Option<Outgoing>>>,
     responses: mpsc::Sender<Input>,
+    node_id: i32,
+    /// `None` on a node that is only a broker, because no lifeline leads there.
+    ended: Option<EndedProcesses>,
+    /// The voter set that `other_voters` was derived from.
+    voters: VoterSet,
+    other_voters: watch::Sender<lifeline::Peers>,
     /// Runs the tasks of the connections.
     runtime: Handle,
 }
@@ -70,6 +77,7 @@ impl RaftPeers {
     pub(crate) fn new(
         limits: ClientLimits,
         traffic: Arc<Traffic>,
+        ended: EndedProcesses,
         config: &raft::Config,
         runtime: Handle,
     ) -> (Self, mpsc::Receiver<Input>) {
@@ -81,22 +89,42 @@ impl RaftPeers {
             listener: config.listener_name.as_str().into(),
             slots: HashMap::new(),
             responses,
+            node_id: config.node_id,
+            ended: config.can_be_voter.then_some(ended),
+            voters: VoterSet::default(),
+            other_voters: watch::Sender::default(),
             runtime,
         };
         (peers, receiver)
+    }
+
+    /// The addresses of the voters, except for this node's.
+    pub(crate) fn other_voters(&self) -> watch::Receiver<lifeline::Peers> {
+        self.other_voters.subscribe()
     }
 }
 
 impl Peers for RaftPeers {
     fn send(&mut self, id: u64, to: Peer, address: Address, request: Request) {
-        let Self { limits, election_timeout, traffic, listener, responses, runtime, .. } = self;
+        let Self { limits, election_timeout, traffic, listener, responses, ended, runtime, .. } = self;
         let slot = self.slots.entry(to).or_insert_with(|| {
             let (slot, requests) = watch::channel(None);
             let link = Link::new(to, limits.clone(), *election_timeout, traffic.clone(), listener.clone());
-            runtime.spawn(serve(link, requests, responses.clone()));
+            runtime.spawn(serve(Link { ended: ended.clone(), ..link }, requests, responses.clone()));
             slot
         });
         slot.send_replace(Some(Outgoing { id, address, request }));
+    }
+
+    fn set_voters(&mut self, voters: &VoterSet) {
+        if self.voters == *voters {
+            return;
+        }
+        self.voters = voters.clone();
+
+        let others = voters.iter().filter(|voter| voter.key.id != self.node_id);
+        let endpoints = others.flat_map(|voter| &voter.endpoints).filter(|end| *end.name == *self.listener);
+        self.other_voters.send_replace(endpoints.map(|end| (end.host.clone(), end.port)).collect());
     }
 }
 
@@ -137,9 +165,9 @@ struct Link {
     traffic: Arc<Traffic>,
     listener: Arc<str>,
     address: Option<Address>,
-    /// Whether a connection to `address` has ever been opened. Without that, a refusal may come from a
-    /// firewall.
-    has_connected: bool,
+    peer: Peer,
+    /// See [`RaftPeers::ended`].
+    ended: Option<EndedProcesses>,
     backoff: Backoff,
     not_before: Option<Instant>,
     /// The top-level error code in the peer's last Vote or Fetch response.
@@ -200,7 +228,8 @@ impl Link {
             traffic,
             listener,
             address: None,
-            has_connected: false,
+            peer,
+            ended: None,
             backoff: Backoff::new(RECONNECT_MIN, RECONNECT_MAX),
             not_before: None,
             last_error: ErrorCode::NONE,
@@ -215,7 +244,6 @@ impl Link {
     ) -> Result<Response, SendError> {
         // A new address starts with a fresh connection and no backoff.
         if self.address.as_ref() != Some(&outgoing.address) {
-            self.has_connected = false;
             self.unanswered = None;
             self.not_before = None;
             self.backoff.reset();
@@ -236,10 +264,18 @@ impl Link {
             match error {
                 ClientError::UnsupportedVersion { .. } => SendError::UnsupportedVersion,
                 ClientError::TimedOut => SendError::TimedOut,
-                _ if self.has_connected && error.is_refused() => SendError::Refused,
+                _ if error.is_refused() && self.trusts_refusal() => SendError::Refused,
                 _ => SendError::Disconnected,
             }
         })
+    }
+
+    /// A proxy refuses connections for a live peer too. So a controller, which would start an election, needs
+    /// proof. A broker only looks for another leader.
+    fn trusts_refusal(&self) -> bool {
+        let has_ended =
+            |ended: &EndedProcesses| matches!(self.peer, Peer::Node(id) if ended.contains_node(id));
+        self.ended.as_ref().is_none_or(has_ended)
     }
 
     /// Closes the connection if it has owed a response for an election timeout.
@@ -348,7 +384,6 @@ impl Link {
         match self.connector.connection(&address.host, address.port).await {
             Ok(connection) => {
                 self.backoff.reset();
-                self.has_connected = true;
                 Ok(connection.counting(Arc::clone(&self.traffic)))
             }
             Err(error) => {

@@ -4,35 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
-
-/// The capacity of the queue of brokers that must be probed because their last connection has closed. While
-/// the queue is full, a closed connection does not trigger a probe.
-const HINTS_MAX: usize = 256;
+use tokio::sync::Notify;
 
 /// The connections on which brokers send their heartbeats to this controller.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct BrokerConnections {
     open: Mutex<BTreeMap<i32, usize>>,
-    ended: mpsc::Sender<i32>,
+    last_closed: Notify,
 }
 
 impl BrokerConnections {
-    /// Starts without connections. The receiver gets the id of every broker whose last connection ended.
-    pub(crate) fn new() -> (Arc<Self>, mpsc::Receiver<i32>) {
-        let (ended, hints) = mpsc::channel(HINTS_MAX);
-        (Arc::new(Self { open: Mutex::default(), ended }), hints)
-    }
-
     /// Whether the broker has an open heartbeat connection.
     pub(crate) fn has(&self, broker: i32) -> bool {
         self.open.lock().contains_key(&broker)
     }
 
-    /// Asks the controller to probe the broker. If the queue is full, this is skipped, which at worst delays
-    /// the fencing of a dead broker.
-    pub(crate) fn request_probe(&self, broker: i32) {
-        let _ = self.ended.try_send(broker);
+    /// Completes if the last connection of any broker has closed since this last completed.
+    pub(crate) async fn last_closed(&self) {
+        self.last_closed.notified().await;
     }
 }
 
@@ -62,24 +51,26 @@ impl Drop for BrokerConnection {
         *count -= 1;
         if *count == 0 {
             open.remove(&self.broker);
-            self.all.request_probe(self.broker);
+            self.all.last_closed.notify_one();
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
 
     #[test]
     fn controller_is_notified_only_when_the_last_connection_of_a_broker_closes() {
-        let (connections, mut hints) = BrokerConnections::new();
+        let connections = Arc::new(BrokerConnections::default());
         let first = BrokerConnection::new(&connections, 3);
         let second = BrokerConnection::new(&connections, 3);
         drop(first);
-        assert!(connections.has(3) && hints.try_recv().is_err());
+        assert!(connections.has(3) && connections.last_closed().now_or_never().is_none());
         drop(second);
         assert!(!connections.has(3));
-        assert_eq!(hints.try_recv(), Ok(3));
+        assert!(connections.last_closed().now_or_never().is_some());
     }
 }

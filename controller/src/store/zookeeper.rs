@@ -28,7 +28,7 @@
 //! flight when the outage began, it resumes in a new controller epoch.
 
 mod admin_znodes;
-mod controller_probe;
+mod dead_controller;
 pub(crate) mod deletions;
 mod keeper;
 mod multis;
@@ -46,15 +46,15 @@ use metadata::loader::Loader;
 use metadata::zookeeper::migration::derived_topic_id;
 use metadata::zookeeper::znode::{ReassignPartitionsZnode, TopicZnode, ZnodeKind};
 use metadata::zookeeper::{Op, Tree, Znode, damage, diff, load, op};
-use net::client::ClientLimits;
 use net::monotonic_ms;
+use net::reach::lifeline::EndedProcesses;
 use protocol::features::MetadataVersion;
 use protocol::records::Record;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use uuid::Uuid;
 
-use self::controller_probe::Candidate;
+use self::dead_controller::Candidate;
 use self::deletions::Deletions;
 use self::keeper::Keeper;
 use self::keeper::rules::{Command, Elected, KeeperEvent};
@@ -66,7 +66,6 @@ use self::unreadable::Unreadable;
 use super::{AppendError, CommittedBatch, MetadataStore, StoreEvent};
 use crate::entropy::Entropy;
 use crate::event::Event;
-use crate::liveness::addresses::KnownAddresses;
 
 /// The `metadata.version` that ZooKeeper mode uses: 3.7-IV2, the first version that records each replica's
 /// log directory. ZooKeeper does not store log directories, but the controller needs that field in its image
@@ -115,6 +114,7 @@ impl Settings {
         sessions: Sessions,
         broker_id: i32,
         broker_epoch: watch::Receiver<i64>,
+        ended: EndedProcesses,
     ) -> (Self, Links) {
         let (leads, leading) = watch::channel(None);
         let (deletions, replicas_gone) = Deletions::new();
@@ -122,20 +122,8 @@ impl Settings {
         let (failed_dirs, failures) = watch::channel(FailedDirs::new());
         let links = Links { leading, deletions: deletions.clone(), reports: reporter, failed_dirs: failures };
 
-        let (listener, limits, addresses) = Default::default();
-        let candidate = Candidate { sessions, broker_id, broker_epoch, listener, limits, addresses };
+        let candidate = Candidate { sessions, broker_id, broker_epoch, ended };
         (Self { candidate, leads, deletions, replicas_gone, reports, failed_dirs }, links)
-    }
-
-    /// Sets the listener on which this node probes the active controller, to detect quickly that it has died.
-    /// Without a listener, this node has to wait until the dead controller's ZooKeeper session expires.
-    pub(crate) fn reaching(
-        self,
-        listener: String,
-        limits: Arc<ClientLimits>,
-        addresses: KnownAddresses,
-    ) -> Self {
-        Self { candidate: Candidate { listener, limits, addresses, ..self.candidate }, ..self }
     }
 }
 

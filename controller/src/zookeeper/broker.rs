@@ -11,6 +11,7 @@
 //! election ([`crate::store::zookeeper`]), so it can lose one of its two sessions and keep the other.
 
 mod configs;
+mod lifelines;
 mod registration;
 #[cfg(test)]
 mod tests;

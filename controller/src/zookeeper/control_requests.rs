@@ -298,7 +298,6 @@ impl BrokerSender {
 
     /// Returns the open connection, or retries connecting forever.
     async fn connect(&mut self) -> Connection {
-        let mut was_rejected = false;
         loop {
             if let Some(link) = self.link.as_ref().filter(|link| link.connection.is_open()) {
                 return link.connection.clone();
@@ -313,15 +312,7 @@ impl BrokerSender {
                         self.send_heartbeat().await;
                         return connection;
                     }
-                    Err(error) => {
-                        // If the broker has died while it had no link, no closed connection has triggered a
-                        // probe.
-                        if error.is_refused() && !was_rejected {
-                            self.brokers.connections.request_probe(self.id);
-                        }
-                        was_rejected = error.is_refused();
-                        self.warn(&error);
-                    }
+                    Err(error) => self.warn(&error),
                 }
             } else {
                 self.warn(&"it has no such listener");

@@ -120,18 +120,18 @@ impl Joining {
 
         let rules = rules(node, args.cluster_id, &config).in_zookeeper_mode().with_floors(&args.reset_epochs);
         let (mut setup, senders) = Setup::new(rules, periods(node, &config), entropy()?);
-        setup.set_leniency(args.leniency.clone());
+        setup.leniency = args.leniency.clone();
         setup.metrics = Arc::new(Metrics::with_session(member.health()));
         let limits = connection_limits(&config, args.security.clone());
         let (shared, ended) =
             Shared::new(node, &config, &setup, senders, limits.clone(), args.leader.clone());
 
-        // Set up the ZooKeeper store and the senders of control requests. They share state through `links`,
-        // and both connect to brokers with the same listener and limits.
-        let (settings, links) = Settings::new(member.sessions(), node_id, member.epoch());
+        // Set up the ZooKeeper store and the senders of control requests. They share state through `links`.
+        let (settings, links) =
+            Settings::new(member.sessions(), node_id, member.epoch(), setup.ended.clone());
         let listener = args.zookeeper.control_listener_name.clone();
         let limits = Arc::new(control_limits(args, limits));
-        let settings = settings.reaching(listener.clone(), Arc::clone(&limits), setup.addresses.clone());
+        runtime.handle().spawn(member.clone().keep_lifelines(node_id, listener.clone(), Arc::clone(&limits)));
         let brokers = Brokers {
             node_id,
             listener,

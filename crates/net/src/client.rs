@@ -64,6 +64,8 @@ pub use self::login::{ClientSecurity, Login, Supplied};
 use self::outgoing::Frame;
 pub use self::outgoing::Outgoing;
 use self::progress::Progress;
+#[cfg(feature = "server")]
+pub(crate) use self::setup::open_transport;
 pub use self::traffic::{MessageCounts, Traffic};
 #[cfg(feature = "server")]
 use crate::ProcessMemory;

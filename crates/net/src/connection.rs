@@ -401,6 +401,7 @@ impl<S: Service> Connection<S> {
                 Wake::Ready | Wake::Memory => {}
                 Wake::EndOfStream => {
                     self.is_half_closed = true;
+                    self.service.peer_closed(&self.session);
                     self.notify_peer_left();
                     idle.as_mut().reset(Instant::now() + HALF_CLOSED_TIMEOUT);
                 }

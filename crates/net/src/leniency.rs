@@ -36,11 +36,6 @@ impl Shared {
 pub struct Leniency(pub(crate) Option<watch::Receiver<Shared>>);
 
 impl Leniency {
-    /// Whether the node belongs to a `dev` cluster, whose nodes all run in this process.
-    pub fn is_in_one_process(&self) -> bool {
-        self.0.is_some()
-    }
-
     /// See [`Waits::for_slow_nodes`].
     pub fn waits_for_slow_nodes(&self) -> bool {
         self.0.as_ref().is_some_and(|shared| shared.borrow().waits.for_slow_nodes)

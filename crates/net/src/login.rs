@@ -380,6 +380,10 @@ impl<S: ConnectionSetup> Service for Expiring<S> {
         self.service.turn_ended(&mut own.state);
     }
 
+    fn peer_closed(&self, own: &Self::ConnectionState) {
+        self.service.peer_closed(&own.state);
+    }
+
     fn sent(&self, labels: &[i16], took: Duration) {
         self.service.sent(labels, took);
     }

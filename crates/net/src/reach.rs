@@ -4,8 +4,10 @@
 //! accepts connections, but no response comes. So the probe sends ApiVersions, which every Kafka listener
 //! serves before authentication. A TLS listener gets a ClientHello instead.
 
+pub mod lifeline;
+
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,15 +39,6 @@ pub enum Reach {
     /// The probe was inconclusive, for example because the host name is unknown or connections are closed
     /// immediately.
     Unknown,
-}
-
-/// Returns the address at which `host` accepts a connection to `port` within `timeout`. Nothing is sent.
-pub async fn accepting_address(host: &str, port: u16, timeout: Duration) -> Option<IpAddr> {
-    let accepted = async {
-        links::may_connect(port).await?;
-        tcp::connect(host, port).await?.peer_addr()
-    };
-    Some(tokio::time::timeout(timeout, accepted).await.ok()?.ok()?.ip())
 }
 
 /// Checks the process that listens at `host:port`. Takes at most `timeout`.

@@ -119,6 +119,9 @@ pub trait Service: Send + Sync + 'static {
     /// allows. The service can now notify other tasks of the changes that the requests made.
     fn turn_ended(&self, _session: &mut Self::ConnectionState) {}
 
+    /// Reports that the peer has closed its sending side in order. A reset is not reported.
+    fn peer_closed(&self, _session: &Self::ConnectionState) {}
+
     /// Reports that the responses with these labels ([`Outbox::label`]) have been sent, and how long sending
     /// took.
     fn sent(&self, _labels: &[i16], _took: Duration) {}

@@ -73,8 +73,7 @@ pub enum Input {
 pub enum SendError {
     /// The connection could not be established, or was closed.
     Disconnected,
-    /// An address that has responded to this node before refuses connections, so the peer's process has
-    /// ended.
+    /// The peer's address refuses connections, and the caller has reason to think that its process has ended.
     Refused,
     /// No response came within the request timeout.
     TimedOut,

@@ -1,6 +1,7 @@
 //! The controller inside a node: the service for its listeners, and the broker's channel to the active
 //! controller.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use metadata::MetadataDelta;
 use metadata::authorizer::Requester;
 use metadata::config::StaticConfig;
 use metadata::image::ConfigResource;
+use net::reach::lifeline::Lifeline;
 use net::tasks::Tasks;
 use net::{ConnectionInfo, ConnectionSetup, Leniency, Outbox, RequestOutcome, RetainedMemory, Service};
 use protocol::old_versions::{Translation, is_old};
@@ -35,6 +37,9 @@ pub(crate) struct ControllerConnectionState {
     listener: Arc<str>,
     /// The broker that sends its heartbeats on this connection, if any.
     broker: Option<BrokerConnection>,
+    /// The addresses of the peer and of the listener.
+    ends: [SocketAddr; 2],
+    lifeline: Option<Lifeline>,
     /// The principal and host of the peer.
     requester: Requester,
     /// The memory that the current request holds until its response is ready.
@@ -47,6 +52,8 @@ impl ConnectionSetup for ControllerService {
         ControllerConnectionState {
             listener: info.listener.clone(),
             broker: None,
+            ends: [info.peer, info.local],
+            lifeline: None,
             requester,
             retained_bytes: 0,
         }
@@ -118,9 +125,11 @@ impl Service for ControllerService {
         let decoded = guard::check(header.api_key, header.api_version, body).map_or(0, |c| c.decoded_bytes);
         state.retained_bytes = frame.len() + decoded;
 
-        // Track which connections carry heartbeats, so that the controller can check whether a broker is
-        // still alive when its last such connection closes.
+        // Track the connections that show whether another node is alive.
         state.broker = self.handle.record_heartbeat(&header, body, state.broker.take());
+        if header.api_key == ApiKey::API_VERSIONS {
+            state.lifeline = self.handle.accept_lifeline(&header, body, state.ends, &state.requester);
+        }
 
         // Handle the request asynchronously. If the handler fails, returning `None` closes the connection.
         let body = Bytes::copy_from_slice(body);
@@ -146,6 +155,10 @@ impl Service for ControllerService {
                 }
             }
         }))
+    }
+
+    fn peer_closed(&self, state: &ControllerConnectionState) {
+        state.lifeline.iter().for_each(Lifeline::peer_closed);
     }
 
     fn retained(&self, state: &mut ControllerConnectionState) -> RetainedMemory {

@@ -22,6 +22,7 @@ use controller::{
 use metadata::config::node::NodeConfig;
 use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
+use net::reach::lifeline::EndedProcesses;
 use protocol::ErrorCode;
 use steering::Slot;
 use tokio::runtime::Handle;
@@ -167,7 +168,7 @@ pub(crate) async fn start(
     let timeout = millis(settings.request_timeout_ms);
     let known: Known = Arc::new(move || known.image());
     let channel = ZkChannel::new((member.clone(), known), handle.clone(), control, timeout);
-    let channel = Arc::new(MemberLink { channel, timeout });
+    let channel = Arc::new(MemberLink { channel, timeout, ended: handle.ended_processes().clone() });
     Ok(Joined { handle, member, channel, zk_metadata })
 }
 
@@ -224,6 +225,7 @@ struct MemberLink {
     channel: ZkChannel,
     /// How long a request waits for a response from a controller.
     timeout: Duration,
+    ended: EndedProcesses,
 }
 
 impl ControllerChannel for MemberLink {
@@ -245,6 +247,10 @@ impl ControllerChannel for MemberLink {
 
     fn connection_lost(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(self.channel.connection_lost())
+    }
+
+    fn ended_processes(&self) -> Option<&EndedProcesses> {
+        Some(&self.ended)
     }
 
     fn registered_epoch(&self) -> Option<i64> {

@@ -123,6 +123,13 @@ pub(crate) fn reset_connections(machine: MachineId) {
     enter().reset_connections(machine);
 }
 
+/// Resets all connections between a machine and some others, and refuses new ones. `None` ends that.
+pub(crate) fn set_rejected(machines: Option<(MachineId, Vec<MachineId>)>) {
+    let mut call = enter();
+    call.network.rejected = machines;
+    call.reset_rejected_connections();
+}
+
 /// Drops all further packets of each open connection of a machine with a chance of one half.
 pub(crate) fn silence_connections(machine: MachineId) {
     enter().silence_connections(machine);

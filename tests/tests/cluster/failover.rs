@@ -6,8 +6,10 @@ use std::time::Duration;
 use minikafka_tests::chaos::COMBINED;
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::failover::scene::{Fault, Rolled, Scene, Settings, StoodStill};
+use minikafka_tests::faults::relay::Relay;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::wire::{batch, produce_request};
 
 /// A session timeout that never ends within a test.
 const SESSION: &str = "60000";
@@ -17,6 +19,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 minikafka_tests::in_both_modes!(
     a_killed_broker_fails_over_before_its_session_expires,
     a_frozen_broker_fails_over_when_its_session_expires,
+    a_broker_behind_a_proxy_fails_over_only_when_its_session_expires,
     #[ignore = "needs Python"]
     a_rolling_restart_causes_no_client_errors,
 );
@@ -115,10 +118,45 @@ fn a_pause_of_the_controller_fences_no_broker() {
     assert!(!cluster.node(1).output().text(0).contains("Fencing broker"));
 }
 
-/// The controller cannot tell this broker's death from a firewall that has always refused its connections.
+/// A proxy's restart looks like the end of the process, so no other node may draw that conclusion.
+fn a_broker_behind_a_proxy_fails_over_only_when_its_session_expires(mode: Mode) {
+    let properties = [("broker.session.timeout.ms", SESSION), ("broker.heartbeat.interval.ms", "200")];
+    let roles = [Role::Combined, Role::Broker];
+    let mut cluster = Cluster::prepared(&[Target::Ours; 2], &roles, mode, &properties);
+    let proxies = [1, 2].map(|id| Relay::start(&cluster.node(id).bootstrap()));
+    let to_controller = Relay::start(&format!("127.0.0.1:{}", cluster.node(1).controller_port()));
+    for (id, proxy) in (1..).zip(&proxies) {
+        cluster.node(id).set("advertised.listeners", Some(&format!("PLAINTEXT://{}", proxy.address())));
+    }
+    if !cluster.has_zookeeper() {
+        cluster.node(2).set("controller.quorum.voters", Some(&format!("1@{}", to_controller.address())));
+    }
+    cluster.format();
+    cluster.start_all();
+    cluster.create_assigned(1, "orders", &[&[2, 1]]);
+    cluster.produce("orders", 0, "first");
+
+    let all = || proxies.iter().chain([&to_controller]);
+    all().for_each(Relay::cut);
+    let mut leader = cluster.wire(2);
+    let request = produce_request("orders", 0, batch(&["only on the leader"])).with_acks(1);
+    assert_eq!(
+        leader.call(9, &request).expect("a response").responses[0].partition_responses[0].error_code,
+        0
+    );
+    all().for_each(Relay::mend);
+
+    assert_eq!(cluster.produce("orders", 0, "last"), 2);
+    for id in [1, 2] {
+        let log = cluster.node(id).output().text(0);
+        assert!(!log.contains("looks dead") && !log.contains("process has ended"), "{log}");
+    }
+}
+
+/// The lifeline does not need the broker's advertised address.
 #[test]
-fn a_broker_whose_address_has_never_worked_fails_over_when_its_session_expires() {
-    let properties = [("broker.session.timeout.ms", "2000"), ("broker.heartbeat.interval.ms", "200")];
+fn a_killed_broker_fails_over_early_although_the_controller_cannot_reach_it() {
+    let properties = [("broker.session.timeout.ms", SESSION)];
     let roles = [Role::Combined, Role::Broker];
     let mut cluster = Cluster::prepared(&[Target::Ours; 2], &roles, Mode::KRAFT, &properties);
     cluster.node(2).set("advertised.listeners", Some(&format!("PLAINTEXT://127.0.0.1:{}", free_port())));
@@ -127,7 +165,7 @@ fn a_broker_whose_address_has_never_worked_fails_over_when_its_session_expires()
 
     cluster.node_mut(2).kill();
 
-    wait_for_line(&cluster, 1, "Fencing broker 2, because its session has timed out");
+    wait_for_line(&cluster, 1, "Fencing broker 2, because its process has ended");
 }
 
 fn a_rolling_restart_causes_no_client_errors(mode: Mode) {

@@ -34,6 +34,9 @@ const RESIGN_TIMEOUT_MS: i64 = 1_000;
 pub(crate) trait Peers {
     /// Sends a request.
     fn send(&mut self, id: u64, to: Peer, address: Address, request: raft::message::Request);
+
+    /// Reports the current voters, after each step of the Raft node.
+    fn set_voters(&mut self, _voters: &raft::VoterSet) {}
 }
 
 /// An event for the controller's loop.
@@ -188,6 +191,7 @@ impl<P: Peers> Quorum<P> {
         }
 
         self.publish_leader();
+        self.peers.set_voters(self.node.voters());
         self.update_metrics();
     }
 

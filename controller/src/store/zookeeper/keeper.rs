@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use zookeeper::client::{Client, Error};
 
 use self::rules::{Command, Input, KeeperEvent, KeeperRequest, KeeperRules, Reply};
-use super::controller_probe::{Candidate, until_dead};
+use super::dead_controller::{Candidate, until_dead};
 use super::session::close;
 use super::session::reader::Reader;
 use super::session::writer::write_as_candidate;

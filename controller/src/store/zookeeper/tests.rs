@@ -33,7 +33,8 @@ fn connect(server: &Service) -> String {
 
 fn store(server: &Service, broker_id: i32) -> ZooKeeperStore {
     let ensemble = Ensemble::open(connect(server), Duration::from_secs(1));
-    let (settings, _) = Settings::new(Sessions::new(ensemble), broker_id, watch::channel(-1).1);
+    let (settings, _) =
+        Settings::new(Sessions::new(ensemble), broker_id, watch::channel(-1).1, Default::default());
     ZooKeeperStore::start(settings, Entropy::from_seed([broker_id as u8; 32]))
 }
 
@@ -219,7 +220,7 @@ async fn controller_stays_active_through_a_short_zookeeper_outage() {
 #[tokio::test]
 async fn topic_znode_is_read_once_even_if_the_topic_list_changes_repeatedly() {
     let ensemble = Ensemble::open(String::new(), Duration::from_secs(1));
-    let (settings, _) = Settings::new(Sessions::new(ensemble), 1, watch::channel(-1).1);
+    let (settings, _) = Settings::new(Sessions::new(ensemble), 1, watch::channel(-1).1, Default::default());
     let (commands, mut commanded) = mpsc::unbounded_channel();
     let (reporter, events) = mpsc::unbounded_channel();
     let mut store = ZooKeeperStore::new(settings, Entropy::from_seed([1; 32]), commands, events);

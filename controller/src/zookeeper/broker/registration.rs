@@ -12,14 +12,13 @@
 
 use std::time::Duration;
 
+use metadata::config::listeners::SecurityProtocol;
 use metadata::image::Endpoint;
 use metadata::zookeeper::znode::BrokerZnode;
-use net::reach::Reach;
+use net::reach::{Reach, look_at, look_at_tls};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use zookeeper::client::{Client, CreateMode, Error, MultiError, Operation, Stat, Watcher};
-
-use crate::liveness::probe::probe_each;
 
 /// How long the owner of a registration has to respond to a ping. A broker that restarts after it was killed
 /// always waits this long, because nobody responds.
@@ -101,7 +100,7 @@ pub(super) async fn check_predecessor(
     };
 
     let listeners = BrokerZnode::decode(&data).map(|old| old.listeners).unwrap_or_default();
-    let reached = probe_each(&listeners, PROBE_TIMEOUT).join_all().await;
+    let reached = futures_util::future::join_all(listeners.iter().map(probe)).await;
     if reached.contains(&Reach::Responding) {
         return Ok(Err(taken(id, &data)));
     }
@@ -117,6 +116,15 @@ pub(super) async fn check_predecessor(
         }
         Err(Error::NoNode) => Ok(Ok(None)),
         Err(error) => Err(error),
+    }
+}
+
+/// A TLS listener is probed with TLS, because it would count a plaintext request as a failed authentication.
+async fn probe(Endpoint { host, port, security_protocol, .. }: &Endpoint) -> Reach {
+    let with_tls = [SecurityProtocol::Ssl, SecurityProtocol::SaslSsl].map(SecurityProtocol::code);
+    match with_tls.contains(security_protocol) {
+        true => look_at_tls(host, *port, PROBE_TIMEOUT).await,
+        false => look_at(host, *port, PROBE_TIMEOUT).await,
     }
 }
 

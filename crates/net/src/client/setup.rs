@@ -86,6 +86,22 @@ impl Connection {
     }
 }
 
+/// Connects and authenticates, for a caller that needs the socket itself.
+#[cfg(feature = "server")]
+pub(crate) async fn open_transport(
+    host: &str,
+    port: u16,
+    limits: &ClientLimits,
+) -> Result<(crate::transport::Transport, Option<Link>), ClientError> {
+    let addresses = dns::resolve(host, port).await.map_err(failed(host, port))?;
+    let connected = async { connect(host, port, addresses, &[]).await.map_err(failed(host, port)) };
+    let (socket, _) = within(limits.connect_timeout, connected).await?;
+
+    let link = Link::of(&socket);
+    let (stream, _) = login::secure(socket, host, limits).await?;
+    Ok((stream, link))
+}
+
 fn failed(host: &str, port: u16) -> impl FnOnce(io::Error) -> ClientError {
     move |source| ClientError::Connect { host: host.to_owned(), port, source }
 }

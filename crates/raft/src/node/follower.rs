@@ -1,7 +1,7 @@
 //! Handles the responses to this node's requests, including the follower's side of Fetch.
 //!
-//! A follower starts an election without waiting for the fetch timeout only if the leader's address refuses
-//! connections. A lost connection or silence may be caused by the network.
+//! A follower starts an election without waiting for the fetch timeout only if the leader's process has ended
+//! ([`SendError::Refused`]). A lost connection or silence may be caused by the network.
 
 use super::Node;
 use super::Role;

@@ -182,6 +182,10 @@ impl Service for FaultInjectingService {
         self.broker.muted_until(&connection.broker)
     }
 
+    fn peer_closed(&self, connection: &FaultInjectingConnection) {
+        self.broker.peer_closed(&connection.broker);
+    }
+
     fn turn_ended(&self, connection: &mut FaultInjectingConnection) {
         if let Some(requester) = &mut connection.requester {
             requester.turn_ended();

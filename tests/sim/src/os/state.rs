@@ -261,6 +261,8 @@ pub(super) struct Network {
     pub(super) listeners: BTreeMap<(MachineId, u16), Fd>,
     /// No packet passes from the first machine of a pair to the second. A pair is listed once for each fault that cuts it.
     pub(super) cut: Vec<(MachineId, MachineId)>,
+    /// Connections between a node and these other machines are refused, as by a firewall or a proxy that is down.
+    pub(super) rejected: Option<(MachineId, Vec<MachineId>)>,
     /// Until when the fetch requests from a machine to a port are held back.
     pub(super) held_fetches: BTreeMap<(MachineId, u16), Time>,
     /// Until this time, requests with the API keys below meet with accidents.

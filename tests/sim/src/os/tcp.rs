@@ -266,10 +266,10 @@ impl Kernel {
     }
 
     fn arrive_at_listener(&mut self, id: EndId) {
+        let is_rejected = self.is_rejected(id);
         let end = &mut self.network.ends[id];
-        let Some(&listener) = self.network.listeners.get(&(end.machine, end.address.port())) else {
-            return self.abort_stream(id);
-        };
+        let listener = self.network.listeners.get(&(end.machine, end.address.port()));
+        let Some(&listener) = listener.filter(|_| !is_rejected) else { return self.abort_stream(id) };
 
         end.state = EndState::Open;
         if let Ok(Object::Listener(_, backlog)) = self.object(listener) {
@@ -312,6 +312,21 @@ impl Kernel {
 
     pub(super) fn reset_connections(&mut self, machine: MachineId) {
         self.some_connections(machine).into_iter().for_each(|id| self.reset(id));
+    }
+
+    fn is_rejected(&self, id: EndId) -> bool {
+        let Some((machine, others)) = &self.network.rejected else { return false };
+        let [own, peer] = [id, id ^ 1].map(|end| self.network.ends[end].machine);
+        own != peer
+            && (own == *machine && others.contains(&peer) || peer == *machine && others.contains(&own))
+    }
+
+    pub(super) fn reset_rejected_connections(&mut self) {
+        for id in 0..self.network.ends.len() {
+            if self.network.ends[id].state == EndState::Open && self.is_rejected(id) {
+                self.reset(id);
+            }
+        }
     }
 
     pub(super) fn silence_connections(&mut self, machine: MachineId) {

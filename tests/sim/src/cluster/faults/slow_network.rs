@@ -1,4 +1,4 @@
-//! Delay, loss and outages that are all shorter than the timeouts, and the check that the cluster stays steady.
+//! Delay, loss, refusals and outages that are all shorter than the timeouts, and the check that the cluster stays steady.
 //!
 //! A needless failover loses no record that was written with `acks=all`, so no other check notices it.
 
@@ -45,10 +45,21 @@ pub(super) async fn run(world: &'static World, random: &mut Random) {
         sleep(random.millis(0..=2_000)).await;
         let (id, direction) = (random.pick(&nodes), random.pick(&Direction::ALL));
         let duration = random.millis(500..=3_000);
-        history::note(format_args!("cuts the links of {} for {duration:?} ({direction:?})", label(id)));
-        set_links(world, id, &nodes, direction, false);
-        sleep(duration).await;
-        set_links(world, id, &nodes, direction, true);
+        if random.one_in(2) {
+            history::note(format_args!("cuts the links of {} for {duration:?} ({direction:?})", label(id)));
+            set_links(world, id, &nodes, direction, false);
+            sleep(duration).await;
+            set_links(world, id, &nodes, direction, true);
+        } else {
+            history::note(format_args!(
+                "resets and refuses the connections of {} for {duration:?}",
+                label(id)
+            ));
+            let others = nodes.iter().map(|id| world.nodes.machine(*id)).collect();
+            os::set_rejected(Some((world.nodes.machine(id), others)));
+            sleep(duration).await;
+            os::set_rejected(None);
+        }
 
         // Outages that follow each other closely add up to a long one.
         sleep(SETTLING_TIME).await;
