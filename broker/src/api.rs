@@ -55,7 +55,6 @@ use self::admin::delegation_tokens::TokenChanges;
 use self::call::Call;
 pub(crate) use self::call::{Client, Request};
 use self::old_versions::zookeeper_offsets::Store;
-use crate::clock;
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
 
@@ -260,10 +259,7 @@ apis! {
         }),
         |a| once(a.error_code);
     WRITE_TXN_MARKERS, BySize, [authorize::transactions::write_txn_markers],
-        deferred(|b, _, request| {
-            let limit = clock::millis(b.settings().request_timeout_ms.into());
-            transactions::write_txn_markers::handle(b.replicas.clone(), b.groups.clone(), limit, request)
-        }),
+        guarded((transactions::write_txn_markers::check_connection, transactions::write_txn_markers::handle_request)),
         |a| a.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions).map(|p| p.error_code);
     TXN_OFFSET_COMMIT, BySize, [by_name: authorize::transactions::txn_offset_commit],
         deferred(|b, client, request| {

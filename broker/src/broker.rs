@@ -382,6 +382,7 @@ impl Broker {
             bound.open()?;
             Some(bound)
         };
+        ctx.replicas.resume_deletions();
 
         tracing::info!("{}", ctx.settings_source.describe_syncs(&ctx.metadata.image()));
 

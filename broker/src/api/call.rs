@@ -37,6 +37,8 @@ pub(crate) struct Client {
     pub(crate) version: i16,
     pub(crate) client_id: String,
     pub(crate) peer: SocketAddr,
+    /// When the connection was accepted, on the monotonic clock.
+    pub(crate) connected_ms: i64,
     /// The name of the listener that received the request.
     pub(crate) listener: Arc<str>,
     /// The address that the client actually connected to. Responses report it in place of this broker's
@@ -84,6 +86,7 @@ impl Client {
             version,
             client_id: "test".to_owned(),
             peer,
+            connected_ms: 0,
             listener: "PLAINTEXT".into(),
             reached: None,
             access: Access::unlimited(0),
@@ -114,6 +117,7 @@ impl Request<'_> {
                 version: header.api_version,
                 client_id: header.client_id(frame).unwrap_or_default().into_owned(),
                 peer: connection.peer,
+                connected_ms: connection.opened_ms,
                 listener: connection.listener.clone(),
                 reached: connection.reached.clone(),
                 access: ctx.access(connection, header.api_key),
@@ -290,6 +294,28 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
             Ok((_, Checked::Rejected(response))) => responder.respond(&response, codes, out),
             Err(reason) => RequestOutcome::Close(reason),
         }
+    }
+
+    /// Like [`Decoded::deferred`], unless `guard` returns a reason to close the connection.
+    pub(super) fn guarded<Fut>(
+        mut self,
+        (guard, handler): (
+            impl FnOnce(&Context, &Client, &Req) -> Result<(), String>,
+            impl FnOnce(&Context, Client, Req) -> Fut,
+        ),
+        codes: CodesOf<Res>,
+        out: &mut Outbox,
+    ) -> RequestOutcome
+    where
+        Res: 'static,
+        Fut: Future<Output = Res> + Send + 'static,
+    {
+        if let Ok((request, Checked::Allowed)) = &self.request
+            && let Err(reason) = guard(&self.call.ctx, &self.call.client, request)
+        {
+            self.request = Err(reason);
+        }
+        self.deferred(handler, codes, out)
     }
 
     /// Passes the request to the group coordinator, which responds either immediately or later, for example

@@ -85,6 +85,8 @@ pub(crate) struct FollowerFetch {
 pub(crate) struct Leadership {
     /// The first offset of this leader's epoch.
     pub(crate) epoch_start_offset: i64,
+    /// When this epoch began, on the monotonic clock.
+    pub(crate) began_ms: i64,
     /// The offset after the last batch that is not a transaction marker. It equals `epoch_start_offset` until
     /// such a batch is appended.
     data_end_offset: i64,
@@ -108,6 +110,7 @@ impl Leadership {
         let followers = others.map(|id| (*id, Follower::new(isr.contains(id), now_ms))).collect();
         Self {
             epoch_start_offset,
+            began_ms: now_ms,
             data_end_offset: epoch_start_offset,
             me,
             followers,

@@ -64,8 +64,10 @@ use crate::metrics::Traffic;
 pub(crate) use crate::replica::dir_state::DirState;
 use crate::replica::dir_state::NameClash;
 use crate::replica::followed_leader::FollowRequest;
+use crate::replica::leader_contacts::LeaderContacts;
 use crate::replica::partition::{FoundLog, NodeShared, Partition, PartitionState, ReplicaSet};
 use crate::replica::reserve::Reserve;
+use crate::replica::stale_markers::MarkerConnections;
 use crate::replica::stall_detector::StallDetector;
 
 /// The suffix that marks the partition directory of a deleted replica.
@@ -101,6 +103,10 @@ pub(crate) struct ReplicaManager {
     pub(crate) has_lost_records: bool,
     unopened: Unopened,
     strays: Mutex<Strays>,
+    /// The directories of deleted replicas that the last run has left, until their removal is scheduled.
+    deleted_dirs: Mutex<Vec<std::path::PathBuf>>,
+    pub(crate) leader_contacts: LeaderContacts,
+    pub(crate) marker_connections: MarkerConnections,
     /// The replicas that are not idle.
     active: Arc<ReplicaSet<Partition>>,
     /// The replicas whose `cleanup.policy` includes `compact`.
@@ -190,6 +196,9 @@ impl ReplicaManager {
             has_lost_records: loaded.has_lost,
             future_logs: Mutex::new(loaded.copies),
             strays: Mutex::new(loaded.strays),
+            deleted_dirs: Mutex::new(loaded.deleted),
+            leader_contacts: LeaderContacts::default(),
+            marker_connections: MarkerConnections::default(),
             moves: Mutex::default(),
             preferred_dirs: Mutex::default(),
             unopened: Unopened::new(loaded.unopened),

@@ -414,7 +414,7 @@ impl Partition {
         let has_caught_up = state.joins_isr(registration, self.shared.node_id);
         state.isr = Brokers::from_slice(&registration.isr);
         state.may_be_elected = registration.may_elect(self.shared.node_id);
-        state.is_being_added = registration.adding_replicas.contains(&self.shared.node_id);
+        state.set_being_added(registration.adding_replicas.contains(&self.shared.node_id));
         let is_reassigned =
             !registration.adding_replicas.is_empty() || !registration.removing_replicas.is_empty();
         state.is_copy = (state.is_copy || is_reassigned) && !state.isr.contains(&self.shared.node_id);

@@ -24,6 +24,7 @@ use crate::api::transactions::write_txn_markers;
 use crate::clock::millis;
 use crate::cluster::peers::connection_limits;
 use crate::context::Context;
+use crate::replica::stale_markers;
 
 /// The versions of WriteTxnMarkers that this broker sends. Apache Kafka supports version 2 from release 4.2.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=2;
@@ -42,9 +43,17 @@ struct ConnectionPool {
     in_progress: usize,
     /// When the last request was sent.
     sent: Option<Instant>,
+    /// Increases when a request fails. Its markers are then retried on new connections ([`stale_markers`]).
+    generation: i64,
 }
 
 impl ConnectionPool {
+    /// The clock makes a generation later than those of this broker's earlier processes.
+    fn abandon_connections(&mut self, wall_ms: i64) {
+        self.idle.clear();
+        self.generation = wall_ms.max(self.generation + 1);
+    }
+
     fn may_send(&self) -> bool {
         match self.in_progress {
             0 => true,
@@ -57,6 +66,7 @@ impl ConnectionPool {
 /// reused.
 struct CompletedRequest {
     broker: i32,
+    generation: i64,
     pieces: Vec<Piece>,
     response: Result<(Option<Connection>, WriteTxnMarkersResponse), ClientError>,
 }
@@ -142,18 +152,20 @@ impl Sender {
     fn send(&mut self) {
         let brokers: Vec<i32> = self.markers.brokers().collect();
         for broker in brokers {
-            let pool = self.pools.entry(broker).or_default();
+            let first = || ConnectionPool { generation: net::wall_ms(), ..ConnectionPool::default() };
+            let pool = self.pools.entry(broker).or_insert_with(first);
             if !pool.may_send() {
                 continue;
             }
 
             (pool.in_progress, pool.sent) = (pool.in_progress + 1, Some(Instant::now()));
             let connection = pool.idle.pop();
+            let generation = pool.generation;
             let pieces = self.markers.take(broker);
             let (ctx, request) = (self.ctx.clone(), self.markers.request(&pieces));
             self.requests.spawn(async move {
-                let response = write_markers(&ctx, broker, connection, request).await;
-                CompletedRequest { broker, pieces, response }
+                let response = write_markers(&ctx, broker, generation, connection, request).await;
+                CompletedRequest { broker, generation, pieces, response }
             });
         }
     }
@@ -163,11 +175,12 @@ impl Sender {
         pool.in_progress = pool.in_progress.saturating_sub(1);
         let response = match completed.response {
             Ok((connection, response)) => {
-                pool.idle.extend(connection);
+                pool.idle.extend(connection.filter(|_| completed.generation == pool.generation));
                 Some(response)
             }
             Err(error) => {
                 tracing::debug!("cannot write transaction markers to broker {}: {error}", completed.broker);
+                pool.abandon_connections(net::wall_ms());
                 None
             }
         };
@@ -207,19 +220,21 @@ fn route(ctx: &Context, topic: &str, partition: i32) -> Route {
 async fn write_markers(
     ctx: &Context,
     broker: i32,
+    generation: i64,
     connection: Option<Connection>,
     request: WriteTxnMarkersRequest,
 ) -> Result<(Option<Connection>, WriteTxnMarkersResponse), ClientError> {
     if broker == ctx.config.node_id {
         let limit = millis(ctx.settings().request_timeout_ms.into());
-        let written = write_txn_markers::handle(ctx.replicas.clone(), ctx.groups.clone(), limit, request);
+        let written =
+            write_txn_markers::handle(ctx.replicas.clone(), ctx.groups.clone(), None, limit, request);
         return Ok((None, written.await));
     }
 
     let exchange = async {
         let connection = match connection.filter(Connection::is_open) {
             Some(connection) => connection,
-            None => connect(ctx, broker).await?,
+            None => connect(ctx, broker, generation).await?,
         };
         let (_, response) = connection.request(VERSIONS, |_| request).await?;
         Ok((Some(connection), response))
@@ -232,12 +247,12 @@ async fn write_markers(
     }
 }
 
-async fn connect(ctx: &Context, broker: i32) -> Result<Connection, ClientError> {
+async fn connect(ctx: &Context, broker: i32, generation: i64) -> Result<Connection, ClientError> {
     let image = ctx.metadata.image();
     let registration = image.cluster.broker(broker);
     let endpoint = registration.and_then(|broker| broker.listener(&ctx.config.inter_broker_listener));
     let endpoint = endpoint.ok_or(ClientError::Disconnected)?;
-    let client_id = format!("broker-{}-txn-marker-sender", ctx.config.node_id);
+    let client_id = stale_markers::client_id(ctx.config.node_id, generation);
     let limits = connection_limits(client_id, &ctx.config.to_brokers, &ctx.settings());
     Connection::open_to_peer(format!("Broker {broker}"), &endpoint.host, endpoint.port, Arc::new(limits))
         .await

@@ -51,8 +51,8 @@ pub async fn handle(request: &Parts, page: &Page, reached: SocketAddr, with_even
                 TEXT,
                 "use /records.json?topic=NAME&from=PARTITION:OFFSET,...\n",
             ),
-            Some(RecordsQuery { topic, from }) => match page.remote(reached) {
-                Ok(remote) => json(records::look(remote.admin.client(), &page.permits, &topic, from).await),
+            Some(RecordsQuery { topic, from }) => match page.committed_reader(reached) {
+                Ok(client) => json(records::look(&client, &page.permits, &topic, from).await),
                 Err(error) => failed(&error),
             },
         },

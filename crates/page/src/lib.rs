@@ -25,7 +25,7 @@ pub mod views;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-use client::Config;
+use client::{Client, Config};
 use metadata::delta::MetadataDelta;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -44,6 +44,7 @@ const MAX_READERS: usize = 2;
 pub struct Page {
     /// Made for the first visitor.
     remote: OnceLock<Arc<Remote>>,
+    committed_reader: OnceLock<Client>,
     permits: Semaphore,
     timeline: Mutex<Timeline>,
     /// The host at which the user has made the cluster listen.
@@ -55,6 +56,7 @@ impl Page {
     pub fn new(host: &str) -> Arc<Self> {
         Arc::new(Self {
             remote: OnceLock::new(),
+            committed_reader: OnceLock::new(),
             permits: Semaphore::new(MAX_READERS),
             timeline: Mutex::default(),
             host: host.to_owned(),
@@ -83,9 +85,25 @@ impl Page {
             return Ok(remote.clone());
         }
 
-        let mut config = Config::default();
-        config.set_all(CLIENT_DEFAULTS.into_iter().chain([("bootstrap.servers", &*reached.to_string())]));
-        let made = Arc::new(Remote::new(config, None)?);
+        let made = Arc::new(Remote::new(anonymous_config(reached), None)?);
         Ok(self.remote.get_or_init(|| made).clone())
     }
+
+    /// An anonymous client that does not see aborted records.
+    fn committed_reader(&self, reached: SocketAddr) -> client::Result<Client> {
+        if let Some(client) = self.committed_reader.get() {
+            return Ok(client.clone());
+        }
+
+        let mut config = anonymous_config(reached);
+        config.set_all([("isolation.level", "read_committed")]);
+        let made = Client::new(config)?;
+        Ok(self.committed_reader.get_or_init(|| made).clone())
+    }
+}
+
+fn anonymous_config(reached: SocketAddr) -> Config {
+    let mut config = Config::default();
+    config.set_all(CLIENT_DEFAULTS.into_iter().chain([("bootstrap.servers", &*reached.to_string())]));
+    config
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, text};
 use minikafka_tests::node::Target;
-use minikafka_tests::wait::within;
+use minikafka_tests::wait::{wait_for, within};
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -12,7 +12,10 @@ use protocol::messages::{BrokerId, FetchRequest};
 
 const TOPIC: &str = "near";
 
-minikafka_tests::in_both_modes!(a_consumer_of_a_follower_gets_a_record_as_soon_as_it_is_committed);
+minikafka_tests::in_both_modes!(
+    a_consumer_of_a_follower_gets_a_record_as_soon_as_it_is_committed,
+    a_follower_that_has_lost_its_leader_sends_its_consumers_back,
+);
 
 /// Broker 1 leads, and no long poll of a follower ends by itself within a consumer's wait.
 fn cluster(mode: Mode) -> Cluster {
@@ -59,6 +62,26 @@ fn a_consumer_of_a_follower_gets_a_record_as_soon_as_it_is_committed(mode: Mode)
             assert_eq!(high_watermark(reader, 12, id), offset + 1);
         }
     }
+}
+
+/// No controller takes the follower out of the ISR, because broker 1 is frozen within its session.
+fn a_follower_that_has_lost_its_leader_sends_its_consumers_back(mode: Mode) {
+    let settings = [("replica.lag.time.max.ms", "1500"), ("broker.session.timeout.ms", "60000")];
+    let cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], mode, &settings);
+    cluster.create_assigned(1, TOPIC, &[&[1, 2]]);
+    cluster.produce(TOPIC, 0, "first");
+    let mut follower = cluster.wire(2);
+    let mut read = |offset| {
+        let response = follower.call(12, &consumer_fetch(offset).with_max_wait_ms(100)).expect("a response");
+        let partition = &response.responses[0].partitions[0];
+        (ErrorCode(partition.error_code), partition.high_watermark)
+    };
+    wait_for("the follower serves the end of the log", || read(1) == (ErrorCode::NONE, 1));
+
+    cluster.node(1).freeze();
+
+    wait_for("the follower gives up", || read(1).0 == ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(read(0), (ErrorCode::NONE, 1), "it still serves the records that it has");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use minikafka_tests::cluster::{Cluster, Mode, text};
 use minikafka_tests::wait::{until_accepted, until_value, wait_for};
 use minikafka_tests::wire::{Wire, batch, name};
 use protocol::ErrorCode;
+use protocol::batch::BatchBuilder;
 use protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -25,6 +26,7 @@ const DATA: usize = 6 << 20;
 minikafka_tests::in_both_modes!(
     a_reassignment_copies_the_log_and_deletes_the_old_replica,
     a_reassignment_obeys_the_replication_throttle,
+    a_compacted_replica_that_is_moved_away_and_back_does_not_revive_a_deleted_key,
     delete_records_waits_for_all_live_replicas,
 );
 
@@ -190,6 +192,43 @@ fn a_reassignment_obeys_the_replication_throttle(mode: Mode) {
 }
 
 /// Deletes records of partition 0 with DeleteRecords. Returns the error and the low watermark.
+fn a_compacted_replica_that_is_moved_away_and_back_does_not_revive_a_deleted_key(mode: Mode) {
+    let mut cluster = Cluster::of_three_to_move_in(mode);
+    cluster.node(1).set("log.cleaner.backoff.ms", Some("100"));
+    cluster.format();
+    cluster.start_all();
+    cluster.create_assigned(1, "users", &[&[1, 2]]);
+    let quickly = [("segment.ms", "50"), ("delete.retention.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
+    configure(&cluster, TOPIC, "users", &[&[("cleanup.policy", "compact")], &quickly[..]].concat());
+    let put = |cluster: &Cluster, key: &str, value: Option<&str>| {
+        let mut batch = BatchBuilder::new(0);
+        batch.push_pair(
+            std::time::UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as i64,
+            Some(key.as_bytes()),
+            value.map(str::as_bytes),
+        );
+        let batch = bytes::Bytes::from(batch.build());
+        until_accepted("a write", || cluster.wire(1).produce("users", 0, batch.clone()).expect("a response"));
+    };
+    let has_key =
+        |cluster: &Cluster, id| cluster.log_bytes(id, "users", 0).windows(4).any(|bytes| bytes == b"gone");
+    put(&cluster, "gone", Some("old value"));
+
+    cluster.node_mut(2).stop();
+    reassign(&cluster, "users", Some(&[1]));
+    put(&cluster, "gone", None);
+    wait_for("the removal of the tombstone", || {
+        put(&cluster, "other", Some("value"));
+        !has_key(&cluster, 1)
+    });
+    reassign(&cluster, "users", Some(&[1, 2]));
+    assert!(has_key(&cluster, 2));
+    cluster.node_mut(2).start();
+
+    cluster.wait_partition(1, "users", 0, |view| view.isr.contains(&2));
+    assert!(!has_key(&cluster, 2));
+}
+
 fn delete_records(wire: &mut Wire, topic: &str, offset: i64, timeout_ms: i32) -> (ErrorCode, i64) {
     let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(offset);
     let topic = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::Target;
+use minikafka_tests::wait::wait_for;
 
 const METADATA_LOG: &str = "__cluster_metadata-0";
 
@@ -68,4 +69,26 @@ fn a_stray_log_is_restored_only_if_the_partitions_current_log_is_empty() {
         cluster.start_all();
         assert_eq!((cluster.produce("t", 0, "next"), strays(&data).len()), (next_offset, strays_left));
     }
+}
+
+#[test]
+fn a_deleted_topic_keeps_its_files_for_the_delay_despite_a_restart() {
+    const DELAY: &str = "log.segment.delete.delay.ms";
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined], Mode::KRAFT, &[(DELAY, "86400000")]);
+    let data = cluster.node(1).data();
+    let is_kept = || {
+        fs::read_dir(&data).unwrap().any(|entry| entry.unwrap().path().to_string_lossy().ends_with("-delete"))
+    };
+    cluster.create_assigned(1, "t", &[&[1]]);
+    cluster.produce("t", 0, "a");
+    cluster.wire(1).delete_topic("t").unwrap();
+    wait_for("the rename", is_kept);
+
+    cluster.node_mut(1).restart();
+    cluster.node_mut(1).stop();
+    assert!(is_kept());
+
+    cluster.node(1).set(DELAY, Some("1"));
+    cluster.start_all();
+    wait_for("the removal", || !is_kept());
 }

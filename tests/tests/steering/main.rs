@@ -12,6 +12,7 @@ mod expect;
 mod explore;
 mod groups;
 mod http;
+mod late_markers;
 mod leaders;
 mod links;
 mod nodes;

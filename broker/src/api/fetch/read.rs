@@ -272,6 +272,17 @@ fn admit(
     Ok(reader)
 }
 
+/// Whether this follower has left the ISR, or must assume so. The error that a consumer then gets in place of
+/// an empty response sends it back to the leader, where Apache Kafka lets it wait for `metadata.max.age.ms`.
+fn has_fallen_out(ctx: &Context, partition: &Partition, leader: i32) -> bool {
+    // In ZooKeeper mode, only the metadata tells a follower of changes to the ISR.
+    let image = ctx.metadata.image();
+    let state = image.topics.partition(partition.topic_id, partition.name.partition);
+    let limit_ms = ctx.settings().replica_lag_time_max_ms;
+    state.is_some_and(|state| !state.isr.contains(&ctx.config.node_id))
+        || ctx.replicas.leader_contacts.is_lost(leader, limit_ms, net::monotonic_ms())
+}
+
 fn read_one(
     ctx: &Context,
     partition: &Arc<Partition>,
@@ -345,6 +356,9 @@ fn read_one(
     // know to be committed. In that case, record that a consumer is waiting for its high watermark to
     // advance.
     if slice.len == 0 && limits.follower.is_none() {
+        if state.role.is_follower() && has_fallen_out(ctx, partition, state.leader) {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
         ctx.awaited_commits.record_consumer(partition, &state);
     }
 

@@ -11,7 +11,8 @@
 //!
 //! The log recognizes such a duplicate by its epoch (KIP-1228). With transactions v2, a valid marker has a
 //! higher producer epoch than the records of the open transaction. A duplicate of the previous transaction's
-//! marker has the same epoch as those records.
+//! marker has the same epoch as those records. With v1, its [connection](crate::replica::stale_markers) gives a
+//! duplicate away.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,22 +30,74 @@ use storage::AppendOrigin;
 use storage::validate::{ValidateArgs, validate};
 use tokio::time::{Instant, timeout_at};
 
+use crate::api::call::Client;
 use crate::clock;
+use crate::context::Context;
 use crate::replica::acks::{AckEntry, PendingAck};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;
+use crate::replica::partition::Role;
+use crate::replica::stale_markers::MarkerConnection;
 
-/// Writes the markers, and waits up to `limit` for them to be committed.
+/// Fails if the request's connection is too old to be trusted with one of its markers. Closing it makes the
+/// coordinator send those that it still needs on a new one.
+pub(crate) fn check_connection(
+    ctx: &Context,
+    client: &Client,
+    request: &WriteTxnMarkersRequest,
+) -> Result<(), String> {
+    let Some(connection) = connection_of(ctx, client) else { return Ok(()) };
+    ctx.replicas.marker_connections.is_superseded(connection);
+
+    let markers = request.markers.iter().filter(|marker| !to_marker(marker).has_own_epoch);
+    let mut topics = markers.flat_map(|marker| &marker.topics);
+    let has_stale = topics.any(|topic| {
+        topic.partition_indexes.iter().any(|index| is_stale(&ctx.replicas, connection, &topic.name, *index))
+    });
+    match has_stale {
+        true => {
+            Err("its transaction markers may be outdated, so the coordinator must send them again".to_owned())
+        }
+        false => Ok(()),
+    }
+}
+
+pub(crate) fn handle_request(
+    ctx: &Context,
+    client: Client,
+    request: WriteTxnMarkersRequest,
+) -> impl Future<Output = WriteTxnMarkersResponse> + use<> {
+    let limit = clock::millis(ctx.settings().request_timeout_ms.into());
+    handle(ctx.replicas.clone(), ctx.groups.clone(), connection_of(ctx, &client), limit, request)
+}
+
+fn connection_of(ctx: &Context, client: &Client) -> Option<MarkerConnection> {
+    let connection = MarkerConnection::of(&client.client_id, client.connected_ms)?;
+    ctx.metadata.image().cluster.broker(connection.coordinator).map(|_| connection)
+}
+
+/// Whether a marker for this partition may have been written already, through another connection.
+fn is_stale(replicas: &ReplicaManager, connection: MarkerConnection, topic: &str, index: i32) -> bool {
+    let Ok(partition) = replicas.by_name(topic, index) else { return false };
+    let follows_another_leader = partition.lock_unless_offline().is_ok_and(|state| {
+        matches!(&state.role, Role::Leader(own) if own.epoch_start_offset > 0 && connection.predates(own.began_ms))
+    });
+    follows_another_leader || replicas.marker_connections.is_superseded(connection)
+}
+
+/// Writes the markers, and waits up to `limit` for them to be committed. `connection` is `None` if they cannot
+/// have been overtaken by a retry.
 pub(crate) async fn handle(
     replicas: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinator>,
+    connection: Option<MarkerConnection>,
     limit: Duration,
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
     let deadline = Instant::now() + limit;
 
     // Append all markers before waiting for any, so that they replicate concurrently.
-    let mut writer = MarkerWriter { replicas, groups, ack: None };
+    let mut writer = MarkerWriter { replicas, groups, connection, ack: None };
     let mut written = Vec::new();
     for marker in &request.markers {
         let decided = to_marker(marker);
@@ -113,12 +166,19 @@ enum Written {
 struct MarkerWriter {
     replicas: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinator>,
+    connection: Option<MarkerConnection>,
     /// Collects the results of the markers that wait for replication. `None` until there is such a marker.
     ack: Option<Arc<PendingAck>>,
 }
 
 impl MarkerWriter {
     fn write(&mut self, marker: TransactionMarker, topic: &str, index: i32) -> Written {
+        // Check again, because an earlier marker of the request may have waited for a disk.
+        let connection = self.connection.filter(|_| !marker.has_own_epoch);
+        if connection.is_some_and(|connection| is_stale(&self.replicas, connection, topic, index)) {
+            return Written::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+
         if topic == OFFSETS_TOPIC {
             return Written::InGroup(self.groups.end_transaction(index, marker));
         }

@@ -72,6 +72,13 @@ impl Deletions {
 }
 
 impl ReplicaManager {
+    /// Schedules the removal of the deleted replicas that the last run has left. As in Kafka, their delay starts
+    /// again. Call this once the dynamic configuration is known.
+    pub(crate) fn resume_deletions(&self) {
+        let delay_ms = self.settings.default_topic().log.file_delete_delay_ms;
+        self.deleted_dirs.lock().drain(..).for_each(|path| self.remove_later(path, delay_ms));
+    }
+
     /// Takes deleted replicas out of service, and queues their partition directories for renaming. The caller
     /// must call [`ReplicaManager::rename_queued_dirs`] afterwards.
     pub(super) fn drop_replicas(&self, dropped: &[DroppedReplica]) {

@@ -47,6 +47,8 @@ pub(crate) struct Loaded {
     /// The future logs of interrupted moves between log directories.
     pub(crate) copies: HashMap<TopicPartition, ClosedLog>,
     pub(super) strays: Strays,
+    /// The directories of deleted replicas.
+    pub(super) deleted: Vec<PathBuf>,
     /// The broker epoch at the last stop, if it was clean in every directory.
     clean_epoch: Option<i64>,
     /// Whether any log has lost records that had already been synced to disk.
@@ -208,7 +210,7 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
 
     // The shutdown was clean only if every directory has a marker with the same broker epoch.
     let clean_epoch = epochs.into_iter().reduce(|a, b| if a == b { a } else { None }).flatten();
-    let FoundDirs { mut replicas, copies, strays } = found_dirs;
+    let FoundDirs { mut replicas, copies, strays, deleted } = found_dirs;
 
     // Logs are opened lazily only if there is a single log directory and no interrupted move. Then each
     // partition has exactly one log, and a slow open cannot delay the replicas on another disk.
@@ -216,7 +218,7 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
     let opened_now = if may_open_lazily { OPENED_AT_ONCE.min(replicas.len()) } else { replicas.len() };
     let unopened = replicas.drain(opened_now..).map(|log| (log.name.clone(), log)).collect();
 
-    let mut loaded = Loaded { unopened, copies, strays, clean_epoch, has_lost, ..Loaded::default() };
+    let mut loaded = Loaded { unopened, copies, strays, deleted, clean_epoch, has_lost, ..Loaded::default() };
     loaded.open(dirs, &replicas, config);
     loaded
 }
@@ -262,6 +264,7 @@ fn lacks_partition_dirs(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> 
 struct FoundDirs {
     replicas: Vec<ClosedLog>,
     strays: Strays,
+    deleted: Vec<PathBuf>,
     copies: HashMap<TopicPartition, ClosedLog>,
 }
 
@@ -279,8 +282,9 @@ impl FoundDirs {
                 let copy = ClosedLog { name: name.clone(), path, log_dir, args };
                 self.copies.insert(name, copy);
             }
-            // Finish the deletions that the last shutdown interrupted, and drop any second future log of a
-            // partition.
+            // A deleted replica keeps its delay, unless the broker needs the space to start.
+            PartitionDir::Deleted if !is_nearly_full(&path) => self.deleted.push(path),
+            // A second future log of a partition is dropped.
             PartitionDir::Deleted | PartitionDir::Future(_) => {
                 if let Err(error) = remove_dir(&path) {
                     tracing::warn!("{error}");
@@ -297,6 +301,11 @@ impl FoundDirs {
             }
         }
     }
+}
+
+fn is_nearly_full(path: &std::path::Path) -> bool {
+    const NEEDED_BYTES: u64 = 64 << 20;
+    storage::dirs::VolumeSpace::of(path).is_some_and(|volume| volume.usable < NEEDED_BYTES)
 }
 
 fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {

@@ -36,6 +36,24 @@ impl PartitionState {
         }
     }
 
+    /// Records whether a reassignment is adding this replica.
+    ///
+    /// A leader keeps tombstones and transaction markers only for its assigned replicas. If a compacted log has
+    /// records when this broker learns that it is being added, it may be from before the replica was moved
+    /// away, and may have missed some for good. So all of it counts as a hole.
+    pub(super) fn set_being_added(&mut self, is_being_added: bool) {
+        let is_news = is_being_added && !self.is_being_added;
+        let start = self.log.log_start_offset();
+        if is_news
+            && !self.may_be_elected
+            && self.settings.log.cleanup_compact
+            && start < self.log.log_end_offset()
+        {
+            self.loss = Loss::Hole(start);
+        }
+        self.is_being_added = is_being_added;
+    }
+
     /// Decides how the follower on broker `me` repairs the hole that starts at offset `hole`. `records` is
     /// what the leader has returned for a fetch at that offset.
     pub(crate) fn choose_repair(&self, me: i32, hole: i64, leader: LeaderOffsets, records: &[u8]) -> Repair {
@@ -46,9 +64,14 @@ impl PartitionState {
             return Repair::Wait;
         }
 
+        // See `set_being_added`.
+        let is_compacted = self.settings.log.cleanup_compact;
+        if is_compacted && hole <= self.log.log_start_offset() && self.is_being_added {
+            return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));
+        }
+
         // Keep the log as it is if the leader is missing the same records, because refetching would not
         // restore them.
-        let is_compacted = self.settings.log.cleanup_compact;
         let first_batch = batches(records).flatten().next().and_then(|batch| batch.exact_header().ok());
         let leader_has_from = match first_batch {
             Some(first) if !is_compacted => first.base_offset,

@@ -45,6 +45,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
     let mut fetcher = Fetcher::new(leader, ctx);
     let mut link: Option<(Connection, i16)> = None;
     let mut in_flight = VecDeque::new();
+    ctx.replicas.leader_contacts.record(leader, monotonic_ms());
     loop {
         // Apply all pending commands first, so that one request covers them.
         let now_ms = monotonic_ms();
@@ -85,7 +86,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
             (None, _) => tokio::select! {
                 response = front(&mut in_flight) => {
                     in_flight.pop_front();
-                    response.map(Input::Fetched)
+                    response.inspect(|_| ctx.replicas.leader_contacts.record(leader, monotonic_ms())).map(Input::Fetched)
                 }
                 Some(command) = inputs.recv() => Ok(command),
                 () = sleep(fetcher.next_deadline().map(|at| at - now_ms)) => continue,

@@ -377,7 +377,10 @@ impl Transaction {
         // Detect a retry. The first attempt bumped the epoch, so a retry carries the current epoch minus one.
         // If that bump exhausted the epochs, a retry carries the previous producer id and its last epoch.
         let is_retry_after_new_id = self.previous_id == id && epoch == LAST_EPOCH && self.producer.epoch == 0;
-        let is_retry = is_retry_after_new_id || i32::from(self.producer.epoch) == i32::from(epoch) + 1;
+        // If a client on v1 has ended the last transaction, that bumped nothing, and the sender is its
+        // predecessor.
+        let is_one_behind = i32::from(self.producer.epoch) == i32::from(epoch) + 1;
+        let is_retry = is_retry_after_new_id || is_one_behind && self.version.bumps_epochs();
         if id != self.producer.id && !is_retry_after_new_id {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         }

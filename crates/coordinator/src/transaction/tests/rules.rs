@@ -355,3 +355,15 @@ fn a_failed_write_changes_nothing() {
     assert_eq!(world.state("a"), State::CompleteCommit);
     assert_eq!(world.run(|shard, cx| shard.finish(&markers, cx)), Ok(()), "an outdated order");
 }
+
+#[test]
+fn fenced_producer_on_v2_does_not_learn_the_epoch_of_a_successor_on_v1() {
+    let mut world = World::new(2);
+    let fenced = world.init("a", None).unwrap();
+    let successor = world.init("a", None).unwrap();
+    world.add("a", successor, 0, 1).unwrap();
+    world.end("a", successor, 0, Abort).unwrap();
+    world.write_markers();
+
+    assert_eq!(world.end("a", fenced, 2, Abort), Err(ErrorCode::PRODUCER_FENCED));
+}
