@@ -249,9 +249,9 @@ pub(crate) struct DevOptions {
     /// Id of the first broker; other brokers use the following ids; default: the id found in --data or --from, or 1
     #[arg(long, value_name = "ID", allow_negative_numbers = true)]
     pub(crate) first_broker_id: Option<i32>,
-    /// Number of brokers that are also controllers: 1, or 3 to test controller failover
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    pub(crate) controllers: u32,
+    /// Number of brokers that are also controllers: 1, or 3 to test controller failover; default: the number found in --data, or 1
+    #[arg(long, value_name = "N")]
+    pub(crate) controllers: Option<u32>,
     /// Racks to assign to the brokers round-robin; consumers that set client.rack then fetch from their own rack
     #[arg(long, value_name = "A,B,C", value_delimiter = ',')]
     pub(crate) racks: Vec<String>,

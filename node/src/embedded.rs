@@ -49,7 +49,7 @@ impl Builder {
 
     /// The number of brokers that are controllers too: 1 or 3.
     pub fn controllers(mut self, controllers: u32) -> Self {
-        self.0.controllers = controllers;
+        self.0.controllers = Some(controllers);
         self
     }
 

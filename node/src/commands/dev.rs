@@ -64,7 +64,7 @@ pub(crate) struct Plan {
     pub(crate) from: Option<PathBuf>,
     pub(crate) brokers: Option<u32>,
     pub(crate) first_broker_id: Option<i32>,
-    pub(crate) controllers: u32,
+    pub(crate) controllers: Option<u32>,
     pub(crate) racks: Vec<String>,
     pub(crate) rack_delay: Duration,
     pub(crate) apis: Option<broker::refusals::Release>,
@@ -91,7 +91,7 @@ impl Default for Plan {
             from,
             brokers,
             first_broker_id: None,
-            controllers: 1,
+            controllers: None,
             racks,
             rack_delay: Duration::ZERO,
             apis,
@@ -162,13 +162,13 @@ impl DevCluster {
         {
             return Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
         }
-        data_dir.check_controllers(&plan, brokers)?;
+        let controllers = data_dir.controllers(&plan, brokers)?;
         racks::check_delay(&plan.racks, plan.rack_delay).map_err(StartError::Unsupported)?;
         let stored = from.as_ref().map_or_else(|| data_dir.first_id(), Snapshot::first_broker_id);
         let first_id = first_id(&plan, stored, brokers).map_err(StartError::Unsupported)?;
 
         // Build the first node's configuration now, so that an invalid property fails before any node starts.
-        let (metadata, zookeeper) = metadata_of(&plan, &data_dir, brokers, first_id)?;
+        let (metadata, zookeeper) = metadata_of(&plan, &data_dir, brokers, controllers, first_id)?;
         let first = Member {
             number: 1,
             first_id,
@@ -217,6 +217,10 @@ impl DevCluster {
 
     pub(crate) fn steering(&self) -> &Arc<steering::Cluster> {
         &self.steering
+    }
+
+    pub(crate) fn has_one_controller(&self) -> bool {
+        self.first.controllers() == 1
     }
 
     pub(crate) fn block_on<F: Future>(&self, work: F) -> F::Output {
@@ -303,19 +307,20 @@ fn metadata_of(
     plan: &Plan,
     data_dir: &DataDir,
     brokers: u32,
+    controllers: u32,
     first_id: i32,
 ) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
     match plan.zookeeper.as_deref() {
         None => {
             // If the data is from a cluster with three voters, convert it first. The first node is about to
             // become the only voter, but its metadata log may lack committed records.
-            if plan.controllers == 1 && !data_dir.is_temporary && !data_dir.is_single_node_dir() {
+            if controllers == 1 && !data_dir.is_temporary && !data_dir.is_single_node_dir() {
                 old_quorum::migrate(&data_dir.data, &data_dir.nodes(), first_id)
                     .map_err(|error| StartError::Unsupported(error.to_string()))?;
             }
 
             let dirs = (1..=brokers).map(|number| data_dir.of_node(number)).collect::<Vec<_>>();
-            let ports = vec![0; plan.controllers as usize];
+            let ports = vec![0; controllers as usize];
             Ok((Metadata::Raft { cluster_id: format::cluster_id(&dirs)?, ports }, None))
         }
         Some("") => {
@@ -478,12 +483,23 @@ impl DataDir {
         Err(StartError::Unsupported(format!("The data in {} {remedy}", self.data.display())))
     }
 
-    /// Rejects a number of controllers that is incompatible with the other options or the existing data.
-    fn check_controllers(&self, plan: &Plan, brokers: u32) -> Result<(), StartError> {
+    /// Returns the number of controllers: the requested one, or else the number found in the data directory.
+    fn controllers(&self, plan: &Plan, brokers: u32) -> Result<u32, StartError> {
         let first = self.of_node(1);
         let has_metadata = || first.join(storage::dirs::CLUSTER_METADATA_DIR).join("quorum-state").exists();
-        let why = match plan.controllers {
-            1 => return Ok(()),
+        let is_of_three =
+            || !self.is_single_node_dir() && old_quorum::has_three_voters(&self.data, &self.nodes());
+        let controllers = plan.controllers.unwrap_or_else(|| if is_of_three() { 3 } else { 1 });
+
+        let why = match controllers {
+            1 => return Ok(1),
+            3 if plan.controllers.is_none() && brokers < 3 => {
+                return Err(StartError::Unsupported(format!(
+                    "The data in {} is from a cluster with three controllers. Pass --brokers 3, or --controllers 1 \
+                     to make the first node the only controller for good",
+                    self.data.display()
+                )));
+            }
             3 if plan.zookeeper.is_some() => {
                 "cannot be used with --zookeeper, where any broker can become the controller".to_owned()
             }
@@ -495,10 +511,10 @@ impl DataDir {
             3 if has_metadata() && old_quorum::is_only_voter(&first) => {
                 format!("the data in {} is from a cluster with one controller", self.data.display())
             }
-            3 => return Ok(()),
+            3 => return Ok(3),
             _ => "the number must be 1 or 3".to_owned(),
         };
-        Err(StartError::Unsupported(format!("--controllers {}: {why}", plan.controllers)))
+        Err(StartError::Unsupported(format!("--controllers {controllers}: {why}")))
     }
 
     /// Whether the data directory is itself the log directory of one node, as used by `start` or Apache
@@ -579,6 +595,14 @@ struct Member {
 }
 
 impl Member {
+    /// The number of nodes that have the controller role from the start.
+    fn controllers(&self) -> usize {
+        match &self.metadata {
+            Metadata::Raft { ports, .. } => ports.len(),
+            Metadata::ZooKeeper { .. } => 1,
+        }
+    }
+
     /// The id of the node at position `number`. In a single-node cluster, `node.id` can override this id.
     fn id_of(&self, number: u32) -> i32 {
         self.first_id + (number - 1).cast_signed()

@@ -22,6 +22,8 @@ const METADATA: &str = "__cluster_metadata-0";
 /// The folders get older every day, and their committed offsets must not expire.
 const KEEP_OFFSETS: (&str, &str) = ("offsets.retention.minutes", "2000000000");
 
+const ONE_CONTROLLER: &[&str] = &["--controllers", "1"];
+
 /// A folder of an archive, unpacked in a temporary directory.
 struct Folder {
     path: PathBuf,
@@ -329,7 +331,22 @@ fn upgrading_from_data_format_1_loses_no_metadata_if_a_voter_lags() {
     }
     for name in ["behind-a-topic", "behind-a-topic-opened-1"] {
         Folder::of_format(1, name).opens(&[], &["orders", "late"]);
+        Folder::of_format(1, name).opens(ONE_CONTROLLER, &["orders", "late"]);
     }
+}
+
+#[test]
+fn data_of_three_controllers_is_converted_only_on_request() {
+    let folder = Folder::of_format(1, "dev-3-stopped");
+    let is_converted = || folder.path.join("metadata.old").exists();
+
+    let refusal = |line: &str| line.contains("Pass --brokers 3, or --controllers 1").then_some(());
+    folder.dev(&["--brokers", "1"]).output.wait(0, WAIT_TIMEOUT, refusal).expect("a refusal");
+    check(&folder.dev(&[]).wait_for_brokers(), &["orders"], 0);
+    assert!(!is_converted());
+
+    check(&folder.dev(ONE_CONTROLLER).wait_for_brokers(), &["orders"], 1);
+    assert!(is_converted());
 }
 
 #[test]
@@ -359,13 +376,19 @@ fn an_interrupted_upgrade_from_format_1_resumes() {
         } else {
             // A node that cannot start shows the log that the migration writes.
             let other = Folder::of_format(1, "behind-a-topic");
-            assert!(other.dev(&["--override", "num.partitions=x"]).output.wait_end(WAIT_TIMEOUT));
+            assert!(
+                other
+                    .dev(&["--controllers", "1", "--override", "num.partitions=x"])
+                    .output
+                    .wait_end(WAIT_TIMEOUT)
+            );
             rename(other.metadata(1), folder.path.join("metadata.new").join(METADATA));
             (1..moved).for_each(|node| {
                 rename(folder.metadata(node), folder.path.join(format!("metadata.old/{node}")))
             });
         }
-        let dev = folder.dev(&[]);
+        // From the first rename on, the conversion is completed unasked.
+        let dev = folder.dev(if moved == 0 { ONE_CONTROLLER } else { &[] });
         check(&dev.wait_for_brokers(), &["orders", "late"], 0);
         assert!(!folder.path.join("metadata.tmp").exists() && !folder.path.join("metadata.new").exists());
     }

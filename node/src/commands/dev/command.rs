@@ -77,7 +77,7 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
 
     // Dropping the cluster stops it. After a signal, request a clean shutdown, except with several
     // controllers: the last ones to stop would wait for a quorum that no longer exists.
-    if is_signalled && options.controllers == 1 {
+    if is_signalled && cluster.has_one_controller() {
         cluster.stop_cleanly();
     }
     Ok(())

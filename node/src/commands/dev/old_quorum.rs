@@ -1,5 +1,5 @@
-//! Converts a `dev` data directory with three voters, as earlier releases created, so that the first node is
-//! the only voter.
+//! Converts a `dev` data directory with three voters, so that the first node is the only voter
+//! (`--controllers 1`).
 //!
 //! Any of the three voters may lack committed records. The first node therefore gets the most complete
 //! metadata log ([`choice`]), and the other nodes fetch it from the first. The old logs are kept in
@@ -96,7 +96,7 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf], first_id: i32) -> Result<(
     rename(&ready.join(CLUSTER_METADATA_DIR), &nodes[0].join(CLUSTER_METADATA_DIR))?;
     remove_dir(&ready)?;
     tracing::info!(
-        "The first node is now the only controller, because --controllers was not given. The previous metadata logs are in {}",
+        "The first node is now the only controller. The previous metadata logs are in {}",
         old.display()
     );
     Ok(())
@@ -106,6 +106,18 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf], first_id: i32) -> Result<(
 fn rename(from: &Path, to: &Path) -> Result<(), StorageError> {
     fs::rename(from, to).map_err(StorageError::of("rename", from))?;
     [to, from].into_iter().filter_map(Path::parent).try_for_each(storage::durable::sync_dir)
+}
+
+/// Whether the cluster in `data` last ran with three voters, and no conversion has been committed since. If
+/// only one voter still has its log, the other two could elect a leader without it, so it must be converted.
+pub(super) fn has_three_voters(data: &Path, nodes: &[PathBuf]) -> bool {
+    let first = &nodes[0];
+    let has_converted =
+        first.join(CLUSTER_METADATA_DIR).join("quorum-state").exists() && is_only_voter(first);
+    let is_converting = data.join("metadata.new").join(CLUSTER_METADATA_DIR).exists();
+    !has_converted
+        && !is_converting
+        && nodes.iter().take(VOTERS).filter(|node| !is_only_voter(node)).count() > VOTERS / 2
 }
 
 /// Whether a node last ran as the only voter. If its quorum state lists one voter, the log is not consulted,
