@@ -30,7 +30,7 @@ use metadata::config::node::{Mode, NodeConfig};
 use metadata::config::zookeeper::parse_connect;
 use metadata::config::{ConfigError, StaticConfig};
 use metadata::image::ConfigResource;
-use metadata::zookeeper::migration::LEVEL;
+use metadata::zookeeper::migration::{LEVEL, TIMESTAMP_LIMIT};
 use settings::properties::{self, SourceError};
 use storage::dirs::DirError;
 use tokio::runtime::Runtime;
@@ -132,9 +132,6 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     runtime.block_on(migration::enrol(&ensemble, config.node_id, &ids))?;
 
     print_summary(&ensemble, &departure);
-    if config.is_broker {
-        warn_about_timestamps(&config, &departure.migrated.image);
-    }
 
     // Only the initial controllers get the metadata snapshot. Other nodes fetch the metadata from the quorum.
     let has_metadata = config.is_controller && (voters.is_some() || !config.voters.is_empty());
@@ -172,6 +169,8 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
 
 /// Rejects a configuration that would lose data.
 fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<(), MigrateError> {
+    check_timestamp_limits(config, &departure.migrated.image).map_err(MigrateError::Rejected)?;
+
     let mut partitions = departure.migrated.image.topics.iter().flat_map(|topic| topic.partitions.values());
     if !partitions.any(|partition| partition.replicas.contains(&config.node_id)) {
         return Ok(());
@@ -235,24 +234,23 @@ fn print_summary(ensemble: &Ensemble, departure: &Departure) {
     }
 }
 
-/// Warns that, with the same properties, KRaft mode rejects some timestamps that ZooKeeper mode accepts.
-fn warn_about_timestamps(config: &NodeConfig, image: &MetadataImage) {
-    const AFTER: &str = "log.message.timestamp.after.max.ms";
-    const DIFFERENCE: &str = "log.message.timestamp.difference.max.ms";
-    if config.properties.original(DIFFERENCE).is_some() {
-        println!(
-            "{DIFFERENCE} in the properties file has no effect in KRaft mode. Set log.message.timestamp.before.max.ms and \
-             {AFTER} instead."
-        );
-    }
+/// Rejects a limit on timestamps in the properties file that would stop to apply.
+fn check_timestamp_limits(config: &NodeConfig, image: &MetadataImage) -> Result<(), String> {
+    const RETIRED: &str = "log.message.timestamp.difference.max.ms";
+    let unlimited = i64::MAX.to_string();
+    let limit = |key| config.properties.original(key).map(str::trim).filter(|value| **value != unlimited);
+
+    // The migration stores "unlimited" for all brokers unless ZooKeeper has a value, and that beats the file.
     let dynamic = [ConfigResource::broker(config.node_id), ConfigResource::cluster_default()];
-    let is_dynamic = dynamic.iter().any(|resource| image.configs.value(resource, AFTER).is_some());
-    if !is_dynamic && config.properties.original(AFTER).is_none() {
-        println!(
-            "KRaft mode rejects records whose timestamp is more than an hour in the future. To keep \
-             accepting them, set {AFTER}={}.",
-            i64::MAX
-        );
+    let stored = dynamic.iter().find_map(|resource| image.configs.value(resource, TIMESTAMP_LIMIT));
+    let overruled = [TIMESTAMP_LIMIT, RETIRED].into_iter().find_map(|key| Some((key, limit(key)?)));
+    match overruled.filter(|_| config.is_broker && stored == Some(&unlimited)) {
+        None => Ok(()),
+        Some((key, value)) => Err(format!(
+            "The limit on timestamps {key}={value} in the properties file would have no effect after the \
+             migration. Remove it, or store it in ZooKeeper before you convert the first node: kafka-configs \
+             --zookeeper HOST:PORT --alter --entity-type brokers --entity-default --add-config {key}={value}"
+        )),
     }
 }
 

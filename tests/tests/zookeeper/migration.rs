@@ -312,7 +312,7 @@ fn a_segment_size_below_the_kraft_minimum_is_raised_and_reported() {
     let ended = migrate(&[], &server, &node.config(), &["--standalone"]);
     let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
     assert!(said.contains("segment.bytes of topic t is raised from 10000 to 1048576"), "{said}");
-    assert!(said.contains("more than an hour in the future"), "{said}");
+    assert!(said.contains("timestamps in the future are still accepted"), "{said}");
     node.start();
     let mut wire = Wire::connect(&node.bootstrap()).expect("the broker listens");
     assert_eq!(set_config(&mut wire, "t", "retention.ms", "5000"), ErrorCode::NONE);

@@ -15,6 +15,7 @@ use protocol::records::{
 use uuid::Uuid;
 
 use self::configs::Converted;
+pub use self::configs::TIMESTAMP_LIMIT;
 use super::load::load;
 use super::tree::Tree;
 use super::znode::{ZnodeError, ZnodeKind};

@@ -13,6 +13,9 @@ use crate::config::{
 use crate::image::{ConfigResource, MetadataImage, resource_type};
 use crate::zookeeper::Tree;
 
+/// The broker property that limits how far a timestamp may be in the future.
+pub const TIMESTAMP_LIMIT: &str = "log.message.timestamp.after.max.ms";
+
 /// The records that change the configs, and a report for the operator. See [`super::Migrated`].
 #[derive(Default)]
 pub(super) struct Converted {
@@ -65,6 +68,19 @@ pub(super) fn convert(image: &MetadataImage, tree: &Tree) -> Converted {
                 "unclean.leader.election.enable of topic {topic} is set to false, because {path} is missing."
             ));
         }
+    }
+
+    // ZooKeeper mode takes any timestamp by default, and KRaft mode only those of the next hour.
+    let all_brokers = ConfigResource::cluster_default();
+    let has_limit = |record: &ConfigRecord| record.resource_name.is_empty() && record.name == TIMESTAMP_LIMIT;
+    if image.configs.value(&all_brokers, TIMESTAMP_LIMIT).is_none()
+        && !converted.records.iter().any(has_limit)
+    {
+        converted.set(&all_brokers, TIMESTAMP_LIMIT, Some(i64::MAX.to_string()));
+        converted.adapted.push(format!(
+            "{TIMESTAMP_LIMIT} of all brokers is set to {}, so that timestamps in the future are still accepted.",
+            i64::MAX
+        ));
     }
     converted
 }
