@@ -33,7 +33,11 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ),
     (BOOTSTRAP_SERVERS, "", "The brokers of the cluster that stores the schemas. Required."),
     (TOPIC, crate::TOPIC, "The topic that stores the schemas. It is created if it does not exist."),
-    (REPLICAS, "3", "The number of replicas of a new topic. A smaller cluster gets one on each broker."),
+    (
+        REPLICAS,
+        "3",
+        "The least number of replicas of the topic. In a smaller cluster, it gets one on each broker as they start.",
+    ),
     (PROTOCOL, "PLAINTEXT", "As for a Kafka client, and so are kafkastore.ssl.* and kafkastore.sasl.*."),
     (LEVEL, "backward", "The compatibility level that applies until another one is set through the API."),
     (

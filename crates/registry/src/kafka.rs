@@ -2,8 +2,9 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Once;
+use std::time::Duration;
 
-use client::{Alteration, Client, NewTopic, OffsetAt, Resource, Target, TopicPartition};
+use client::{Alteration, Client, NewTopic, Node, OffsetAt, Resource, Target, TopicPartition};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use net::client::{ClientError, Connection};
@@ -26,6 +27,8 @@ const FETCH_VERSIONS: RangeInclusive<i16> = 4..=FETCH_WITH_IDS;
 const PRODUCE_VERSIONS: RangeInclusive<i16> = 3..=13;
 const DESCRIBE_CONFIGS_VERSIONS: RangeInclusive<i16> = 1..=4;
 const BROKER_RESOURCE: i8 = 4;
+/// How often a topic with too few replicas looks for new brokers.
+const REPLICATION_CHECK: Duration = Duration::from_secs(5);
 
 /// A topic and the client that reaches it.
 pub(crate) struct KafkaTopic {
@@ -57,7 +60,7 @@ impl From<ClientError> for TopicError {
 }
 
 impl KafkaTopic {
-    /// If the topic must be created, it gets `replicas` replicas, or one on each broker if there are fewer.
+    /// The topic gets `replicas` replicas, or one on each broker while there are fewer.
     pub(crate) fn new(client: Client, name: &str, replicas: i16) -> Self {
         Self {
             client,
@@ -94,6 +97,29 @@ impl KafkaTopic {
         }
     }
 
+    /// Starts a reassignment if that gives the topic more replicas. Returns whether it has enough.
+    async fn add_replicas(&self) -> Result<bool, TopicError> {
+        let Some(partition) = self.find().await?.and_then(|topic| topic.partitions.first().cloned()) else {
+            return Ok(false);
+        };
+        let wanted = usize::from(self.replicas.unsigned_abs());
+        if partition.replicas.len() >= wanted {
+            return Ok(true);
+        }
+
+        let admin = self.client.admin();
+        let replicas =
+            with_more_replicas(&partition.replicas, &admin.describe_cluster().await?.nodes, wanted);
+        let name = TopicPartition::new(&self.name, 0);
+        if replicas != partition.replicas
+            && admin.list_reassignments(Some(std::slice::from_ref(&name))).await?.is_empty()
+        {
+            tracing::info!("Adding replicas to {}: it will be on the brokers {replicas:?}", self.name);
+            admin.alter_reassignments(&[(name, Some(replicas))].into()).await?.all()?;
+        }
+        Ok(false)
+    }
+
     /// Runs before each write, because brokers can differ, and their configs can change.
     async fn check_fencing(&self, broker: i32, connection: &Connection) -> Result<(), TopicError> {
         let resource = DescribeConfigsResource::default()
@@ -122,6 +148,19 @@ impl KafkaTopic {
             TopicError::permanent(why)
         })
     }
+}
+
+/// Appends brokers to `current` until there are `wanted`, preferring racks that have no replica.
+fn with_more_replicas(current: &[i32], brokers: &[Node], wanted: usize) -> Vec<i32> {
+    let mut replicas = current.to_vec();
+    while replicas.len() < wanted {
+        let (used, free): (Vec<&Node>, Vec<&Node>) =
+            brokers.iter().partition(|node| replicas.contains(&node.id));
+        let in_rack = |node: &Node| used.iter().filter(|other| other.rack == node.rack).count();
+        let Some(next) = free.into_iter().min_by_key(|node| (in_rack(node), node.id)) else { break };
+        replicas.push(next.id);
+    }
+    replicas
 }
 
 /// Whether the cluster lets nobody set a config. Managed services decide for themselves when they sync.
@@ -162,7 +201,11 @@ impl Topic for KafkaTopic {
             let admin = self.client.admin();
             let brokers = i16::try_from(admin.describe_cluster().await?.nodes.len()).unwrap_or(i16::MAX);
             if brokers < self.replicas {
-                tracing::warn!("Creating {} with {brokers} instead of {} replicas", self.name, self.replicas);
+                tracing::info!(
+                    "Creating {} with {brokers} of {} replicas, until more brokers start",
+                    self.name,
+                    self.replicas
+                );
             }
 
             let topic = NewTopic::new(&self.name, 1, self.replicas.min(brokers).max(1))
@@ -174,6 +217,26 @@ impl Topic for KafkaTopic {
             }
         };
         create.boxed()
+    }
+
+    fn replicate(&self) -> BoxFuture<'_, ()> {
+        let replicate = async {
+            loop {
+                match self.add_replicas().await {
+                    Ok(true) => return,
+                    Err(error) if !error.is_retriable() => {
+                        return tracing::warn!(
+                            "Cannot give {} its {} replicas: {}. Add them with kafka-reassign-partitions",
+                            self.name,
+                            self.replicas,
+                            error.message
+                        );
+                    }
+                    Ok(false) | Err(_) => tokio::time::sleep(REPLICATION_CHECK).await,
+                }
+            }
+        };
+        replicate.boxed()
     }
 
     fn set_sync_config(&self) -> BoxFuture<'_, Result<(), TopicError>> {

@@ -60,6 +60,11 @@ pub trait Topic: Send + Sync {
     /// Adds [`SYNC_CONFIG`] to the topic's other configs.
     fn set_sync_config(&self) -> BoxFuture<'_, Result<(), TopicError>>;
 
+    /// Completes when the topic has as many replicas as were asked for, or when it cannot be given more.
+    fn replicate(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     /// Reads without waiting for new records. Returns `None` if the topic with this id is gone, or does not
     /// have the offset.
     fn fetch(&self, id: Uuid, offset: i64) -> BoxFuture<'_, Result<Option<Fetched>, TopicError>>;
@@ -118,7 +123,7 @@ pub struct Fetched {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct TopicError {
-    message: String,
+    pub(crate) message: String,
     code: Option<ErrorCode>,
 }
 
@@ -146,7 +151,7 @@ impl TopicError {
         Self::new(message, Some(ErrorCode::INVALID_CONFIG))
     }
 
-    fn is_retriable(&self) -> bool {
+    pub(crate) fn is_retriable(&self) -> bool {
         // Brokers that are still starting do not count for the replication factor.
         self.code.is_none_or(|code| code.is_retriable() || code == ErrorCode::INVALID_REPLICATION_FACTOR)
     }
@@ -217,6 +222,11 @@ impl Registry {
     pub(crate) fn with_default_level(mut self, name: &str) -> Option<Self> {
         self.replay.get_mut().state.default_level = from_name::<Level>(name)?;
         Some(self)
+    }
+
+    /// Adds replicas to the topic as brokers appear, until it has as many as were asked for.
+    pub async fn replicate(&self) {
+        self.topic.replicate().await;
     }
 
     /// Creates the topic if necessary, and reads it to its end.

@@ -91,6 +91,7 @@ async fn serve(mut properties: Properties) -> Outcome<()> {
 
     // Testcontainers and scripts wait for this line, which Confluent's server logs.
     tracing::info!(target: "minikafka", "Server started, listening for requests...");
+    tokio::spawn(async move { server.registry.replicate().await });
     servers.join_next().await;
     Ok(())
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::schema_registry::{Standalone, call, get, numbered, register};
 use minikafka_tests::setup;
@@ -326,4 +327,18 @@ fn serializers_of_three_languages_exchange_records_in_all_formats() {
             assert_eq!(read, json!([order, order, order]), "{:?} reads {records}", reader());
         }
     }
+}
+
+#[test]
+fn topic_gains_replicas_when_brokers_start_after_the_registry() {
+    let roles = [Role::Combined, Role::Broker, Role::Broker];
+    let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::KRAFT, &[]);
+    cluster.format();
+    cluster.node_mut(1).start();
+    let registry = Standalone::spawn(&cluster.node(1).bootstrap(), &[]);
+    assert_eq!(register(&registry.url(), "s", 1), Some(1));
+
+    (2..=3).for_each(|id| cluster.node_mut(id).start());
+
+    cluster.wait_partition(1, "_schemas", 0, |view| view.isr.len() == 3);
 }
