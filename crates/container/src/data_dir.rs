@@ -1,7 +1,7 @@
 //! Chooses a container's data directory, and checks that it is writable.
 //!
-//! Each image variant has its own directory, where users mount their volume. The plain tag infers the
-//! directory from the mounted volumes.
+//! Each image variant has its own directory, where users mount their volume. If the user has mounted a
+//! volume at another known place instead, that one is used.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
+use storage::dirs::{DirError, LogDir, MetaProperties};
 
 use super::family::Family;
 use super::variables::Pairs;
@@ -32,16 +33,64 @@ const DIRS: [(&str, &str); 10] = [
 ];
 
 /// The directory for the data. `mounts` is the content of `/proc/self/mountinfo`. A directory with data wins,
-/// so a change of the tag loses none.
-pub(super) fn choose(mounts: &str, variables: &Pairs, has_data: impl Fn(&str) -> bool) -> String {
-    let mount_points: Vec<&str> = mounts.lines().filter_map(mounted_by_user).collect();
+/// so a change of the tag loses none. `left_behind` are those that no node is using ([`left_behind`]).
+///
+/// # Errors
+///
+/// Several earlier containers have left data behind.
+pub(super) fn choose(
+    mounts: &str,
+    variables: &Pairs,
+    has_data: impl Fn(&str) -> bool,
+    left_behind: impl FnOnce() -> Vec<String>,
+) -> Result<String, String> {
+    let mount_points: Vec<&str> =
+        mounts.lines().filter_map(mounted_by_user).filter(|at| *at != "/").collect();
     let of_tag = Family::of_tag(variables).map(|family| family.data_dir(variables));
     let mounted = DIRS.iter().filter(|(mount, _)| mount_points.contains(mount)).map(|(_, dir)| *dir);
-    let preferred = of_tag.as_deref().into_iter().chain(mounted);
     let others = [Family::Wurstmeister, Family::Debezium].map(|family| family.data_dir(variables));
-    let used =
-        preferred.clone().chain(others.iter().map(String::as_str)).chain([DEFAULT]).find(|dir| has_data(dir));
-    used.or(preferred.clone().next()).unwrap_or(DEFAULT).to_owned()
+
+    let known = of_tag.as_deref().into_iter().chain(mounted.clone()).chain(others.iter().map(String::as_str));
+    if let Some(used) = known.chain([DEFAULT]).find(|dir| has_data(dir)) {
+        return Ok(used.to_owned());
+    }
+    match &left_behind()[..] {
+        [] => {}
+        [only] => return Ok(only.clone()),
+        several => {
+            return Err(format!(
+                "Earlier containers have left data in {}. Set KAFKA_LOG_DIRS to the directory of this broker, or \
+                 remove the others",
+                several.join(", ")
+            ));
+        }
+    }
+
+    // With a tag, `/opt/kafka/logs` is where the original image has its log4j files.
+    let is_on_volume = |dir: &&str| {
+        mount_points.iter().any(|at| Path::new(dir).starts_with(at)) && !is_covered(mounts, Path::new(dir))
+    };
+    let mut mounted = mounted.filter(|dir| of_tag.is_none() || *dir != "/opt/kafka/logs");
+    let on_volume = of_tag.as_deref().filter(is_on_volume).or_else(|| mounted.next());
+    Ok(on_volume.or(of_tag.as_deref()).unwrap_or(DEFAULT).to_owned())
+}
+
+/// The directories that earlier containers of the broker `id` have left in `volume`. wurstmeister/kafka names
+/// them after the host, and every new container has another host name.
+pub(super) fn left_behind(volume: &Path, id: Option<i32>) -> Vec<String> {
+    let is_own = |dir: &PathBuf| {
+        let stored = fs::read(dir.join("meta.properties")).ok().map(|bytes| MetaProperties::parse(&bytes));
+        let is_same =
+            stored.is_some_and(|stored| id.is_none() || stored.is_ok_and(|stored| stored.node_id == id));
+        is_same && !matches!(LogDir::open(dir), Err(DirError::Locked(_)))
+    };
+
+    let entries = fs::read_dir(volume).into_iter().flatten().flatten();
+    let named = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("kafka-logs-"));
+    let mut dirs: Vec<String> =
+        named.map(|entry| entry.path()).filter(is_own).map(|dir| dir.display().to_string()).collect();
+    dirs.sort();
+    dirs
 }
 
 /// The place of a volume that the user has mounted for data, if none of these directories is in any of the
@@ -131,7 +180,7 @@ mod tests {
         let with_data = |at: &str, used: &str| {
             let mounts = format!("{declared}\n30 22 8:1 /v {at} rw - ext4 /dev/sda1 rw\n");
             let own = Pairs::from([("HOSTNAME".to_owned(), "k".to_owned())]);
-            choose(&mounts, &own, |dir| dir == used)
+            choose(&mounts, &own, |dir| dir == used, Vec::new).unwrap()
         };
         let mounted = |at: &str| with_data(at, "");
         for used in ["/kafka/kafka-logs-k", "/kafka/data/1", DEFAULT] {
@@ -142,19 +191,61 @@ mod tests {
         assert_eq!(mounted("/tmp/kraft-combined-logs"), "/tmp/kraft-combined-logs");
     }
 
-    /// If another known directory already contains data, that directory is used instead.
+    /// The directory of a container with a volume at `at`, and data in `used`.
+    fn dir_of(tag: &str, at: &str, used: &str, left: &[&str]) -> Result<String, String> {
+        let mounts = format!("30 22 8:1 /v {at} rw - ext4 /dev/sda1 rw\n");
+        let variables = [("MINIKAFKA_IMAGE", tag), ("HOSTNAME", "k"), ("KAFKA_NODE_ID", "1")];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        choose(
+            &mounts,
+            &variables.into(),
+            |dir| dir == used,
+            || left.iter().map(|dir| dir.to_string()).collect(),
+        )
+    }
+
     #[test]
-    fn each_image_variant_has_its_own_default_data_directory() {
+    fn image_variant_has_its_own_data_directory_unless_the_volume_is_elsewhere() {
+        for (tag, at, used, expected) in [
+            ("apache", "/etc/hosts", "", "/tmp/kafka-logs"),
+            ("apache", "/opt/kafka/logs", "", "/tmp/kafka-logs"),
+            ("apache", DEFAULT, "", DEFAULT),
+            ("apache", DEFAULT, "/tmp/kafka-logs", "/tmp/kafka-logs"),
+            ("bitnami", "/bitnami", "", "/bitnami/kafka/data"),
+            ("bitnami", DEFAULT, "", DEFAULT),
+            ("wurstmeister", "/kafka", "", "/kafka/kafka-logs-k"),
+        ] {
+            assert_eq!(dir_of(tag, at, used, &[]).unwrap(), expected, "{tag} with a volume at {at}");
+        }
+    }
+
+    #[test]
+    fn new_container_takes_over_the_directory_of_its_predecessor_if_that_is_unambiguous() {
+        let dir = |used, left| dir_of("wurstmeister", "/kafka", used, left);
+        assert_eq!(dir("", &["/kafka/kafka-logs-a"]).unwrap(), "/kafka/kafka-logs-a");
+        assert_eq!(dir("/kafka/kafka-logs-k", &["/kafka/kafka-logs-a"]).unwrap(), "/kafka/kafka-logs-k");
+        assert!(
+            dir("", &["/kafka/kafka-logs-a", "/kafka/kafka-logs-b"]).unwrap_err().contains("KAFKA_LOG_DIRS")
+        );
+    }
+
+    #[test]
+    fn directory_of_another_broker_is_not_left_behind() {
+        let volume = tempfile::tempdir().unwrap();
+        for (name, id) in [("kafka-logs-a", 1), ("kafka-logs-b", 2), ("backup", 1)] {
+            let dir = volume.path().join(name);
+            fs::create_dir(&dir).unwrap();
+            fs::write(dir.join("meta.properties"), format!("version=0\nbroker.id={id}\n")).unwrap();
+        }
+        let own = volume.path().join("kafka-logs-a").display().to_string();
+
+        assert_eq!(left_behind(volume.path(), Some(1)), [own]);
+        assert_eq!(left_behind(volume.path(), None).len(), 2);
+    }
+
+    #[test]
+    fn volume_is_unused_if_no_log_directory_is_in_it() {
         let mounts = format!("30 22 8:1 /v {DEFAULT} rw - ext4 /dev/sda1 rw\n");
-        let dir = |tag: &str, used: &str| {
-            let variables = [("MINIKAFKA_IMAGE", tag), ("HOSTNAME", "k"), ("KAFKA_NODE_ID", "1")];
-            let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-            choose(&mounts, &variables.into(), |dir| dir == used)
-        };
-        assert_eq!(dir("apache", ""), "/tmp/kafka-logs");
-        assert_eq!(dir("bitnami", ""), "/bitnami/kafka/data");
-        assert_eq!(dir("wurstmeister", ""), "/kafka/kafka-logs-k");
-        assert_eq!(dir("apache", DEFAULT), DEFAULT);
         assert_eq!(unused_volume(&mounts, &["/tmp/kafka-logs".into()]), Some(DEFAULT));
         assert_eq!(unused_volume(&mounts, &[DEFAULT.into()]), None);
     }

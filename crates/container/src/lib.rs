@@ -191,6 +191,7 @@ pub fn configure(file: &Path, environment: &Environment) -> Result<(), Container
 
 /// What this container has besides its variables.
 pub fn read_files(environment: &Environment) -> Result<ContainerFiles, ContainerError> {
+    const UNNAMED: &str = "/unnamed";
     let health = HEALTH_ADDRESS.to_owned();
     let at_build = ContainerFiles {
         data_dir: data_dir::DEFAULT.to_owned(),
@@ -198,16 +199,32 @@ pub fn read_files(environment: &Environment) -> Result<ContainerFiles, Container
         ..ContainerFiles::default()
     };
     let packaged = translate(&Pairs::new(), &at_build)?.properties;
-    Ok(ContainerFiles {
+    let mut files = ContainerFiles {
         // The start reads the file again, and says what is wrong with it. A script may also write it after
         // this step.
         jaas: jaas::named_file(environment.java_options(), settings::properties::text_of).unwrap_or_default(),
         lacks_jaas_file: environment.missing_jaas.is_some(),
         file: files::of_user()?.map(|path| read(&path)).transpose()?,
         edits: files::edits(&packaged)?,
-        data_dir: data_dir::choose(&data_dir::mounts(), &environment.variables, data_dir::has_data),
+        data_dir: UNNAMED.to_owned(),
         health,
-    })
+    };
+
+    // Directories of earlier containers matter only if the user names none. Errors are reported later.
+    let named = translate(&environment.variables, &files)
+        .map(|translation| translation.properties)
+        .unwrap_or_default();
+    let left_behind = || match named.get("log.dirs").is_some_and(|dirs| dirs == UNNAMED) {
+        true => {
+            let id = ["node.id", "broker.id"].iter().find_map(|key| named.get(*key)?.trim().parse().ok());
+            data_dir::left_behind(Path::new("/kafka"), id.filter(|id| *id >= 0))
+        }
+        false => Vec::new(),
+    };
+    let chosen =
+        data_dir::choose(&data_dir::mounts(), &environment.variables, data_dir::has_data, left_behind);
+    files.data_dir = chosen.map_err(ContainerError::Rejected)?;
+    Ok(files)
 }
 
 /// The properties for this container. Logs what has no effect.

@@ -65,6 +65,11 @@ pub fn create_in_background(config: NodeConfig, variables: Pairs) {
     });
 }
 
+/// The highest replication factor of the topics to create.
+pub(super) fn most_replicas(variables: &Pairs) -> Option<i32> {
+    topics(variables).0.iter().map(|topic| topic.replication_factor.into()).max()
+}
+
 /// The topics to create, and the entries that are none.
 fn topics(variables: &Pairs) -> (Vec<CreatableTopic>, Vec<String>) {
     let text = variables.get("KAFKA_CREATE_TOPICS").or_else(|| variables.get("CREATE_TOPICS"));

@@ -119,7 +119,9 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
     has_guessed &=
         old_keys.is_empty() && properties.get("process.roles").is_none_or(|roles| roles.contains("broker"));
     if is_alone || (keeps_file && container_files.file.is_none()) {
-        FACTORS.into_iter().for_each(|key| add(&mut properties, key, "1"));
+        let brokers = if is_alone { 1 } else { known_brokers(variables, &properties) };
+        lower_factors(&mut properties, brokers);
+        has_guessed &= brokers == 1;
     }
     add_packaged(variables, container_files, &mut properties, &mut warnings);
     let mut client_properties = Pairs::new();
@@ -153,6 +155,29 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
     ignored.sort();
     let advice = family::advice(family, is_zookeeper_mode).filter(|_| tag.is_none() && has_guessed);
     Ok(Translation { properties, without_effect: ignored, client_properties, advice, warnings })
+}
+
+/// How many brokers the cluster has at least, going by what the user has set.
+fn known_brokers(variables: &Pairs, properties: &Pairs) -> i32 {
+    let is_count = |key: &str| {
+        ["replication.factor", "min.insync.replicas", "min.isr"].iter().any(|end| key.ends_with(end))
+    };
+    let counts =
+        properties.iter().filter(|(key, _)| is_count(key)).filter_map(|(_, value)| value.trim().parse().ok());
+
+    // Voters count only if they are brokers too.
+    let is_combined = properties.get("process.roles").is_some_and(|roles| roles.contains(','));
+    let voters = properties.get("controller.quorum.voters").filter(|_| is_combined);
+    let voters = voters.and_then(|voters| i32::try_from(voters.matches('@').count()).ok());
+
+    counts.chain(voters).chain(super::topics::most_replicas(variables)).fold(1, i32::max)
+}
+
+/// Fits the internal topics to a cluster with fewer brokers than Kafka's defaults need.
+fn lower_factors(properties: &mut Pairs, brokers: i32) {
+    for key in FACTORS.into_iter().filter(|_| brokers < 3) {
+        add(properties, key, &if key.ends_with("min.isr") { 1 } else { brokers }.to_string());
+    }
 }
 
 /// The variables that set no key, and that this family does not read.

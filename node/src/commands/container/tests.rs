@@ -418,3 +418,23 @@ fn the_manual_shows_the_tested_replacements_for_redpanda_and_strimzi() {
         );
     }
 }
+
+#[test]
+fn internal_topics_get_as_many_replicas_as_the_settings_show_brokers() {
+    let factor = |more: &[(&str, &str)]| {
+        let variables = pairs(
+            &[&[("KAFKA_ZOOKEEPER_CONNECT", "zookeeper:2181"), ("KAFKA_CREATE_TOPICS", "a:1:1")], more]
+                .concat(),
+        );
+        in_container(&variables).properties.get("transaction.state.log.replication.factor").cloned()
+    };
+
+    assert_eq!(factor(&[]).as_deref(), Some("1"));
+    assert_eq!(factor(&[("KAFKA_DEFAULT_REPLICATION_FACTOR", "2")]).as_deref(), Some("2"));
+    assert_eq!(
+        factor(&[("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR", "3")]),
+        None,
+        "Kafka's default of 3 applies"
+    );
+    assert_eq!(factor(&[("KAFKA_CREATE_TOPICS", "orders:3:3")]), None);
+}
