@@ -90,8 +90,10 @@ async fn run_lines(address: &str, security: &Security, mut lines: mpsc::Receiver
             "quit" => break,
             "help" => screen::out(USAGE),
             line => {
-                let result = Box::pin(run_line(address, security, &mut session, line)).await;
-                code = result.map_err(screen::err).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+                if let Err(why) = Box::pin(run_line(address, security, &mut session, line)).await {
+                    screen::err(why);
+                    code = ExitCode::FAILURE;
+                }
             }
         }
     }

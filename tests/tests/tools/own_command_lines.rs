@@ -3,9 +3,24 @@
 //!
 //! With `MINIKAFKA_TEST_TARGET=apache`, the tools talk to Apache Kafka.
 
-use minikafka_tests::compare::command_lines::{Differences, RECORDINGS, Whose};
+use minikafka_tests::compare::command_lines::{Differences, Line, RECORDINGS, Whose};
 use minikafka_tests::compare::differences::Wanted;
 use minikafka_tests::node::Target;
+
+/// Apache Kafka's tools exit with 0 after many of these messages, and ours with 1. A console consumer's timeout is no
+/// failure.
+fn reports_a_failure(lines: &[String]) -> bool {
+    let messages = [
+        "Error: ",
+        "\terror: ",
+        "due to error: ",
+        "Error processing message",
+        "Ignoring unknown file",
+        "o such file or directory",
+    ];
+    let has = |text: &str| lines.iter().any(|line| line.contains(text));
+    messages.into_iter().any(has) && !has("TimeoutException")
+}
 
 #[test]
 fn our_tools_print_the_same_as_apache_tools() {
@@ -16,7 +31,15 @@ fn our_tools_print_the_same_as_apache_tools() {
     ];
     let mut unwanted = 0;
     for recording in RECORDINGS {
-        let (script, answered) = recording.run(target, Whose::Ours);
+        let (mut script, answered) = recording.run(target, Whose::Ours);
+        for line in &mut script.0 {
+            if let Line::Command(_, expected) = line
+                && expected.code == 0
+                && reports_a_failure(&expected.lines)
+            {
+                expected.code = 1;
+            }
+        }
         unwanted += Differences::print(&script, &answered, &mut wanted).unwanted;
     }
     wanted[1].assert_met();

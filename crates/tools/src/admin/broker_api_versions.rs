@@ -13,6 +13,7 @@ use crate::connect;
 use crate::java::exception::Exception;
 use crate::output::advice;
 use crate::output::listing::{JSON, Listing};
+use crate::output::screen;
 
 pub(crate) const USAGE: Usage = Usage {
     about: "Prints the API versions that each broker supports. It gives up after two seconds, so it \
@@ -58,7 +59,8 @@ pub(crate) fn print(
                 json!({"node": node.id, "host": node.host, "port": node.port, "apis": apis(&response.versions)})
             }),
             Err(error) => {
-                let message = Exception::from(error).message();
+                screen::mark_failed();
+let message = Exception::from(error).message();
                 listing.remark(format!("{} -> ERROR: {message}", in_java(&node)));
             }
         }

@@ -82,6 +82,7 @@ async fn delete(admin: &Admin, offsets: BTreeMap<TopicPartition, i64>) {
         match result {
             Ok(first) => screen::out(format!("partition: {partition}\tlow_watermark: {first}")),
             Err(error) => {
+                screen::mark_failed();
                 if let Some(code) = error.code() {
                     let message = format!(
                         "[AdminClient clientId=adminclient-1] DeleteRecords request for topic partition {partition} \

@@ -179,10 +179,13 @@ async fn print_offsets(options: &Options, rules: &[Rule], at: OffsetAt) -> Throw
                     all.push((partition.to_string(), partition, offset));
                 }
             }
-            Err(error) => screen::err(format!(
-                "Skip getting offsets for topic-partition {partition} due to error: {}",
-                Exception::from(error)
-            )),
+            Err(error) => {
+                screen::mark_failed();
+                screen::err(format!(
+                    "Skip getting offsets for topic-partition {partition} due to error: {}",
+                    Exception::from(error)
+                ));
+            }
         }
     }
     all.sort_unstable();

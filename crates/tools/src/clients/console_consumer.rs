@@ -104,6 +104,7 @@ pub(super) async fn run_as(usage: Usage, formatter: Option<&str>, arguments: &[S
     // A signal can arrive while a schema is fetched.
     output.give_back(&mut consumer);
     if let Err(error) = consumer.close().await {
+        screen::mark_failed();
         screen::log_error("The last offsets could not be committed", CLASS);
         screen::err(Exception::from(error));
     }
@@ -190,9 +191,11 @@ impl Task {
                 Ok(Some(record)) => record,
                 Ok(None) => return 0,
                 Err(exception) => {
+                    // `--timeout-ms` is how scripts read to the end.
+                    let code = u8::from(!exception.is("TimeoutException"));
                     screen::log_error("Error processing message, terminating consumer process: ", CLASS);
                     screen::err(exception);
-                    return 0;
+                    return code;
                 }
             };
             *count += 1;

@@ -64,6 +64,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
         code = signals::end() => code,
     };
     if let Err(error) = task.consumer.close().await {
+        screen::mark_failed();
         screen::log_error("The last acknowledgements could not be sent", CLASS);
         screen::err(Exception::from(error));
     }
@@ -124,9 +125,11 @@ impl Task {
             let shared = match self.next().await {
                 Ok(shared) => shared,
                 Err(exception) => {
+                    // `--timeout-ms` is how scripts read to the end.
+                    let code = u8::from(!exception.is("TimeoutException"));
                     screen::log_error("Error processing message, terminating consumer process: ", CLASS);
                     screen::err(exception);
-                    return 0;
+                    return code;
                 }
             };
             *count += 1;

@@ -173,6 +173,7 @@ impl Task {
         }
         progress.clear();
         if read.records < self.count {
+            screen::mark_failed();
             screen::out(format!(
                 "WARNING: Exiting before consuming the expected number of messages: timeout ({} ms) exceeded. You can use \
                  the --timeout option to increase the timeout.",

@@ -362,6 +362,7 @@ async fn count_results(
         progress.at(count);
         if let Err(error) = result {
             progress.clear();
+            screen::mark_failed();
             screen::err(Exception::from(error).unwrapped().trace());
             continue;
         }

@@ -73,18 +73,20 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let mut task = Task::new(arguments).map_err(Exit::failing_help)?;
     events::print("startup_complete", &[]);
     let code = tokio::select! {
-        ended = task.consume() => {
-            if let Err(exception) = ended {
-                screen::log_error("Error during processing, terminating consumer process: ", CLASS);
-                screen::err(exception);
+            ended = task.consume() => {
+                if let Err(exception) = ended {
+                    screen::mark_failed();
+    screen::log_error("Error during processing, terminating consumer process: ", CLASS);
+                    screen::err(exception);
+                }
+                0
             }
-            0
-        }
-        code = signals::end() => code,
-    };
+            code = signals::end() => code,
+        };
     let owned = std::mem::take(&mut task.owned);
     // Like Apache Kafka's consumer, it gives up without an error when the time is over.
     if let Ok(Err(error)) = tokio::time::timeout(task.close_timeout, task.consumer.close()).await {
+        screen::mark_failed();
         screen::log_error("The last offsets could not be committed", CLASS);
         screen::err(Exception::from(error));
     }

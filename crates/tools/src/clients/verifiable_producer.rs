@@ -13,6 +13,7 @@ use crate::java::exception::Exception;
 use crate::java::numbers::double;
 use crate::output::events::{self, text_or_null};
 use crate::output::json::text;
+use crate::output::screen;
 use crate::{connect, signals};
 
 pub(crate) const COMMANDS: Commands = Commands {
@@ -200,6 +201,7 @@ async fn print_results(mut sent: mpsc::Receiver<Sent>) -> u64 {
                     ("exception", text(&format!("class {}", error.class()))),
                     ("message", text(&error.message())),
                 ];
+                screen::mark_failed();
                 events::print("producer_send_error", &fields);
             }
         }

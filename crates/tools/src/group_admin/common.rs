@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::{Admin, ErrorCode, GroupListing, TopicPartition};
 
 use super::group_type;
-use crate::args::jopt::{Exit, Options, Usage, exit_with, usage_error};
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::table::Table;
@@ -25,8 +25,6 @@ pub(super) struct GroupTool {
     pub(super) check: fn(&Options) -> Result<(), Exit>,
     /// Whether an exception is answered with the usage.
     pub(super) is_misuse: fn(&Exception) -> bool,
-    /// The exit code after any other exception.
-    pub(super) failure_code: u8,
 }
 
 /// Prints what went wrong. The tool goes on.
@@ -53,7 +51,7 @@ impl GroupTool {
                 ));
                 advice::on(&exception);
                 screen::err(exception.trace());
-                exit_with(self.failure_code)
+                Err(Exit::Failed)
             }
             other => other,
         }

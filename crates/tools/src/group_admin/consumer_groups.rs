@@ -105,7 +105,6 @@ const TOOL: GroupTool = GroupTool {
     check,
     is_misuse: |exception| exception.is("IllegalArgumentException"),
     // Apache Kafka's tool ends without an error too.
-    failure_code: 0,
 };
 
 /// Runs the tool.

@@ -77,7 +77,6 @@ const TOOL: GroupTool = GroupTool {
     check,
     is_misuse: |exception| exception.is("IllegalArgumentException"),
     // Apache Kafka's tool ends without an error too.
-    failure_code: 0,
 };
 
 /// Runs the tool.
@@ -174,14 +173,14 @@ async fn describe(options: &Options, admin: &Admin, groups: &[String]) -> Thrown
     let mut listing = Listing::new(options.has(JSON));
     if options.has("members") {
         for group in groups.values() {
-            if has_rows(group, group.members.len(), &listing) {
+            if has_rows(group, group.members.len()) {
                 listing.table("\n", &members(group, is_verbose), " ");
             }
         }
     } else if options.has("state") {
         let nodes = admin.describe_cluster().await?.nodes;
         for group in groups.values() {
-            has_rows(group, 1, &listing);
+            has_rows(group, 1);
             let node = nodes.iter().find(|node| node.id == group.coordinator);
             let coordinator =
                 node.map(|node| Shown(format!("{}:{}  ({})", node.host, node.port, node.id), node.id));
@@ -210,9 +209,9 @@ async fn describe(options: &Options, admin: &Admin, groups: &[String]) -> Thrown
 }
 
 /// Says what is special about the state of a group. Returns whether there is a table to print.
-fn has_rows(group: &GroupDescription, rows: usize, listing: &Listing) -> bool {
+fn has_rows(group: &GroupDescription, rows: usize) -> bool {
     match group.state.as_str() {
-        "Dead" => listing.remark(format!("\nError: Share group '{}' does not exist.", group.id)),
+        "Dead" => error(format!("Share group '{}' does not exist.", group.id)),
         "Empty" => screen::err(format!("\nShare group '{}' has no active members.", group.id)),
         _ => {}
     }
@@ -264,6 +263,9 @@ async fn delete_offsets(admin: &Admin, group: &str, topics: &[&str]) -> Thrown<(
             topics.iter().map(|topic| ((*topic).to_owned(), Err(failed.clone()))).collect()
         }
     };
+    if results.iter().any(|(_, result)| result.is_err()) {
+        screen::mark_failed();
+    }
     let status = |result: &client::Result<()>| match result {
         Ok(()) => "Successful".to_owned(),
         Err(error) => format!("Error: {}", Exception::from(error.clone()).message()),

@@ -92,7 +92,6 @@ const TOOL: GroupTool = GroupTool {
     states: &["Dead", "Stable", "Empty", "NotReady", "Assigning", "Reconciling"],
     check,
     is_misuse: Exception::is_about_arguments,
-    failure_code: 1,
 };
 
 /// Runs the tool.

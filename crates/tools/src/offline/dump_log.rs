@@ -95,7 +95,10 @@ fn dump(arguments: &[String]) -> Result<(), Exit> {
             Some("timeindex") => complaints.push_str(&indexes::times(file, &options)?),
             Some("txnindex") => indexes::transactions(file)?,
             Some("snapshot") => producers(file)?,
-            _ => screen::err(format!("Ignoring unknown file {file}")),
+            _ => {
+                screen::mark_failed();
+                screen::err(format!("Ignoring unknown file {file}"));
+            }
         }
     }
     if !complaints.is_empty() {

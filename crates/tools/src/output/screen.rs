@@ -5,12 +5,16 @@
 
 use std::fmt::Display;
 use std::io::{self, Write, stderr, stdout};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
 /// `Some` if a program expects JSON on standard output. A process runs one tool, so there is one.
 static FOR_PROGRAM: Mutex<Option<Said>> = Mutex::new(None);
+
+/// Whether the tool has failed at any part of its job.
+static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// What a tool has said while a program expects JSON.
 #[derive(Default)]
@@ -29,8 +33,15 @@ pub(crate) fn expect_json() {
     *FOR_PROGRAM.lock() = Some(Said::default());
 }
 
+/// Makes the tool exit with a failure, although it goes on. Apache Kafka's tools often exit with 0 after they
+/// have printed an error, so a script cannot tell.
+pub(crate) fn mark_failed() {
+    HAS_FAILED.store(true, Ordering::Relaxed);
+}
+
 /// Prints why a tool fails. Apache Kafka's tools print that to standard output, where it would spoil JSON.
 pub(crate) fn failure(text: impl Display) {
+    mark_failed();
     let text = text.to_string();
     let expects_json = record(|said| {
         said.failure.get_or_insert_with(|| text.trim().to_owned());
@@ -52,11 +63,10 @@ pub(crate) fn remark_on_stderr(line: impl Display) {
     let _ = stderr().write_all(format!("{line}\n").as_bytes());
 }
 
-/// Returns the exit code of a tool that ends with `code`. A program that expects JSON gets a failure as JSON,
-/// and as an exit code even where Apache Kafka's tool ends with 0.
+/// Returns the exit code of a tool that ends with `code`. A program that expects JSON gets a failure as JSON.
 pub(crate) fn end(code: u8) -> u8 {
+    let code = code.max(HAS_FAILED.load(Ordering::Relaxed).into());
     let Some(said) = FOR_PROGRAM.lock().take() else { return code };
-    let code = code.max(u8::from(said.failure.is_some()));
     if code != 0 && !said.has_output {
         out(serde_json::json!({"error": said.failure.or(said.error).or(said.remark).unwrap_or_default()}));
     }

@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 use super::Changes;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::Listing;
+use crate::output::screen;
 
 /// The number of a mechanism; `None` if there is none with this name.
 pub(super) fn mechanism(name: &str) -> Option<i8> {
@@ -33,6 +34,7 @@ pub(super) async fn describe(admin: &Admin, users: &[String], listing: &mut List
         }
         let name = &*user.user;
         if user.error_code != 0 {
+            screen::mark_failed();
             let error = Exception::of_code(ErrorCode(user.error_code), user.error_message.as_deref());
             let message = "Error retrieving SCRAM credential configs for user-principal";
             listing.remark(format!("{message} '{name}': {}: {}", error.short_class(), error.message()));

@@ -45,6 +45,9 @@ pub(crate) async fn delete_offsets(admin: &Admin, group: &str, topics: &[&str]) 
     };
     report(group, deleted.iter().find_map(|outcome| outcome.result.as_ref().err()));
     outcomes.extend(deleted);
+    if outcomes.iter().any(|outcome| outcome.result.is_err()) {
+        screen::mark_failed();
+    }
     outcomes.sort_by_key(|outcome| format!("{}{}", outcome.topic, outcome.partition.unwrap_or(-1)));
     let mut table = Table::default();
     table.column("TOPIC", 15, outcomes.iter().map(|outcome| &outcome.topic));

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::args::jopt::Options;
 use crate::group_admin::common::assignment;
+use crate::group_admin::common::error;
 use crate::group_admin::leaders;
 use crate::java::exception::Thrown;
 use crate::java::hash_order;
@@ -24,13 +25,13 @@ pub(super) async fn describe(options: &Options, admin: &Admin, groups: &[String]
     let mut listing = Listing::new(options.has(JSON));
     if options.has("members") {
         for group in groups.values() {
-            report_state(group, &listing);
+            report_state(group);
             listing.table("\n", &members(group, is_verbose), " ");
         }
     } else if options.has("state") {
         let nodes = admin.describe_cluster().await?.nodes;
         for group in groups.values() {
-            if !report_state(group, &listing) {
+            if !report_state(group) {
                 continue;
             }
             let coordinator = nodes.iter().find(|node| node.id == group.coordinator);
@@ -39,7 +40,7 @@ pub(super) async fn describe(options: &Options, admin: &Admin, groups: &[String]
     } else {
         for group in groups.values() {
             let offsets = Offsets::read(admin, group).await?;
-            if report_state(group, &listing) && !offsets.rows.is_empty() {
+            if report_state(group) && !offsets.rows.is_empty() {
                 listing.table("\n", &offsets.table(is_verbose), " ");
             }
         }
@@ -49,10 +50,10 @@ pub(super) async fn describe(options: &Options, admin: &Admin, groups: &[String]
 }
 
 /// Says what is special about the state of a group. Returns whether the group exists.
-fn report_state(group: &GroupDescription, listing: &Listing) -> bool {
+fn report_state(group: &GroupDescription) -> bool {
     let id = &group.id;
     match group.state.as_str() {
-        "Dead" => listing.remark(format!("\nError: Consumer group '{id}' does not exist.")),
+        "Dead" => error(format!("Consumer group '{id}' does not exist.")),
         "Empty" => screen::err(format!("\nConsumer group '{id}' has no active members.")),
         "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" => {
             screen::err(format!("\nWarning: Consumer group '{id}' is rebalancing."));

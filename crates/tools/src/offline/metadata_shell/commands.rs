@@ -240,7 +240,10 @@ impl<'a> Shell<'a> {
         print: impl Fn(&str, Found<'a>) -> String,
     ) -> String {
         let of_target = |target: &String| match self.find(target) {
-            found if found.is_empty() => format!("{command}: {target}{missing}\n"),
+            found if found.is_empty() => {
+                crate::output::screen::mark_failed();
+                format!("{command}: {target}{missing}\n")
+            }
             found => found.into_iter().map(|found| print(target, found)).collect(),
         };
         targets.iter().map(of_target).collect()
