@@ -122,7 +122,7 @@ impl Effects {
         }
     }
 
-    /// Whether a passing test deserves a warning. A redelivery alone is normal in Kafka.
+    /// Whether this is a finding even if the test passes. A redelivery alone is normal in Kafka.
     pub(crate) fn is_harmful(&self) -> bool {
         self.records().next().is_some() || self.left_open.is_some() || self.stalled.is_some()
     }

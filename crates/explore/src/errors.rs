@@ -100,7 +100,7 @@ impl NewOutput<'_> {
 }
 
 /// Whether a test's failure message has a client's words for a rejected record or a fenced producer. This can
-/// only clear an application: no finding or warning rests on it.
+/// only clear an application: no finding rests on it.
 pub(crate) fn mentions_rejection(text: &str) -> bool {
     let text = text.to_lowercase();
     REJECTION_PHRASES.iter().any(|phrase| text.contains(phrase))

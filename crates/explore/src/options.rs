@@ -41,7 +41,7 @@ pub struct Options {
     /// Try only the fault with this id from an earlier report, and show the command's output
     #[arg(long, value_name = "ID", conflicts_with = "faults")]
     pub(crate) replay: Option<String>,
-    /// Treat warnings and slow recoveries as findings
+    /// Also fail if a test is not explored, unless the accepted file lists it
     #[arg(long)]
     pub(crate) strict: bool,
     /// Report a failure as a note if its only visible effect is a redelivery or a duplicate
@@ -123,10 +123,9 @@ impl Options {
             .collect()
     }
 
-    /// The shell command that tries one fault again. A warning needs `is_strict` to change the exit code.
-    pub(crate) fn replay_command(&self, id: &str, is_strict: bool) -> String {
+    /// The shell command that tries one fault again.
+    pub(crate) fn replay_command(&self, id: &str) -> String {
         let mut args = vec![format!("minikafka explore --replay {id}")];
-        args.extend((self.strict || is_strict).then(|| "--strict".to_owned()));
         args.extend(self.at_least_once.then(|| "--at-least-once".to_owned()));
         args.extend(self.whole_command.then(|| "--whole-command".to_owned()));
         args.extend(
@@ -166,6 +165,6 @@ mod tests {
         let options =
             Options::parse_from(["explore", "--cluster", "--brokers 3", "--", "sh", "it's $x", "a\nb", ""]);
         let expected = r"minikafka explore --replay 1f --cluster '--brokers 3' -- sh 'it'\''s $x' $'a\nb' ''";
-        assert_eq!(options.replay_command("1f", false), expected);
+        assert_eq!(options.replay_command("1f"), expected);
     }
 }

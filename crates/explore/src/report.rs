@@ -248,7 +248,6 @@ impl Report {
         for verdict in [
             Verdict::Failed,
             Verdict::Unconfirmed,
-            Verdict::Warning,
             Verdict::EndedEarly,
             Verdict::SlowToRecover,
             Verdict::NotRepeatable,
@@ -329,19 +328,16 @@ impl Report {
 
         let number = |verdict| self.with(verdict).count();
         let tried = self.faults.len() - number(Verdict::NotTried);
-        let failures = self.with(Verdict::Unconfirmed).filter(|item| item.evidence.has_failed_test()).count();
         let mut parts = vec![format!("{} of {} broke a test", self.findings, count(tried, "fault"))];
 
         // What is missing is counted with its noun, and the other verdicts as shares of the tried faults.
         for (number, noun, label) in [
             (self.faults.iter().filter(|item| item.accepted).count(), None, "accepted"),
-            (number(Verdict::Warning), None, "with a warning"),
             (number(Verdict::EndedEarly), None, "inconclusive because the test ended early"),
             (number(Verdict::SlowToRecover), None, "slow to recover"),
             (number(Verdict::NotRepeatable), None, "not repeatable"),
             (number(Verdict::Note), None, "allowed by --at-least-once"),
-            (failures, Some("failure"), "not yet confirmed"),
-            (number(Verdict::Unconfirmed) - failures, Some("warning"), "not yet confirmed"),
+            (number(Verdict::Unconfirmed), Some("failure"), "not yet confirmed"),
             (number(Verdict::NotTried), Some("fault"), "not tried"),
             (self.left_out.len(), Some("test"), "left out"),
             (self.flaky.len(), Some("test"), "flaky"),

@@ -250,9 +250,7 @@ impl<'a> Search<'a> {
         let (verdict, evidence) = match trial {
             Trial::Failed { is_ambiguous: false, evidence } => (Verdict::Failed, evidence),
             Trial::Slow(evidence) => (Verdict::SlowToRecover, evidence),
-            Trial::Passed(verdict @ (Verdict::Warning | Verdict::EndedEarly), evidence) => {
-                (*verdict, evidence)
-            }
+            Trial::Passed(Verdict::EndedEarly, evidence) => (Verdict::EndedEarly, evidence),
             _ => return None,
         };
 

@@ -55,9 +55,8 @@ impl Evidence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Verdict {
+    /// The fault fails the test, or does harm that the test does not notice.
     Failed,
-    /// The test passed, but the fault has done harm.
-    Warning,
     /// The test passed, but stopped the application before it could show whether it recovers.
     EndedEarly,
     SlowToRecover,

@@ -49,7 +49,7 @@ def test_parallel_workers_with_shared_clusters(pytester: pytest.Pytester) -> Non
             assert name == "lax" or len(kafka.records(topic)) == 1
     """)
     report = explore("lost-response", "-p", "xdist", "-n2")
-    expected = {"test_order[safe]": "survived", "test_order[unsafe]": "failed", "test_order[lax]": "warning"}
+    expected = {"test_order[safe]": "survived", "test_order[unsafe]": "failed", "test_order[lax]": "failed"}
     assert verdicts(report) == expected, report
 
 
@@ -123,7 +123,7 @@ def test_a_failure_is_not_hidden_by_that_of_another_test(pytester: pytest.Pytest
             order(kafka)
     """)
     report = explore("lost-response")
-    assert verdicts(report) == {"test_teardown": "failed", "test_no_cleanup": "failed", "test_next": "warning"}, report
+    assert verdicts(report) == {"test_teardown": "failed", "test_no_cleanup": "failed", "test_next": "failed"}, report
     assert "ValueError: \\udcff" in [fault["output"] for fault in report["faults"]]
 
 

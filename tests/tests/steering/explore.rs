@@ -127,14 +127,14 @@ fn a_finding_does_not_show_what_a_hung_command_prints_while_it_is_being_stopped(
 }
 
 #[test]
-fn explore_warns_about_a_duplicate_record_that_the_users_test_does_not_detect() {
-    assert_eq!(Project::new().explore(&LOST_RESPONSE, "order false", 0)["faults"][0]["verdict"], "warning");
+fn explore_fails_at_a_duplicate_record_that_the_users_test_does_not_detect() {
+    assert_eq!(Project::new().explore(&LOST_RESPONSE, "order false", 1)["faults"][0]["verdict"], "failed");
 }
 
 #[test]
 fn explore_detects_a_duplicate_record_even_if_the_users_test_deletes_the_topic() {
-    let report = Project::new().explore(&LOST_RESPONSE, "order false; tool kafka-topics --delete", 0);
-    assert_eq!(report["faults"][0]["verdict"], "warning");
+    let report = Project::new().explore(&LOST_RESPONSE, "order false; tool kafka-topics --delete", 1);
+    assert_eq!(report["faults"][0]["verdict"], "failed");
 }
 
 #[test]

@@ -51,10 +51,7 @@ impl Item {
             entry: Entry::new(test, &fault, verdict, &evidence),
             fix: fault.kind.fix(&evidence.harms),
             exclude: option(fault.exclusion.0, &fault.exclusion.1),
-            replay: options.replay_command(
-                &fault.id,
-                evidence.is_unnoticed && (verdict != Verdict::Failed || options.accepted_file().is_some()),
-            ),
+            replay: options.replay_command(&fault.id),
             code: if can_be_accepted { snippet::injection(kit, rule.clone()) } else { String::new() },
             wait: evidence.awaitable.as_ref().map(|group| snippet::wait(kit, group)),
             id: fault.id,
@@ -71,7 +68,6 @@ impl Item {
         let (heading, result) = match self.verdict {
             _ if self.accepted => ("ACCEPTED", ""),
             Verdict::Note => ("NOTE", ""),
-            Verdict::Warning => ("WARNING", self.note()),
             Verdict::EndedEarly => {
                 ("ENDED EARLY", "the test passed, but ended before the application could recover")
             }
@@ -123,7 +119,7 @@ impl Item {
     fn how_to_keep(&self) -> &str {
         match self.verdict {
             Verdict::Failed if !self.code.is_empty() => &self.code,
-            Verdict::Failed | Verdict::Warning => {
+            Verdict::Failed => {
                 "run the replay command in CI; no line in this test can tell the bug from its fix"
             }
             _ => "",

@@ -88,7 +88,6 @@ impl Attempt {
     pub(super) fn pass(&mut self, verdict: Verdict, evidence: Evidence) -> Option<Conclusion> {
         let has_not_failed = self.step == Step::Try || self.step == Step::Repeat && self.is_alone;
         match verdict {
-            Verdict::Warning => self.blame(verdict, evidence),
             Verdict::EndedEarly if has_not_failed => self.blame(verdict, evidence),
             _ if has_not_failed => Some((verdict, evidence)),
             // It has failed only while other tests had faults too.

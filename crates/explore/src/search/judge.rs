@@ -97,10 +97,10 @@ impl<'a> Judge<'a> {
         match rejection {
             // A test may fail at a rejected record, but one that never ends has shown nothing.
             Some(Rejection::Handled) if self.run.has_hung() && !test.has_passed() => {
-                return self.warn(test, "the test did not end after the record was rejected", evidence);
+                return self.unnoticed(test, "the test did not end after the record was rejected", evidence);
             }
             Some(Rejection::Handled) => return Trial::Passed(Verdict::Survived, evidence),
-            Some(Rejection::Doubtful(remark)) => return self.warn(test, remark, evidence),
+            Some(Rejection::Doubtful(remark)) => return self.unnoticed(test, remark, evidence),
             Some(Rejection::CarriedOn) | None => {}
         }
 
@@ -122,12 +122,7 @@ impl<'a> Judge<'a> {
 
         (evidence.note, evidence.output) = (remark, self.run.excerpt(name));
         evidence.is_isolated = is_alone;
-        if test.has_caught_up
-            && !has_repeated_work
-            && !is_harmful
-            && effects.skipped.is_none()
-            && !self.options.strict
-        {
+        if test.has_caught_up && !has_repeated_work && !is_harmful && effects.skipped.is_none() {
             return Trial::Slow(evidence);
         }
 
@@ -152,7 +147,7 @@ impl<'a> Judge<'a> {
 
     fn trial_of_passing_test(&self, test: &Outcome, effects: &Effects, evidence: Evidence) -> Trial {
         if evidence.harms.contains(&Harm::ThreadEnded) || effects.is_harmful() {
-            return self.warn(test, "the test passed without noticing this", evidence);
+            return self.unnoticed(test, "the test passed without noticing this", evidence);
         }
 
         // Only a run without other faults tells whose thread has crashed.
@@ -169,23 +164,15 @@ impl<'a> Judge<'a> {
         }
     }
 
-    fn warn(&self, test: &Outcome, remark: &str, mut evidence: Evidence) -> Trial {
+    /// A finding that the test itself does not show.
+    fn unnoticed(&self, test: &Outcome, remark: &str, mut evidence: Evidence) -> Trial {
         // On a shared cluster, an earlier test's fault may have stopped a consumer.
         let may_be_inherited = test.follows.is_some() && !is_only_repeated_work(&evidence.harms);
         let is_ambiguous = !evidence.is_isolated && (may_be_inherited || self.run.has_hung());
 
         evidence.is_unnoticed = true;
-        if self.options.strict {
-            evidence.note = Some(format!("{remark}, and --strict is set"));
-            return Trial::Failed { is_ambiguous, evidence };
-        }
-
-        // Otherwise, an accepted early end could turn into a crash without any change of the exit code.
         evidence.note = Some(remark.to_owned());
-        if self.options.accepted_file().is_some() && !is_only_repeated_work(&evidence.harms) {
-            return Trial::Failed { is_ambiguous, evidence };
-        }
-        Trial::Passed(Verdict::Warning, evidence)
+        Trial::Failed { is_ambiguous, evidence }
     }
 
     fn evidence(&self, name: &str, test: &Outcome, fault: &Fault, effects: &Effects) -> Evidence {

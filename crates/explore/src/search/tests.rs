@@ -145,7 +145,7 @@ fn fault_that_never_fires_is_reported_as_not_tried() {
 }
 
 #[test]
-fn duplicates_and_slow_recoveries_count_as_failures_only_in_strict_mode() {
+fn unnoticed_duplicate_is_a_finding_whether_or_not_the_mode_is_strict() {
     let suite = |plan: &Plan| {
         let (mut lax, mut slow) = (log(plan, "lax", true), log(plan, "slow", !loses_response(plan, "slow")));
         if loses_response(plan, "lax") {
@@ -154,8 +154,10 @@ fn duplicates_and_slow_recoveries_count_as_failures_only_in_strict_mode() {
         slow.push(("slow".to_owned(), Event::CaughtUp));
         vec![lax, slow]
     };
-    assert_eq!(explore(&[], suite).1, ["lax LostResponse Warning", "slow LostResponse SlowToRecover"]);
-    assert_eq!(explore(&["--strict"], suite).1, ["lax LostResponse Failed", "slow LostResponse Failed"]);
+    for flag in ["--json", "--strict"] {
+        assert_eq!(explore(&[flag], suite).1, ["lax LostResponse Failed", "slow LostResponse SlowToRecover"]);
+    }
+    assert_eq!(explore(&["--at-least-once"], suite).1[0], "lax LostResponse Note");
 }
 
 /// The verdicts for one test, which passes without faults, and whose fault leads to `events` and `output`.
@@ -176,9 +178,9 @@ fn a_consumer_that_does_not_commit_again_has_not_survived() {
     for (members, flag, output, expected) in [
         (0, "--json", "", "EndedEarly"),
         (0, "--strict", "", "EndedEarly"),
-        (0, "--json", "Exception in thread Thread-1", "Warning"),
+        (0, "--json", "Exception in thread Thread-1", "Failed"),
         (0, "--accepted=file", "Exception in thread Thread-1", "Failed"),
-        (1, "--json", "", "Warning"),
+        (1, "--json", "", "Failed"),
         (1, "--strict", "", "Failed"),
     ] {
         let events = [Event::Observed(billing(0, 0)), Event::Passed];
@@ -193,7 +195,7 @@ fn a_crash_that_names_no_test_is_blamed_only_on_the_fault_that_caused_it() {
         let output = if plan.contains_key("second") { "Exception in thread \"main\"" } else { "" };
         Run::new(["first", "second"].map(|name| log(plan, name, true)).into(), None, output.to_owned())
     });
-    assert_eq!(found, ["second LostResponse Warning"]);
+    assert_eq!(found, ["second LostResponse Failed"]);
 }
 
 #[test]
@@ -211,7 +213,7 @@ fn a_rejected_record_is_a_finding_only_if_the_application_carries_on_without_it(
             "Not authorized to access topics",
             Some("Failed"),
         ),
-        (vec![lost(), Event::Passed], "", Some("Warning")),
+        (vec![lost(), Event::Passed], "", Some("Failed")),
         (
             vec![lost(), Event::Checked, failed("records is 0")],
             "Not authorized to access topics",
@@ -240,7 +242,7 @@ fn a_test_that_hangs_after_a_rejected_record_has_not_survived() {
         }
         Run::new(vec![log], (!plan.is_empty()).then(|| "hung for 90 s".to_owned()), String::new())
     });
-    assert_eq!(found, ["a RecordRejected Warning"]);
+    assert_eq!(found, ["a RecordRejected Failed"]);
 }
 
 #[test]
@@ -279,7 +281,7 @@ fn a_consumer_that_keeps_running_must_read_a_rejected_input_again() {
     dead_letter.topics.insert("dead".to_owned(), orders(1, 0).topics["orders"].clone());
 
     for (now, expected) in [
-        (seen(0, 0, &[late(2)]), Some("Warning")),
+        (seen(0, 0, &[late(2)]), Some("Failed")),
         (seen(0, 0, &[late(0)]), None),
         (seen(0, 0, &[]), None),
         // The group has committed the only input that the test got to send.
@@ -375,7 +377,7 @@ fn a_consumer_that_never_rejoins_is_a_finding_even_after_a_redelivery() {
 
 #[test]
 fn a_consumer_that_another_tests_fault_has_stopped_is_not_blamed_on_this_test() {
-    for (flag, expected) in [("--json", "Warning"), ("--strict", "Failed"), ("--accepted=file", "Failed")] {
+    for (flag, expected) in [("--json", "Failed"), ("--accepted=file", "Failed")] {
         let (_, found) = explore(&["--faults=lost-response", flag], |plan| {
             let stalls = plan.contains_key("first");
             let mut logs = ["first", "second"].map(|name| log(plan, name, true));
