@@ -43,6 +43,7 @@ use crate::blocking::disk_wait::DiskWait;
 use crate::cluster::auto_topics::AutoTopics;
 use crate::cluster::controller_channel::ControllerChannel;
 use crate::cluster::lifecycle::{Lifecycle, RegistrationError};
+use crate::cluster::own_settings;
 use crate::cluster::peers::Peers;
 use crate::cluster::producer_ids::ProducerIds;
 use crate::config::{
@@ -382,7 +383,8 @@ impl Broker {
             bound.open()?;
             Some(bound)
         };
-        ctx.replicas.resume_deletions();
+        ctx.replicas.resume_deletions(&ctx.metadata.image());
+        apply_minimum_isr(&ctx).await;
 
         tracing::info!("{}", ctx.settings_source.describe_syncs(&ctx.metadata.image()));
 
@@ -719,6 +721,19 @@ async fn catch_up(
 
     apply_backlog(ctx, backlog);
     Ok(())
+}
+
+/// Makes the `min.insync.replicas` of this broker's file hold. After a failure, the next start tries again.
+async fn apply_minimum_isr(ctx: &Context) {
+    let Some(online) = ctx.replicas.dirs().iter().find(|dir| !dir.is_offline()) else { return };
+    let image = ctx.metadata.image();
+    let raised =
+        own_settings::raise_minimum_isr(&*ctx.controller, &ctx.config.properties, &image, online.dir.path());
+    if let Err(why) = raised.await {
+        tracing::warn!(
+            "Cannot make this broker's min.insync.replicas the cluster's default: {why}. Set it with kafka-configs"
+        );
+    }
 }
 
 fn apply_backlog(ctx: &Arc<Context>, backlog: Backlog) {

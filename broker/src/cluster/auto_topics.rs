@@ -233,7 +233,7 @@ impl CreationTask {
             return;
         }
         for topic in &mut topics {
-            own_settings::complete_topic(topic, &settings.load(), fixed, &metadata.image());
+            own_settings::complete_topic(topic, &settings.load(), fixed);
         }
 
         let request = CreateTopicsRequest::default()

@@ -1,30 +1,32 @@
 //! Makes what this broker's properties file says hold for the requests that it sends to the controller.
 //!
 //! A dedicated controller often has a file without any setting for topics. Apache Kafka then creates topics
-//! with one replica and allows their deletion, whatever the brokers' files say.
+//! with one replica and allows their deletion, whatever the brokers' files say. With eligible leader
+//! replicas, it also stores its own `min.insync.replicas` as the cluster's default.
+
+use std::path::Path;
 
 use metadata::MetadataImage;
 use metadata::config::StaticConfig;
-use metadata::image::ConfigResource;
+use metadata::image::{ConfigResource, resource_type};
 use protocol::ErrorCode;
 use protocol::features::ELR_VERSION;
-use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use protocol::messages::create_topics_request::CreatableTopic;
 use protocol::messages::delete_topics_response::DeletableTopicResult;
-use protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
+use protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, IncrementalAlterConfigsRequest};
 
+use super::controller_channel::{ControllerChannel, Origin, send};
 use crate::config::BrokerSettings;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+/// The file in a log directory with the last `min.insync.replicas` that [`raise_minimum_isr`] has applied.
+const APPLIED_FILE: &str = "applied-min-insync-replicas";
 /// In a new topic's number of partitions or replicas, this selects the default.
 pub(crate) const DEFAULT: i16 = -1;
 
 /// Fills in what a new topic leaves to the defaults, as far as the file sets them.
-pub(crate) fn complete_topic(
-    topic: &mut CreatableTopic,
-    settings: &BrokerSettings,
-    file: &StaticConfig,
-    image: &MetadataImage,
-) {
+pub(crate) fn complete_topic(topic: &mut CreatableTopic, settings: &BrokerSettings, file: &StaticConfig) {
     let applies = |key, requested: i32| {
         requested == i32::from(DEFAULT) && topic.assignments.is_empty() && !file.leaves_to_controller(key)
     };
@@ -37,20 +39,53 @@ pub(crate) fn complete_topic(
     if sets_replicas {
         topic.replication_factor = i16::try_from(settings.default_replication_factor).unwrap_or(i16::MAX);
     }
-
-    let has_minimum = topic.configs.iter().any(|config| config.name.as_str() == MIN_INSYNC_REPLICAS);
-    if let Some(minimum) = overruled_minimum(file, image).filter(|_| !has_minimum) {
-        let config = CreatableTopicConfig::default().with_name(MIN_INSYNC_REPLICAS.into());
-        topic.configs.push(config.with_value(Some(minimum.to_string().into())));
-    }
 }
 
-/// The file's `min.insync.replicas`, if the cluster's dynamic default is lower. With eligible leader replicas,
-/// the first controller stores that default unasked, so it need not be the operator's choice.
-fn overruled_minimum(file: &StaticConfig, image: &MetadataImage) -> Option<i32> {
-    let own: i32 = file.original(MIN_INSYNC_REPLICAS)?.trim().parse().ok()?;
-    let stored = image.configs.value(&ConfigResource::cluster_default(), MIN_INSYNC_REPLICAS)?;
-    (image.features.level(ELR_VERSION) > 0 && stored.trim().parse::<i32>().ok()? < own).then_some(own)
+/// Raises the cluster's default to the file's `min.insync.replicas`. It does so once for each value in the
+/// file, so that what an operator sets afterwards survives a restart.
+pub(crate) async fn raise_minimum_isr(
+    controller: &dyn ControllerChannel,
+    file: &StaticConfig,
+    image: &MetadataImage,
+    log_dir: &Path,
+) -> Result<(), String> {
+    let number = |text: &str| text.trim().parse::<i32>().ok();
+    let own = file.original(MIN_INSYNC_REPLICAS).and_then(number);
+    let Some(own) = own.filter(|own| *own > 1 && image.features.level(ELR_VERSION) > 0) else {
+        return Ok(());
+    };
+    let applied = log_dir.join(APPLIED_FILE);
+    if std::fs::read_to_string(&applied).is_ok_and(|text| number(&text) == Some(own)) {
+        return Ok(());
+    }
+
+    let stored =
+        image.configs.value(&ConfigResource::cluster_default(), MIN_INSYNC_REPLICAS).and_then(number);
+    if stored.is_some_and(|stored| stored < own) {
+        set_default(controller, own).await?;
+        tracing::info!(
+            "Raised the cluster's default for {MIN_INSYNC_REPLICAS} to {own}, as in this broker's file"
+        );
+    }
+
+    net::tasks::run_blocking(|| storage::durable::replace(&applied, own.to_string().as_bytes()))
+        .map_err(|error| error.to_string())
+}
+
+async fn set_default(controller: &dyn ControllerChannel, minimum: i32) -> Result<(), String> {
+    let config = AlterableConfig::default()
+        .with_name(MIN_INSYNC_REPLICAS.into())
+        .with_value(Some(minimum.to_string().into()));
+    let cluster =
+        AlterConfigsResource::default().with_resource_type(resource_type::BROKER).with_configs(vec![config]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![cluster]);
+
+    let sent = send(controller, Origin::Broker, 1, "min-insync-replicas", &request).await;
+    let (response, _) = sent.map_err(|error| error.to_string())?;
+    match response.responses.iter().find(|result| result.error_code != 0) {
+        Some(failed) => Err(ErrorCode(failed.error_code).name().to_owned()),
+        None => Ok(()),
+    }
 }
 
 /// The response that a controller would give, if this broker has `delete.topic.enable=false`.

@@ -121,6 +121,20 @@ fn a_brokers_file_holds_for_the_requests_that_it_forwards_to_a_dedicated_control
     assert_eq!(create(explicit.with_configs(vec![minimum])), (1, 1, Some("1".into())));
 
     assert_eq!(wire.delete_topic("orders").expect("a response"), ErrorCode::TOPIC_DELETION_DISABLED);
+
+    // What an operator sets afterwards survives a restart.
+    let bootstrap = cluster.node(2).bootstrap();
+    let configs = |words: &str| {
+        let line = format!(
+            "kafka-configs --bootstrap-server {bootstrap} --entity-type brokers --entity-default {words}"
+        );
+        let output =
+            std::process::Command::new(minikafka_tests::setup::minikafka()).args(line.split(' ')).output();
+        String::from_utf8(output.expect("the tool runs").stdout).expect("text")
+    };
+    configs("--alter --add-config min.insync.replicas=1");
+    cluster.node_mut(2).restart();
+    assert!(configs("--describe").contains(" min.insync.replicas=1 "));
 }
 
 /// Tutorials edit the voters of a sample file, and leave its `advertised.listeners`.

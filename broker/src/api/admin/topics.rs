@@ -14,9 +14,8 @@ pub(crate) fn complete_creation(
     request: &mut CreateTopicsRequest,
 ) -> Option<CreateTopicsResponse> {
     let settings = ctx.settings.load();
-    let image = ctx.metadata.image();
     for topic in &mut request.topics {
-        own_settings::complete_topic(topic, &settings, &ctx.config.properties, &image);
+        own_settings::complete_topic(topic, &settings, &ctx.config.properties);
     }
     None
 }

@@ -12,6 +12,8 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use metadata::MetadataImage;
+use metadata::config::{NoOverrides, TopicConfig};
 use metadata::local::{DroppedReplica, LocalChanges, LocalPartition};
 use storage::TopicPartition;
 use uuid::Uuid;
@@ -74,8 +76,9 @@ impl Deletions {
 impl ReplicaManager {
     /// Schedules the removal of the deleted replicas that the last run has left. As in Kafka, their delay starts
     /// again. Call this once the dynamic configuration is known.
-    pub(crate) fn resume_deletions(&self) {
-        let delay_ms = self.settings.default_topic().log.file_delete_delay_ms;
+    pub(crate) fn resume_deletions(&self, image: &MetadataImage) {
+        let defaults = self.settings.with_layers(image, |layers| TopicConfig::of(&NoOverrides, layers));
+        let delay_ms = defaults.file_delete_delay_ms;
         self.deleted_dirs.lock().drain(..).for_each(|path| self.remove_later(path, delay_ms));
     }
 
