@@ -106,6 +106,12 @@ impl RaftPeers {
 
 impl Peers for RaftPeers {
     fn send(&mut self, id: u64, to: Peer, address: Address, request: Request) {
+        // A broker that has only the bootstrap servers of a static quorum knows just the node that it fetches from.
+        if self.voters.is_empty() {
+            let only = lifeline::Peers::from([(address.host.to_string(), address.port)]);
+            self.other_voters.send_if_modified(|peers| std::mem::replace(peers, only.clone()) != only);
+        }
+
         let Self { limits, election_timeout, traffic, listener, responses, ended, runtime, .. } = self;
         let slot = self.slots.entry(to).or_insert_with(|| {
             let (slot, requests) = watch::channel(None);

@@ -223,7 +223,7 @@ fn login_without_jaas(mechanism: Mechanism, get: Lookup<'_>) -> Result<Login, St
 }
 
 /// When to re-authenticate, or `None` if the session does not expire.
-pub(super) struct SessionEnd(Option<Instant>);
+pub(super) struct SessionEnd(pub(super) Option<Instant>);
 
 impl SessionEnd {
     fn after(lifetime_ms: i64) -> Self {

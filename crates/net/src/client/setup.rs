@@ -86,20 +86,38 @@ impl Connection {
     }
 }
 
-/// Connects and authenticates, for a caller that needs the socket itself.
+/// An authenticated connection, for a caller that needs the socket itself.
+#[cfg(feature = "server")]
+pub(crate) struct OpenTransport {
+    pub(crate) stream: crate::transport::Transport,
+    /// When the SASL session is about to expire.
+    pub(crate) renewal: Option<tokio::time::Instant>,
+    _link: Option<Link>,
+}
+
+/// Connects and authenticates. Like [`Connection::open`], it tries Java's form of the password too.
 #[cfg(feature = "server")]
 pub(crate) async fn open_transport(
     host: &str,
     port: u16,
     limits: &ClientLimits,
-) -> Result<(crate::transport::Transport, Option<Link>), ClientError> {
-    let addresses = dns::resolve(host, port).await.map_err(failed(host, port))?;
-    let connected = async { connect(host, port, addresses, &[]).await.map_err(failed(host, port)) };
-    let (socket, _) = within(limits.connect_timeout, connected).await?;
+) -> Result<OpenTransport, ClientError> {
+    let open = async |limits: &ClientLimits| {
+        let addresses = dns::resolve(host, port).await.map_err(failed(host, port))?;
+        let connected = async { connect(host, port, addresses, &[]).await.map_err(failed(host, port)) };
+        let (socket, _) = within(limits.connect_timeout, connected).await?;
 
-    let link = Link::of(&socket);
-    let (stream, _) = login::secure(socket, host, limits).await?;
-    Ok((stream, link))
+        let link = Link::of(&socket);
+        let (stream, session) = login::secure(socket, host, limits).await?;
+        Ok(OpenTransport { stream, renewal: session.0, _link: link })
+    };
+
+    match (open(limits).await, limits.security.with_java_password()) {
+        (Err(ClientError::Authentication(_)), Some(security)) => {
+            open(&ClientLimits { security, ..limits.clone() }).await
+        }
+        (opened, _) => opened,
+    }
 }
 
 fn failed(host: &str, port: u16) -> impl FnOnce(io::Error) -> ClientError {

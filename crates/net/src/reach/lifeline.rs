@@ -16,7 +16,6 @@
 //! ignores.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -32,7 +31,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::client::{Backoff, ClientLimits, open_transport};
+use crate::client::{Backoff, ClientError, ClientLimits, open_transport};
 use crate::transport::Transport;
 
 /// Kafka numbers its own tags from 0.
@@ -40,10 +39,13 @@ const CLAIM_TAG: i32 = 20_000;
 /// The first version of ApiVersions with tagged fields.
 const CLAIM_VERSION: i16 = 3;
 /// Repeating the claim keeps the connection from being idle, and notices a peer whose host has restarted.
-const CLAIM_INTERVAL: Duration = Duration::from_secs(10);
-/// The range of the backoff between two connections to one peer.
+const CLAIM_INTERVAL: Duration = Duration::from_secs(2);
+/// The range of the backoff between two connections to one peer. A peer that is back soon serves as the
+/// controller, so this is as short as Raft's.
 const RECONNECT_MIN: Duration = Duration::from_millis(20);
-const RECONNECT_MAX: Duration = Duration::from_secs(1);
+const RECONNECT_MAX: Duration = Duration::from_millis(200);
+/// The pause after a peer has refused the login or the certificate. It logs each attempt.
+const REJECTED_PAUSE: Duration = Duration::from_secs(1);
 
 /// The hosts and ports of the nodes that can become the controller.
 pub type Peers = BTreeSet<(String, u16)>;
@@ -135,12 +137,10 @@ pub async fn keep_open(
         }
 
         tokio::select! {
-                   Some(peer) = lifelines.next() => {
-        connected.remove(&peer);
+            Some(peer) = lifelines.next() => drop(connected.take(&peer)),
+            Ok(()) = peers.changed() => {}
+            else => return,
         }
-                   Ok(()) = peers.changed() => {}
-                   else => return,
-               }
     }
 }
 
@@ -155,31 +155,36 @@ async fn reconnect(
     let mut backoff = Backoff::new(RECONNECT_MIN, RECONNECT_MAX);
 
     while wanted.borrow().contains(&peer) {
-        if let Ok((mut stream, _link)) = open_transport(host, *port, limits).await {
-            let opened = Instant::now();
-            let Err(error) = repeat_claim(&mut stream, &mut own).await;
-            tracing::debug!("The lifeline to {host}:{port} has ended: {error}");
+        match open_transport(host, *port, limits).await {
+            Ok(mut open) => {
+                let opened = Instant::now();
+                let ended = repeat_claim(&mut open.stream, &mut own, open.renewal).await;
+                tracing::debug!("The lifeline to {host}:{port} has ended: {ended:?}");
 
-            // Without a linger time, closing resets the connection. This fails only if it is closed already.
-            let _ = socket2::SockRef::from(stream.socket()).set_linger(Some(Duration::ZERO));
-            if opened.elapsed() > RECONNECT_MAX {
-                backoff.reset();
+                // Without a linger time, closing resets the connection. This fails only if it is closed already.
+                let _ = socket2::SockRef::from(open.stream.socket()).set_linger(Some(Duration::ZERO));
+                if opened.elapsed() > RECONNECT_MAX {
+                    backoff.reset();
+                }
             }
+            Err(ClientError::Connect { .. }) => {}
+            Err(_) => sleep(REJECTED_PAUSE).await,
         }
         sleep(backoff.pause_without_jitter()).await;
     }
     peer
 }
 
-/// Runs until the connection breaks.
+/// Runs until the connection breaks, or until its SASL session needs a `renewal`.
 async fn repeat_claim(
     stream: &mut Transport,
     own: &mut watch::Receiver<Incarnation>,
-) -> io::Result<Infallible> {
+    renewal: Option<Instant>,
+) -> io::Result<()> {
     let ends = [stream.socket().local_addr()?, stream.socket().peer_addr()?];
     let mut response = [0; 256];
 
-    loop {
+    while renewal.is_none_or(|renewal| Instant::now() < renewal) {
         let frame = claim_frame(encode_claim(*own.borrow_and_update(), ends))?;
         stream.write_all(&frame).await?;
         stream.flush().await?;
@@ -196,6 +201,7 @@ async fn repeat_claim(
             }
         }
     }
+    Ok(())
 }
 
 fn claim_frame(claim: String) -> io::Result<Vec<u8>> {
