@@ -66,13 +66,22 @@ pub(super) fn choose(
         }
     }
 
-    // With a tag, `/opt/kafka/logs` is where the original image has its log4j files.
+    let volumes: Vec<&str> = mounts.lines().filter_map(lasting_volume).collect();
     let is_on_volume = |dir: &&str| {
-        mount_points.iter().any(|at| Path::new(dir).starts_with(at)) && !is_covered(mounts, Path::new(dir))
+        volumes.iter().any(|at| Path::new(dir).starts_with(at)) && !is_covered(mounts, Path::new(dir))
     };
-    let mut mounted = mounted.filter(|dir| of_tag.is_none() || *dir != "/opt/kafka/logs");
-    let on_volume = of_tag.as_deref().filter(is_on_volume).or_else(|| mounted.next());
-    Ok(on_volume.or(of_tag.as_deref()).unwrap_or(DEFAULT).to_owned())
+    let Some(of_tag) = of_tag.as_deref() else {
+        return Ok(mounted
+            .clone()
+            .find(is_on_volume)
+            .or(mounted.clone().next())
+            .unwrap_or(DEFAULT)
+            .to_owned());
+    };
+
+    // `/opt/kafka/logs` is where the original image has its log4j files.
+    let mut candidates = [of_tag].into_iter().chain(mounted.filter(|dir| *dir != "/opt/kafka/logs"));
+    Ok(candidates.find(is_on_volume).unwrap_or(of_tag).to_owned())
 }
 
 /// The directories that earlier containers of the broker `id` have left in `volume`. wurstmeister/kafka names
@@ -125,13 +134,24 @@ pub(super) fn is_covered(mounts: &str, dir: &Path) -> bool {
     dir.starts_with(DEFAULT) && has_parent && mounts.lines().any(is_declared)
 }
 
-/// The place of a mount, unless it is the volume that the image declares. The name of that one has 64 random
-/// digits.
+/// The place of a mount, unless it is the volume that every image declares.
 fn mounted_by_user(line: &str) -> Option<&str> {
-    let mut fields = line.split(' ').skip(3);
-    let (source, mount_point) = (fields.next()?, fields.next()?);
+    let mount_point = line.split(' ').nth(4)?;
+    (mount_point != DEFAULT || !is_anonymous(line)).then_some(mount_point)
+}
+
+/// The place of a mount in which the user means to keep data.
+fn lasting_volume(line: &str) -> Option<&str> {
+    let mut fields = line.split(' ').skip(4);
+    let (mount_point, options) = (fields.next()?, fields.next()?);
+    let is_for_scratch = ["/", "/tmp"].contains(&mount_point) || line.contains(" - tmpfs ");
+    (options.starts_with("rw") && !is_for_scratch && !is_anonymous(line)).then_some(mount_point)
+}
+
+/// Whether a mount is a volume without a name. Docker gives it 64 random digits.
+fn is_anonymous(line: &str) -> bool {
     let is_random = |name: &str| name.len() == 64 && name.bytes().all(|digit| digit.is_ascii_hexdigit());
-    (mount_point != DEFAULT || !source.split('/').any(is_random)).then_some(mount_point)
+    line.split(' ').nth(3).is_some_and(|source| source.split('/').any(is_random))
 }
 
 /// Whether a node has used the directory.
@@ -216,6 +236,20 @@ mod tests {
             ("wurstmeister", "/kafka", "", "/kafka/kafka-logs-k"),
         ] {
             assert_eq!(dir_of(tag, at, used, &[]).unwrap(), expected, "{tag} with a volume at {at}");
+        }
+    }
+
+    #[test]
+    fn scratch_space_and_read_only_mounts_are_no_volumes() {
+        let volume = format!("30 22 8:1 /v {DEFAULT} rw - ext4 /dev/sda1 rw");
+        let anonymous = format!("31 22 8:1 /volumes/{}/_data /kafka rw - ext4 /dev/sda1 rw", "a7".repeat(32));
+        for (tag, mounts, expected) in [
+            ("apache", format!("31 22 0:9 / /tmp rw - tmpfs tmpfs rw\n{volume}"), DEFAULT),
+            ("wurstmeister", format!("{anonymous}\n{volume}"), DEFAULT),
+            ("apache", "31 22 8:1 /scripts /kafka ro - ext4 /dev/sda1 rw".to_owned(), "/tmp/kafka-logs"),
+        ] {
+            let variables = Pairs::from([("MINIKAFKA_IMAGE".to_owned(), tag.to_owned())]);
+            assert_eq!(choose(&mounts, &variables, |_| false, Vec::new).unwrap(), expected, "{mounts}");
         }
     }
 
