@@ -49,7 +49,7 @@ fn admin_tools_accept_the_options_of_newer_kafka_versions() {
     let reset = format!("kafka-share-groups {at} --reset-offsets --group s");
     prints(&format!("{reset} --topic lines --to-offset 9 --execute"), 0, "NEW-OFFSET s lines 0 1");
     prints(&format!("{reset} --all-topics --to-current --dry-run --export"), 0, "lines,0,1");
-    prints(&format!("{reset} --topic lines:5 --to-latest --dry-run"), 0, "\"lines-5\" do not exist");
+    prints(&format!("{reset} --topic lines:5 --to-latest --dry-run"), 1, "\"lines-5\" do not exist");
     prints(&format!("kafka-streams-groups {at} --describe --topology --group none"), 1, "GroupIdNotFound");
 }
 

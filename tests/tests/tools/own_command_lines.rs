@@ -12,8 +12,7 @@ use minikafka_tests::node::Target;
 fn reports_a_failure(lines: &[String]) -> bool {
     let messages = [
         "Error: ",
-        "\terror: ",
-        "due to error: ",
+        " error: ",
         "Error processing message",
         "Ignoring unknown file",
         "o such file or directory",

@@ -83,7 +83,7 @@ fn producer_flushes_pending_lines_on_a_signal() {
 fn delete_offsets_rejects_multiple_groups() {
     let node = node_with("");
     let ran = run(&node, "kafka-consumer-groups", "--delete-offsets --group a --group b --topic lines", "");
-    assert!(ran.code == 0 && ran.text.contains("Found multiple arguments for option group"), "{ran:?}");
+    assert!(ran.code == 1 && ran.text.contains("Found multiple arguments for option group"), "{ran:?}");
 }
 
 #[test]

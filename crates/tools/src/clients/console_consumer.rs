@@ -80,6 +80,8 @@ pub(crate) const USAGE: Usage = Usage {
 const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 /// The output is written when it has so many bytes, or when no record is there.
 const OUTPUT_SIZE: usize = 64 * 1024;
+/// How long [`is_at_end`] waits for a broker.
+const LAST_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
@@ -191,8 +193,11 @@ impl Task {
                 Ok(Some(record)) => record,
                 Ok(None) => return 0,
                 Err(exception) => {
-                    // `--timeout-ms` is how scripts read to the end.
-                    let code = u8::from(!exception.is("TimeoutException"));
+                    let partition = match &self.reads {
+                        Reads::From(partition, _) => Some(partition),
+                        Reads::Topic(_) | Reads::Matching(..) => None,
+                    };
+                    let code = u8::from(!is_at_end(&exception, *count, &self.client, partition).await);
                     screen::log_error("Error processing message, terminating consumer process: ", CLASS);
                     screen::err(exception);
                     return code;
@@ -239,6 +244,35 @@ impl Task {
             Err(_) => Err(Exception::new("org.apache.kafka.common.errors.TimeoutException", "null")),
         }
     }
+}
+
+/// Whether a consumer has stopped because nothing is left to read. `--timeout-ms` is how scripts read to the
+/// end, but an unreachable cluster or a missing partition must not pass for an empty topic.
+pub(super) async fn is_at_end(
+    exception: &Exception,
+    count: u64,
+    client: &Client,
+    expected: Option<&TopicPartition>,
+) -> bool {
+    let is_timeout = exception.is("TimeoutException");
+    if !is_timeout || count > 0 {
+        return is_timeout;
+    }
+
+    let topics = Vec::from_iter(expected.map(|partition| &*partition.topic));
+    let admin = client.admin();
+    let exists = async {
+        admin.describe_cluster().await.ok()?;
+        let Some(expected) = expected else { return Some(()) };
+        let found = admin.describe_topics(&topics).await.ok()?.all().ok()?;
+        let mut partitions = found.iter().flat_map(|(_, topic)| &topic.partitions);
+        partitions.any(|partition| partition.index == expected.partition).then_some(())
+    };
+    let exists = tokio::time::timeout(LAST_CHECK_TIMEOUT, exists).await.ok().flatten().is_some();
+    if !exists {
+        screen::err("No broker has responded, or the partition does not exist.");
+    }
+    exists
 }
 
 /// Subscribes to a regular expression, given as `text` and as `filter`.

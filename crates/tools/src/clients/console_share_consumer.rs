@@ -8,6 +8,7 @@ use crate::args::jopt::{Exit, Options, Usage, exit_with, owned_pair, usage_error
 use crate::args::option::{Opt, Values};
 use crate::clients::config_file::{ConfigFile, State};
 use crate::clients::console_consumer::format::Formatter;
+use crate::clients::console_consumer::is_at_end;
 use crate::clients::console_consumer::{formatter_properties, group, written};
 use crate::clients::format_options;
 use crate::connect::Properties;
@@ -74,6 +75,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 
 /// What the options ask for.
 struct Task {
+    client: client::Client,
     consumer: ShareConsumer,
     formatter: Formatter,
     /// What becomes of the records.
@@ -111,6 +113,7 @@ impl Task {
         Ok(Self {
             formatter: formatter.map_err(|exception| Exit::Usage(exception.message()))?,
             consumer: client.share_consumer([topic])?,
+            client,
             how,
             limit: limit.and_then(|limit| u64::try_from(limit).ok()),
             timeout: timeout.map_or(Duration::MAX, Duration::from_millis),
@@ -125,8 +128,7 @@ impl Task {
             let shared = match self.next().await {
                 Ok(shared) => shared,
                 Err(exception) => {
-                    // `--timeout-ms` is how scripts read to the end.
-                    let code = u8::from(!exception.is("TimeoutException"));
+                    let code = u8::from(!is_at_end(&exception, *count, &self.client, None).await);
                     screen::log_error("Error processing message, terminating consumer process: ", CLASS);
                     screen::err(exception);
                     return code;

@@ -197,6 +197,7 @@ impl Dump {
         }
         if batches.trailing() > 0 && self.limit == i32::MAX {
             let name = Path::new(file).file_name().unwrap_or_default().to_string_lossy();
+            screen::mark_failed();
             screen::out(format!("Found {} invalid bytes at the end of {name}", batches.trailing()));
         }
         if !complaints.is_empty() {
@@ -328,15 +329,15 @@ fn batch_line(batch: &RawBatch<'_>, header: &BatchHeader) -> String {
             header.is_control(),
         )
     };
+    let is_valid = verify_crc(batch.bytes).inspect_err(|_| screen::mark_failed()).is_ok();
     format!(
-        "{front} position: {} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: {}\n",
+        "{front} position: {} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: {is_valid}\n",
         batch.position,
         time_name(header),
         header.max_timestamp,
         header.size(),
         batch.magic(),
         header.crc,
-        verify_crc(batch.bytes).is_ok(),
     )
 }
 

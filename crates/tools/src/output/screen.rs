@@ -1,7 +1,6 @@
 //! Standard output and standard error.
 //!
-//! A closed pipe (`| head`) is no reason to fail, so errors of writing are ignored here, as in Apache Kafka's
-//! tools.
+//! A closed pipe (`| head`) is no reason to fail. Any other error of writing the output is, such as a full disk.
 
 use std::fmt::Display;
 use std::io::{self, Write, stderr, stdout};
@@ -81,18 +80,22 @@ fn record(change: impl FnOnce(&mut Said)) -> bool {
 /// Prints a line to standard output.
 pub(crate) fn out(line: impl Display) {
     record(|said| said.has_output = true);
-    let _ = stdout().write_all(format!("{line}\n").as_bytes());
+    let _ = write(format!("{line}\n").as_bytes());
 }
 
 /// Prints a text without a line end to standard output.
 pub(crate) fn out_text(text: &str) {
     record(|said| said.has_output = true);
-    let _ = stdout().write_all(text.as_bytes()).and_then(|()| stdout().flush());
+    let _ = write(text.as_bytes());
 }
 
 /// Writes bytes to standard output, for a tool that must know whether somebody reads them.
 pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
-    stdout().write_all(bytes).and_then(|()| stdout().flush())
+    stdout().write_all(bytes).and_then(|()| stdout().flush()).inspect_err(|error| {
+        if error.kind() != io::ErrorKind::BrokenPipe && !HAS_FAILED.swap(true, Ordering::Relaxed) {
+            err(format!("Cannot write the output: {error}"));
+        }
+    })
 }
 
 /// Prints a line to standard error.

@@ -20,7 +20,11 @@ pub(super) async fn verify(admin: &Admin, assignment: &Assignment, keeps_throttl
         assignment.replicas.iter().map(|(p, ids)| (p, ids)).collect();
     for (partition, target) in targets {
         let current = current.get(partition).map(Vec::as_slice).unwrap_or_default();
-        screen::out(state(partition, target, Some(current).filter(|_| !moving.contains_key(partition))));
+        let settled = Some(current).filter(|_| !moving.contains_key(partition));
+        if settled.is_some_and(|current| current != target) {
+            screen::mark_failed();
+        }
+        screen::out(state(partition, target, settled));
     }
     let replica_dirs = moves::find_dirs(admin, assignment.dirs.keys()).await?;
     let states =

@@ -92,9 +92,20 @@ pub(crate) async fn reset(
     }
     let mut moved: Vec<(String, Offsets)> = Vec::new();
     for Movable { id: group, state, topics } in groups {
+        // With all groups, the plan says which ones are meant.
+        if options.has("all-groups") && matches!(&reset.to, To::Plan(plan) if !plan.contains_key(&group)) {
+            screen::remark(format!("\nError: No reset plan for group {group} found"));
+            moved.push((group, Offsets::new()));
+            continue;
+        }
+
         let mut offsets = Offsets::new();
         if matches!(state.as_str(), "Empty" | "Dead") {
             offsets = reset.offsets(&group, topics.as_ref()).await?;
+            if offsets.is_empty() && state == "Dead" {
+                screen::mark_failed();
+                screen::warn(format!("The group '{group}' does not exist, so nothing was reset"));
+            }
             if options.has("execute") {
                 reset.store(&group, &offsets).await?;
             }

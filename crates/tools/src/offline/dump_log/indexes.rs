@@ -126,7 +126,12 @@ pub(super) fn offsets(file: &str, options: &Options) -> Thrown<String> {
             screen::out(format!("offset: {offset} position: {position}"));
         }
     }
-    Ok(if complaints.is_empty() { complaints } else { format!("Mismatches in :{file}\n{complaints}") })
+    if complaints.is_empty() {
+        return Ok(complaints);
+    }
+
+    screen::mark_failed();
+    Ok(format!("Mismatches in :{file}\n{complaints}"))
 }
 
 /// Prints a `.timeindex` file. Returns where it does not fit its log.
