@@ -1,5 +1,6 @@
 //! The registry's topic on any Kafka cluster, reached as a client.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Once;
 use std::time::Duration;
@@ -97,8 +98,9 @@ impl KafkaTopic {
         }
     }
 
-    /// Starts a reassignment if that gives the topic more replicas. Returns whether it has enough.
-    async fn add_replicas(&self) -> Result<bool, TopicError> {
+    /// Starts a reassignment if that gives the topic more replicas. Returns whether it has enough. Only brokers
+    /// that are not in `offered` get one, so that a replica which an operator removes stays away.
+    async fn add_replicas(&self, offered: &mut BTreeSet<i32>) -> Result<bool, TopicError> {
         let Some(partition) = self.find().await?.and_then(|topic| topic.partitions.first().cloned()) else {
             return Ok(false);
         };
@@ -108,8 +110,10 @@ impl KafkaTopic {
         }
 
         let admin = self.client.admin();
-        let replicas =
-            with_more_replicas(&partition.replicas, &admin.describe_cluster().await?.nodes, wanted);
+        offered.extend(&partition.replicas);
+        let mut brokers = admin.describe_cluster().await?.nodes;
+        brokers.retain(|node| partition.replicas.contains(&node.id) || !offered.contains(&node.id));
+        let replicas = with_more_replicas(&partition.replicas, &brokers, wanted);
         let name = TopicPartition::new(&self.name, 0);
         if replicas != partition.replicas
             && admin.list_reassignments(Some(std::slice::from_ref(&name))).await?.is_empty()
@@ -221,8 +225,9 @@ impl Topic for KafkaTopic {
 
     fn replicate(&self) -> BoxFuture<'_, ()> {
         let replicate = async {
+            let mut offered = BTreeSet::new();
             loop {
-                match self.add_replicas().await {
+                match self.add_replicas(&mut offered).await {
                     Ok(true) => return,
                     Err(error) if !error.is_retriable() => {
                         return tracing::warn!(
