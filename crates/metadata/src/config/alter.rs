@@ -467,14 +467,23 @@ pub fn broker_change(
         }
     }
 
+    // A stored value of one of minikafka's own properties is ignored, and must not block other changes.
+    let current = if per_broker { layers.broker } else { layers.cluster };
+    let is_own = |name: &str| layers.fixed.key(name).is_some_and(|key| key.is_own);
+    let mut all = all.clone();
+    all.retain(|name, value| !is_own(name) || current.get(name) != Some(value.as_str()));
+    let all = &all;
+
     check_dynamic(all, per_broker, layers.fixed).map_err(ConfigError::as_request)?;
     check_threads(name, all, layers)?;
-    check_effect(all, if per_broker { layers.broker } else { layers.cluster }, layers)?;
+    check_effect(all, current, layers)?;
 
     // The whole configuration must stay valid with this change.
     let mut properties: BTreeMap<String, String> =
         layers.fixed.originals().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let mut put = |name: &str, value: &str| drop(properties.insert(name.to_owned(), value.to_owned()));
+    let mut put = |name: &str, value: &str| {
+        properties.extend((!is_own(name)).then(|| (name.to_owned(), value.to_owned())));
+    };
     if per_broker {
         layers.cluster.each(&mut put);
         all.each(&mut put);

@@ -83,7 +83,8 @@ fn to_json(entry: &ConfigEntry) -> Json {
 
 fn assert_same(entries: &[ConfigEntry], golden: &Json) {
     let golden = golden["configs"].as_array().unwrap();
-    let ours: Vec<Json> = entries.iter().map(to_json).collect();
+    let is_of_kafka = |entry: &&ConfigEntry| !broker_keys().any(|key| key.is_own && key.name == entry.name);
+    let ours: Vec<Json> = entries.iter().filter(is_of_kafka).map(to_json).collect();
     for (ours, golden) in ours.iter().zip(golden) {
         // The default for syncs differs on purpose.
         let is_syncs = ["flush.messages", "log.flush.interval.messages"].contains(&&*text(&golden["name"]));
@@ -681,4 +682,14 @@ fn own_properties_are_typed_and_read_only_like_any_other() {
         assert!(error.to_string().contains(name), "{error}");
     }
     assert!(broker_keys().filter(|key| key.is_own).all(|key| !key.is_dynamic()));
+}
+
+#[test]
+fn a_stored_value_of_an_own_property_blocks_no_other_change() {
+    let stored = ("log.dir.reserved.space", "5GB");
+    let (fixed, old) = (golden_fixed(), map(&[stored]));
+    let layers = Layers { broker: &old, cluster: &old, fixed: &fixed };
+
+    assert_eq!(alter::broker_change(1, "", &map(&[stored, ("log.retention.ms", "1")]), &layers), Ok(()));
+    assert!(alter::broker_change(1, "", &map(&[(stored.0, "1")]), &layers).is_err());
 }
