@@ -248,7 +248,8 @@ fn check_timestamp_limits(config: &NodeConfig, image: &MetadataImage) -> Result<
         None => Ok(()),
         Some((key, value)) => Err(format!(
             "The limit on timestamps {key}={value} in the properties file would have no effect after the \
-             migration. Remove it, or store it in ZooKeeper before you convert the first node: kafka-configs \
+             migration. Remove it, or store it in ZooKeeper and then repeat `migrate` on all \
+             nodes, also on those that are already converted: kafka-configs \
              --zookeeper HOST:PORT --alter --entity-type brokers --entity-default --add-config {key}={value}"
         )),
     }

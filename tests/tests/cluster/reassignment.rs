@@ -26,7 +26,6 @@ const DATA: usize = 6 << 20;
 minikafka_tests::in_both_modes!(
     a_reassignment_copies_the_log_and_deletes_the_old_replica,
     a_reassignment_obeys_the_replication_throttle,
-    a_compacted_replica_that_is_moved_away_and_back_does_not_revive_a_deleted_key,
     delete_records_waits_for_all_live_replicas,
 );
 
@@ -191,9 +190,10 @@ fn a_reassignment_obeys_the_replication_throttle(mode: Mode) {
     cluster.wait_partition(1, "free", 0, |view| view.isr == [1]);
 }
 
-/// Deletes records of partition 0 with DeleteRecords. Returns the error and the low watermark.
-fn a_compacted_replica_that_is_moved_away_and_back_does_not_revive_a_deleted_key(mode: Mode) {
-    let mut cluster = Cluster::of_three_to_move_in(mode);
+/// In ZooKeeper mode, a replica cannot be moved to a stopped broker.
+#[test]
+fn a_compacted_replica_that_is_moved_away_and_back_does_not_revive_a_deleted_key() {
+    let mut cluster = Cluster::of_three_to_move_in(Mode::KRAFT);
     cluster.node(1).set("log.cleaner.backoff.ms", Some("100"));
     cluster.format();
     cluster.start_all();
@@ -229,6 +229,7 @@ fn a_compacted_replica_that_is_moved_away_and_back_does_not_revive_a_deleted_key
     assert!(!has_key(&cluster, 2));
 }
 
+/// Deletes records of partition 0 with DeleteRecords. Returns the error and the low watermark.
 fn delete_records(wire: &mut Wire, topic: &str, offset: i64, timeout_ms: i32) -> (ErrorCode, i64) {
     let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(offset);
     let topic = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);

@@ -80,7 +80,7 @@ fn broker_zero_becomes_the_sole_controller_when_three_voters_are_reduced_to_one(
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().to_str().unwrap();
     write_data(&["--data", data, "--controllers", "3", "--first-broker-id", "0"]);
-    let kafka = Steered::start(&["--data", data]);
+    let kafka = Steered::start(&["--data", data, "--controllers", "1"]);
     assert_eq!(kafka.get("cluster")["controller"], 0);
     expect(&kafka, "records", json!(1));
 }
@@ -90,7 +90,7 @@ fn three_voters_that_were_reduced_to_one_are_not_restored() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().to_str().unwrap();
     write_data(&["--data", data, "--controllers", "3"]);
-    stop(Steered::start(&["--data", data]));
+    stop(Steered::start(&["--data", data, "--controllers", "1"]));
 
     assert!(refusal(&["--data", data, "--controllers", "3"]).contains("from a cluster with one controller"));
     expect(&Steered::start(&["--data", data]), "records", json!(1));

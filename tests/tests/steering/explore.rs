@@ -140,7 +140,7 @@ fn explore_detects_a_duplicate_record_even_if_the_users_test_deletes_the_topic()
 #[test]
 fn explore_injects_only_faults_that_apply_to_the_producers_acks_setting() {
     let options = ["--cluster", "--brokers 1", "--faults", "lost-response,not-enough-replicas"];
-    let faults = Project::new().explore(&options, "order false 1", 0)["faults"].take();
+    let faults = Project::new().explore(&options, "order false 1", 1)["faults"].take();
     assert_eq!(json!([faults[0]["kind"], faults[0]["acks"], faults[1]]), json!(["lost-response", 1, null]));
     let report = Project::new().explore(&options, "order false 0; until is_there_once; do :; done", 2);
     assert_eq!(report["error"], "none of the selected faults applies to these tests");

@@ -24,7 +24,7 @@ async fn aborted_record_stays_aborted(between: fn(&Steered, i64)) {
     transaction(&kafka, "warm-up", &[]).await;
     let coordinator = kafka.get("topics/__transaction_state")["partitions"][0]["leader"].as_i64().unwrap();
     let [leader, other] = [coordinator % 3 + 1, (coordinator + 1) % 3 + 1];
-    kafka.put("topics/orders", json!({"partitions": 1, "replicationFactor": 3}));
+    kafka.put("topics/orders", json!({"partitions": 1, "replicas": 3}));
     kafka.put("topics/orders/partitions/0", json!({"leader": leader}));
 
     let hold = json!({"when": {"api": "WriteTxnMarkers"}, "between": true, "then": {"hold": true}, "serveAbandoned": true, "times": 1});
@@ -44,7 +44,8 @@ async fn aborted_record_stays_aborted(between: fn(&Steered, i64)) {
 
     kafka.post("expect", json!({"that": [{"transaction": "shop", "state": "CompleteAbort"}]}));
     let records = kafka.get("topics/orders/records")["records"].take();
-    let mut outcomes: Vec<_> = column(&records, "value").into_iter().zip(column(&records, "transaction")).collect();
+    let mut outcomes: Vec<_> =
+        column(&records, "value").into_iter().zip(column(&records, "transaction")).collect();
     outcomes.sort_by_key(|(value, _)| value.to_string());
     assert_eq!(json!(outcomes), json!([["aborted", "aborted"], ["committed", "committed"]]));
 }

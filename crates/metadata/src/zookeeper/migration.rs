@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(image.configs.value(&ConfigResource::topic("t"), "retention.ms"), Some("2"));
         assert_eq!(migrated.deleted, ["gone"]);
         assert_eq!(migrated.encrypted, ["broker 1: listener.name.a.ssl.key.password"]);
-        assert_eq!((image.topics.iter().count(), image.configs.resources.len()), (2, 1));
+        assert_eq!((image.topics.iter().count(), image.configs.resources.len()), (2, 2));
     }
 
     #[test]
@@ -304,6 +304,9 @@ mod tests {
         let unclean = "unclean.leader.election.enable";
         assert_eq!(image.configs.value(&ConfigResource::topic("bare"), unclean), Some("false"));
         let reported: Vec<_> = adapted.iter().filter_map(|sentence| sentence.split(' ').next()).collect();
-        assert_eq!(reported, ["retention.ms", "cleanup.policy", unclean]);
+        assert_eq!(
+            reported,
+            ["retention.ms", "cleanup.policy", unclean, "log.message.timestamp.after.max.ms"]
+        );
     }
 }
