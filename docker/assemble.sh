@@ -55,6 +55,9 @@ for home in opt/kafka opt/bitnami/kafka; do
   "$root/usr/bin/minikafka" layout "$root/$home" --program /usr/bin/minikafka > /dev/null
   "$root/usr/bin/minikafka" link "$root/$home/bin" /usr/bin/minikafka
   rm "$root/$home/config/server.properties" "$root/$home/config/kraft/server.properties"
+  # Other containers must be able to connect.
+  find "$root/$home/config" -name '*.properties' ! -name broker.properties \
+    -exec sed -i -e '/^listeners=/s|//localhost:|//:|g' -e '/^clientPortAddress=/d' {} +
 done
 cp -R "$root/opt/kafka/config/." "$root/etc/kafka"
 
@@ -87,7 +90,7 @@ chmod 1777 "$root/tmp"
 for folder in etc/kafka etc/confluent etc/schema-registry opt bitnami kafka home/appuser var/lib var/log usr/logs mnt/shared \
   tmp/kraft-combined-logs tmp/kafka-logs; do
   chown -hR 1000:0 "$root/$folder"
-  chmod -R g=u "$root/$folder"
+  chmod -R g=u,o+rX "$root/$folder"
 done
 
 # The folders of the images for ZooKeeper. A new volume gets their owner.

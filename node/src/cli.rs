@@ -231,7 +231,7 @@ pub(crate) enum Shell {
 /// Options of `dev`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DevOptions {
-    /// IP address or hostname to listen on, such as 127.0.0.1; default: all interfaces
+    /// IP address or hostname to listen on, or 0.0.0.0 for all interfaces; default: localhost
     #[arg(long)]
     pub(crate) host: Option<String>,
     /// Client port of the first broker; other brokers use the following ports; 0 picks free ports and prints them
@@ -388,7 +388,7 @@ pub(crate) struct DashboardOptions {
     /// The URL of a Schema Registry
     #[arg(long, value_name = "URL")]
     pub(crate) schema_registry: Option<String>,
-    /// The address to listen on; default: 127.0.0.1, or all addresses in the container image
+    /// The address to listen on; default: localhost, or all addresses in the container image
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) host: Option<String>,
     /// The port to listen on, or 0 for a free one; default: 8080
@@ -403,6 +403,9 @@ pub(crate) struct DashboardOptions {
     /// The user name of that login
     #[arg(long, value_name = "NAME", default_value = "admin", requires = "password_file")]
     pub(crate) user: String,
+    /// Let every visitor use the dashboard's Kafka login, although other machines can connect
+    #[arg(long, conflicts_with = "password_file")]
+    pub(crate) no_password: bool,
     /// Serve HTTPS, with the ssl.keystore.* and other ssl.* properties in this file
     #[arg(long, value_name = "FILE")]
     pub(crate) https_config: Option<PathBuf>,

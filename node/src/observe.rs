@@ -246,7 +246,7 @@ impl Observer {
     }
 }
 
-pub(crate) fn bind(host: &str, port: u16) -> io::Result<tokio::net::TcpListener> {
+fn bind(host: &str, port: u16) -> io::Result<tokio::net::TcpListener> {
     let socket = net::bind_first(&net::addresses_to_bind(host, port)?, net::listen)?;
     tokio::net::TcpListener::from_std(socket)
 }

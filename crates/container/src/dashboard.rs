@@ -103,6 +103,8 @@ pub struct Settings {
     pub is_read_only: bool,
     /// The user name and the password for visitors.
     pub login: Option<(String, String)>,
+    /// Whether the user has chosen to let visitors in without a password.
+    pub needs_no_password: bool,
     /// The `ssl.*` properties for HTTPS.
     pub https: Option<Pairs>,
     /// What the user should be told.
@@ -211,6 +213,10 @@ impl Settings {
                 .collect(),
             name: variables.take("KAFKACLUSTERS0NAME"),
             client: client(&mut variables)?,
+            needs_no_password: variables
+                .0
+                .get("AUTHTYPE")
+                .is_some_and(|(_, kind)| kind.trim().eq_ignore_ascii_case("DISABLED")),
             login: login(&mut variables)?,
             https: https(&mut variables)?,
             is_read_only,

@@ -35,6 +35,30 @@ pub(crate) fn unmapped(mut address: SocketAddr) -> SocketAddr {
     address
 }
 
+/// The host that stands for both loopback addresses when it is bound. Clients differ in which one they try.
+#[cfg(feature = "server")]
+pub const LOOPBACK: &str = "localhost";
+
+/// Binds 127.0.0.1 and, if this machine has it, ::1 at the same port.
+#[cfg(feature = "server")]
+pub(crate) fn bind_loopback<T>(port: u16, bind: Bind<T>) -> io::Result<Vec<(SocketAddr, T)>> {
+    // Ports that are free only for IPv4 stay bound until the end, so that each attempt gets another.
+    let mut half_free = Vec::new();
+    loop {
+        let first = bind(([127, 0, 0, 1], port).into())?;
+        match bind((Ipv6Addr::LOCALHOST, first.0.port()).into()) {
+            Ok(second) => return Ok(vec![first, second]),
+            Err(e) if e.kind() != io::ErrorKind::AddrInUse => return Ok(vec![first]),
+            Err(_) if port == 0 => half_free.push(first),
+            Err(e) => return Err(e),
+        }
+    }
+}
+
+/// Binds one address. Returns the address with its actual port, and the socket.
+#[cfg(feature = "server")]
+pub(crate) type Bind<T> = fn(SocketAddr) -> io::Result<(SocketAddr, T)>;
+
 /// Binds the first of these addresses that belongs to this machine. An address that is in use is an error and
 /// is not skipped, because clients would connect to another process there.
 ///

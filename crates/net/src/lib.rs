@@ -65,13 +65,13 @@ pub use clock::{monotonic_ms, wall_ms};
 #[cfg(feature = "server")]
 pub use connection::{Bounds, ConnectionLimits};
 #[cfg(feature = "server")]
-pub use dns::{addresses_to_bind, bind_first, canonical_host_name, default_gateway};
+pub use dns::{LOOPBACK, addresses_to_bind, bind_first, canonical_host_name, default_gateway};
 #[cfg(feature = "server")]
 pub use http::site::{HttpConnection, HttpHandler, HttpPeer, is_http};
 #[cfg(feature = "server")]
 pub use leniency::{Leniency, Waits};
 #[cfg(feature = "server")]
-pub use listener::{BindError, Listener, Reserved, accept, bind, listen};
+pub use listener::{BindError, Listener, Reserved, listen};
 pub use logging::pause::LogPause;
 #[cfg(feature = "server")]
 pub use login::{Protection, SaslListener};

@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::select_all;
 use protocol::Principal;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 
 use crate::backlog::{Backlog, Recalled};
 use crate::connection::{self, Bounds, ListenerContext};
-use crate::dns::{addresses_to_bind, bind_first, resolve, unmapped};
+use crate::dns::{Bind, LOOPBACK, addresses_to_bind, bind_first, bind_loopback, resolve, unmapped};
 use crate::http::site::HttpHandler;
 use crate::links;
 use crate::login::Protection;
@@ -45,7 +46,8 @@ pub struct BindError {
 /// A bound socket. It accepts nothing until [`Listener::serve`] is called.
 pub struct Listener {
     source: Source,
-    address: SocketAddr,
+    /// The address of each socket. There are two for [`LOOPBACK`], and otherwise one.
+    addresses: Vec<SocketAddr>,
     protection: Protection,
     http_handler: Option<Arc<dyn HttpHandler>>,
 }
@@ -54,28 +56,36 @@ pub struct Listener {
 enum Source {
     /// Connections are refused until [`Listener::open`] is called.
     Reserved(Reserved),
-    Socket(TcpListener),
+    Sockets(Vec<TcpListener>),
     Backlog(Arc<Backlog>),
 }
 
 impl Listener {
-    /// Binds `host:port`. An empty host means all addresses, and port 0 means a free port.
+    fn of(source: Source, addresses: Vec<SocketAddr>) -> Self {
+        Self { source, addresses, protection: Protection::default(), http_handler: None }
+    }
+
+    /// Binds `host:port`. An empty host means all addresses, `localhost` means both loopback addresses, and
+    /// port 0 means a free port.
     pub async fn bind(host: &str, port: u16) -> Result<Self, BindError> {
-        let failed = |source| BindError { host: host.to_owned(), port, source };
-        let socket = TcpListener::from_std(bind(host, port).await?).map_err(failed)?;
-        let address = socket.local_addr().map_err(failed)?;
-        Ok(Self {
-            source: Source::Socket(socket),
-            address,
-            protection: Protection::default(),
-            http_handler: None,
+        let (addresses, sockets) = bind_with(host, port, |address| {
+            let socket = bound(address)?.listen(BACKLOG)?;
+            Ok((socket.local_addr()?, socket))
         })
+        .await?;
+        Ok(Self::of(Source::Sockets(sockets), addresses))
+    }
+
+    /// Listens again at the [`Listener::addresses`] of an earlier listener.
+    pub fn at(addresses: &[SocketAddr]) -> io::Result<Self> {
+        let sockets = addresses.iter().map(|address| bound(*address)?.listen(BACKLOG));
+        Ok(Self::of(Source::Sockets(sockets.collect::<Result<_, _>>()?), addresses.to_vec()))
     }
 
     /// Like [`Listener::bind`], but the port refuses connections until [`Listener::open`] is called. Health
     /// checks take an open port for a ready server.
     pub async fn reserve(host: &str, port: u16) -> Result<Self, BindError> {
-        let (address, socket) = bind_with(host, port, |address| {
+        let (addresses, sockets) = bind_with(host, port, |address| {
             // With SO_REUSEADDR, a second node could bind the port too, and would fail only after it has
             // registered. Linux remembers the option from the time of the bind, so use it only if
             // connections of an earlier process still linger at the port.
@@ -85,35 +95,30 @@ impl Listener {
             Ok((socket.local_addr()?, socket))
         })
         .await?;
-
-        let source = Source::Reserved(Reserved::of(Some(socket)));
-        Ok(Self { source, address, protection: Protection::default(), http_handler: None })
+        Ok(Self::of(Source::Reserved(Reserved::of(sockets)), addresses))
     }
 
     /// Starts to listen, if the port is only reserved. Fails if another process has opened it first.
     pub fn open(&mut self) -> Result<(), BindError> {
         let Source::Reserved(reserved) = &mut self.source else { return Ok(()) };
-        let address = self.address;
+        let mut reserved = std::mem::take(&mut reserved.sockets).into_iter();
 
-        let socket = match reserved.socket.take() {
-            Some(socket) => platform::reuse_port(&socket, address).map(|()| socket),
-            None => bound(address),
-        };
-        let socket = socket.and_then(|socket| socket.listen(BACKLOG));
-        let failed = |source| BindError { host: address.ip().to_string(), port: address.port(), source };
-        self.source = Source::Socket(socket.map_err(failed)?);
+        let sockets = self.addresses.iter().map(|&address| {
+            let socket = match reserved.next() {
+                Some(socket) => platform::reuse_port(&socket, address).map(|()| socket),
+                None => bound(address),
+            };
+            let failed = |source| BindError { host: address.ip().to_string(), port: address.port(), source };
+            socket.and_then(|socket| socket.listen(BACKLOG)).map_err(failed)
+        });
+        self.source = Source::Sockets(sockets.collect::<Result<_, _>>()?);
         Ok(())
     }
 
     /// Creates a listener that takes its connections from `backlog`. Whoever owns the socket at `address`
     /// must accept connections and put them into the backlog.
     pub fn of_backlog(address: SocketAddr, backlog: Arc<Backlog>) -> Self {
-        Self {
-            source: Source::Backlog(backlog),
-            address,
-            protection: Protection::default(),
-            http_handler: None,
-        }
+        Self::of(Source::Backlog(backlog), vec![address])
     }
 
     /// Sets the TLS and SASL configuration.
@@ -132,21 +137,29 @@ impl Listener {
     /// socket.
     pub fn backlog(&self) -> Option<Arc<Backlog>> {
         match &self.source {
-            Source::Reserved(_) | Source::Socket(_) => None,
+            Source::Reserved(_) | Source::Sockets(_) => None,
             Source::Backlog(backlog) => Some(backlog.clone()),
         }
     }
 
-    /// Returns the address of the socket.
+    /// Returns the address of the first socket.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.addresses[0]
+    }
+
+    /// Returns the addresses of all sockets.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
     }
 
     /// Waits for the next connection. A failed attempt is logged, and tried again after a pause.
     pub async fn accept(&self, name: &str) -> (TcpStream, SocketAddr) {
         match &self.source {
             Source::Reserved(_) => std::future::pending().await,
-            Source::Socket(socket) => retrying(name, || socket.accept()).await,
+            Source::Sockets(sockets) => {
+                let first = || select_all(sockets.iter().map(|socket| Box::pin(socket.accept())));
+                retrying(name, || async { first().await.0 }).await
+            }
             Source::Backlog(backlog) => retrying(name, || backlog.accept()).await,
         }
     }
@@ -231,11 +244,6 @@ impl Listener {
     }
 }
 
-/// Waits for the next connection of a socket, like [`Listener::accept`].
-pub async fn accept(socket: &TcpListener, name: &str) -> (TcpStream, SocketAddr) {
-    retrying(name, || socket.accept()).await
-}
-
 async fn retrying<T, F: Future<Output = io::Result<T>>>(name: &str, accept: impl Fn() -> F) -> T {
     loop {
         match accept().await {
@@ -248,22 +256,19 @@ async fn retrying<T, F: Future<Output = io::Result<T>>>(name: &str, accept: impl
     }
 }
 
-/// Listens at `host:port` as [`Listener::bind`] does, but returns a socket that is not registered with a
-/// tokio runtime.
-pub async fn bind(host: &str, port: u16) -> Result<std::net::TcpListener, BindError> {
-    bind_with(host, port, listen).await
-}
-
-async fn bind_with<T>(host: &str, port: u16, bind: fn(SocketAddr) -> io::Result<T>) -> Result<T, BindError> {
-    let addresses = match host {
-        "" => addresses_to_bind(host, port),
-        host => resolve(host, port).await,
+/// Binds the sockets for a host, and returns their addresses with them.
+async fn bind_with<T>(host: &str, port: u16, bind: Bind<T>) -> Result<(Vec<SocketAddr>, Vec<T>), BindError> {
+    let first_of = |addresses: io::Result<Vec<SocketAddr>>| Ok(vec![bind_first(&addresses?, bind)?]);
+    let sockets = match host {
+        LOOPBACK => bind_loopback(port, bind),
+        "" => first_of(addresses_to_bind(host, port)),
+        host => first_of(resolve(host, port).await),
     };
-    let socket = addresses.and_then(|addresses| bind_first(&addresses, bind));
-    socket.map_err(|source| BindError { host: host.to_owned(), port, source })
+    let sockets = sockets.map_err(|source| BindError { host: host.to_owned(), port, source })?;
+    Ok(sockets.into_iter().unzip())
 }
 
-/// Like [`bind`], for one address.
+/// Listens at one address. The socket is not registered with a tokio runtime.
 pub fn listen(address: SocketAddr) -> io::Result<std::net::TcpListener> {
     bound(address)?.listen(BACKLOG)?.into_std()
 }
@@ -292,22 +297,22 @@ fn unbound(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// Reserves a port: connections are refused, and the OS does not assign it as an ephemeral port. [`listen`]
-/// can still bind it.
+/// Reserves a port: connections are refused, and the OS does not assign it as an ephemeral port.
+/// [`Listener::at`] can still bind it.
 pub struct Reserved {
-    socket: Option<TcpSocket>,
+    sockets: Vec<TcpSocket>,
 }
 
 impl Reserved {
-    /// On Linux, binds the port without listening, so that it stays reserved and connections are refused.
-    /// Elsewhere, this does nothing.
-    pub fn at(address: SocketAddr) -> Self {
-        Self::of(bound(address).ok())
+    /// On Linux, binds the addresses without listening, so that they stay reserved and connections are
+    /// refused. Elsewhere, this does nothing.
+    pub fn at(addresses: &[SocketAddr]) -> Self {
+        Self::of(addresses.iter().filter_map(|address| bound(*address).ok()).collect())
     }
 
     /// Other systems ignore a connection to a socket that is only bound, instead of refusing it.
-    fn of(socket: Option<TcpSocket>) -> Self {
-        Self { socket: socket.filter(|_| cfg!(target_os = "linux")) }
+    fn of(sockets: Vec<TcpSocket>) -> Self {
+        Self { sockets: if cfg!(target_os = "linux") { sockets } else { Vec::new() } }
     }
 }
 

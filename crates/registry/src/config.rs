@@ -29,7 +29,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         LISTENERS,
         "http://0.0.0.0:8081",
-        "The addresses to listen on, separated by commas. https:// takes ssl.keystore.* and the other ssl.* properties of a broker.",
+        "The addresses to listen on, separated by commas. Without a file and outside of a container, the default host is localhost. https:// takes ssl.keystore.* and the other ssl.* properties of a broker.",
     ),
     (BOOTSTRAP_SERVERS, "", "The brokers of the cluster that stores the schemas. Required."),
     (TOPIC, crate::TOPIC, "The topic that stores the schemas. It is created if it does not exist."),
@@ -166,8 +166,9 @@ impl Config {
 
         let has_tls = listeners.iter().any(|listener| listener.tls.is_some());
         if !has_tls && properties[CLIENT_AUTHENTICATION].eq_ignore_ascii_case("REQUIRED") {
-            warnings.push(format!(
-                "SECURITY: {CLIENT_AUTHENTICATION} is NOT enforced, because no listener uses HTTPS"
+            return Err(format!(
+                "{CLIENT_AUTHENTICATION} would not be enforced, because no listener uses HTTPS. Change \
+                 {LISTENERS}, or remove the property"
             ));
         }
 

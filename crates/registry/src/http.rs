@@ -17,9 +17,9 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use net::http::Stream;
 use net::tls::{Lookup, TlsListener, TlsSettings};
 use security::principal_rules::PrincipalRules;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 pub use self::users::Users;
 
@@ -29,7 +29,6 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 const HEADER_BYTES: usize = 16 * 1024;
 /// A body up to this size needs no permit, so that slow uploads cannot hold up ordinary requests.
 const SMALL_BODY_BYTES: u64 = 64 * 1024;
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How many larger bodies are in memory at a time.
 static LARGE_BODIES: Semaphore = Semaphore::const_new(8);
@@ -52,25 +51,15 @@ pub fn tls(properties: Lookup<'_>) -> Result<Arc<TlsListener>, String> {
 /// Serves a site on a listener.
 pub async fn serve(
     http_handler: Arc<dyn RequestHandler>,
-    listener: TcpListener,
+    listener: net::Listener,
     tls: Option<Arc<TlsListener>>,
 ) -> Infallible {
     loop {
-        match listener.accept().await {
-            Ok((socket, peer)) => {
-                let served =
-                    connection(http_handler.clone(), socket, tls.clone()).boxed().map(move |result| {
-                        result.unwrap_or_else(|error| {
-                            tracing::debug!("The HTTP connection from {peer} failed: {error}")
-                        });
-                    });
-                net::tasks::spawn(net::tasks::contained(served));
-            }
-            Err(error) => {
-                tracing::warn!("Cannot accept a connection: {error}");
-                sleep(ACCEPT_BACKOFF).await;
-            }
-        }
+        let (socket, peer) = listener.accept("HTTP").await;
+        let served = connection(http_handler.clone(), socket, tls.clone()).boxed().map(move |result| {
+            result.unwrap_or_else(|error| tracing::debug!("The HTTP connection from {peer} failed: {error}"));
+        });
+        net::tasks::spawn(net::tasks::contained(served));
     }
 }
 

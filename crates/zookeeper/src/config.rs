@@ -22,7 +22,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ("dataDir", "", "Directory for snapshots; if unset, data is kept in memory"),
     ("dataLogDir", "", "Directory for the transaction log; default: dataDir"),
     ("clientPort", "2181", "Port for clients; 0 for a free port"),
-    ("clientPortAddress", "", "Address to listen on; default: all interfaces"),
+    ("clientPortAddress", "", "Address to listen on; default: localhost, or all interfaces with a file"),
     ("tickTime", "3000", "Length of a tick in milliseconds, which sets the default session timeout limits"),
     ("minSessionTimeout", "-1", "Minimum session timeout in milliseconds; -1 for two ticks"),
     ("maxSessionTimeout", "-1", "Maximum session timeout in milliseconds; -1 for 20 ticks"),

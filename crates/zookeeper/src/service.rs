@@ -97,7 +97,8 @@ impl Service {
         let (inbox, messages) = mpsc::channel(REQUEST_QUEUE_SIZE);
         let server = Server::new(config.settings, database, clock.now());
         let (max_frame, last_id) = (config.max_frame, Arc::default());
-        let acceptor = Acceptor { address, max_frame, last_id, inbox, tasks: tasks.clone() };
+        let addresses = listener.addresses().into();
+        let acceptor = Acceptor { addresses, max_frame, last_id, inbox, tasks: tasks.clone() };
         let core =
             Core { server, data, clock, queues: HashMap::new(), port: acceptor.open(listener), acceptor };
         let (control, commands) = mpsc::channel(1);
@@ -141,7 +142,7 @@ fn in_memory(wall_ms: i64) -> Database {
 /// What it takes to accept connections.
 #[derive(Clone)]
 struct Acceptor {
-    address: SocketAddr,
+    addresses: Arc<[SocketAddr]>,
     max_frame: usize,
     /// The id of the last connection.
     last_id: Arc<AtomicU64>,

@@ -14,13 +14,15 @@ use registry::http::Users;
 use settings::{properties, providers};
 
 use crate::cli::DashboardOptions;
-use crate::observe;
 use crate::process::logging;
 use crate::process::signals::{Signals, Stop};
 
 const SERVERS: &str = "bootstrap.servers";
 const REGISTRY_URL: &str = "schema.registry.url";
 const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+const NEEDS_PASSWORD: &str = "The dashboard has a login and other machines can connect, so every visitor would \
+    have the rights of that login. Set --password-file, or in the image AUTH_TYPE=LOGIN_FORM and \
+    SPRING_SECURITY_USER_PASSWORD. If something else keeps visitors out, set --no-password or AUTH_TYPE=DISABLED";
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -58,6 +60,7 @@ fn read(options: DashboardOptions) -> Outcome<Settings> {
     Ok(Settings {
         host: options.host.or(settings.host),
         port: options.port.or(settings.port),
+        needs_no_password: options.no_password || settings.needs_no_password,
         is_read_only: options.read_only || settings.is_read_only,
         login: password.transpose()?.map(|password| (options.user, password)).or(settings.login),
         https: options.https_config.map(read_properties).transpose()?.or(settings.https),
@@ -91,15 +94,31 @@ fn connect(mut properties: Pairs) -> Outcome<Remote> {
     Ok(Remote::new(config, registry.map(|registry| Arc::new(registry) as Arc<dyn Transport>))?)
 }
 
+/// Whether the dashboard authenticates to Kafka or to the Schema Registry.
+fn has_login(client: &Pairs) -> bool {
+    let protocol = client.get("security.protocol").map(|name| name.trim().to_uppercase()).unwrap_or_default();
+    let is_credential = |key: &str| {
+        (key.starts_with("ssl.keystore.") && protocol == "SSL")
+            || ["schema.registry.ssl.keystore.", "basic.auth.user.info", "bearer.auth.token"]
+                .iter()
+                .any(|start| key.starts_with(start))
+    };
+    protocol.starts_with("SASL_") || client.keys().any(|key| is_credential(key))
+}
+
 async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
     let mut signals = Signals::new()?;
     let tls = settings.https.map(|pairs| registry::http::tls(&|key| pairs.get(key).cloned())).transpose();
     let tls = tls.map_err(|why| format!("HTTPS: {why}"))?;
 
-    // Default to loopback, except in a container, where a published port needs all interfaces.
-    let host = settings
-        .host
-        .unwrap_or_else(|| if container::health::is_here() { "" } else { "127.0.0.1" }.to_owned());
+    let host = settings.host.unwrap_or_else(|| super::default_host().to_owned());
+    let listener = net::Listener::bind(&host, settings.port.unwrap_or(8080)).await?;
+    let address = listener.address();
+    let is_open = settings.login.is_none() && !address.ip().is_loopback();
+    if is_open && has_login(&settings.client) && !settings.needs_no_password {
+        return Err(NEEDS_PASSWORD.into());
+    }
+
     hosts.push(host.clone());
     let http_handler = Standalone {
         name: settings.name.unwrap_or_else(|| settings.client[SERVERS].clone()),
@@ -110,13 +129,7 @@ async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
         base_path: settings.base_path,
     };
 
-    let port = settings.port.unwrap_or(8080);
-    let listener =
-        observe::bind(&host, port).map_err(|error| format!("Failed to bind to {host}:{port}: {error}"))?;
-    let (scheme, address) = (if tls.is_some() { "https" } else { "http" }, listener.local_addr()?);
-    if http_handler.users.is_none() && !address.ip().is_loopback() {
-        tracing::warn!(target: "minikafka", "The dashboard has no password, so anyone who can connect to it has the rights of its Kafka login");
-    }
+    let scheme = if tls.is_some() { "https" } else { "http" };
     tracing::info!(target: "minikafka", "Dashboard: {scheme}://{address}{}/", http_handler.base_path);
 
     tokio::select! {

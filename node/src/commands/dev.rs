@@ -1,8 +1,8 @@
 //! `minikafka dev`: a cluster for development, which is formatted and started with one command.
 //!
-//! By default, the cluster listens on all interfaces and advertises `localhost`, like Kafka's example
-//! configuration. With `--host`, it listens on that host and advertises it. Controller listeners always use
-//! free ports on the loopback interface. After a shutdown signal, the exit code is 0.
+//! By default, the cluster listens on the loopback interface and advertises `localhost`. With `--host`, it
+//! listens on that host and advertises it. Controller listeners always use free ports on the loopback
+//! interface. After a shutdown signal, the exit code is 0.
 //!
 //! The process runs one node for each broker. Each node has its own runtimes, directory and ports, and the
 //! nodes communicate over the network. The Nth node stores its data in `DIR/N`, regardless of its id. Only
@@ -137,7 +137,7 @@ impl DevCluster {
         let from = read_snapshot(&mut plan)?;
         let listeners = plan.properties.get("listeners").map(String::as_str);
         let host = host_of(&plan, listeners)?;
-        let notice = host::notice(&host, listeners);
+        let notice = host::notice(&host, listeners).filter(|_| plan.host.is_none());
         let (protocol, scram) = security::choose(plan.security_protocol, plan.sasl_mechanism.as_deref())
             .map_err(|why| StartError::Unsupported(format!("--sasl-mechanism: {why}")))?;
         let access = security::protect(protocol, scram, &host, &mut plan.properties)
@@ -397,7 +397,11 @@ fn setup(
 
 /// Returns the host of the client listener, which is empty for all interfaces.
 fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
-    let Some(requested) = &plan.host else { return Ok(String::new()) };
+    let Some(requested) = &plan.host else {
+        // Who sets the addresses expects connections from elsewhere, as with Kafka.
+        let has_addresses = listeners.is_some() || plan.properties.contains_key("advertised.listeners");
+        return Ok(if has_addresses { "" } else { super::default_host() }.to_owned());
+    };
     let host = match listeners {
         // Reject the combination: `listeners` would override `--host`, so the node could listen on an
         // interface that the user meant to exclude.

@@ -9,12 +9,10 @@ use std::time::Duration;
 use metadata::config::StaticConfig;
 use registry::{Config, Listener, bitnami};
 use settings::{properties, providers};
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::cli::SchemaRegistryOptions;
-use crate::observe;
 use crate::process::signals::{Signals, Stop};
 use crate::process::{limits, logging};
 
@@ -51,7 +49,22 @@ fn read(options: &SchemaRegistryOptions) -> Outcome<Properties> {
     let mut properties = properties::load(file.as_deref(), variables, &options.overrides)?;
     providers::resolve(&mut properties)?;
     bitnami::translate(&mut properties)?;
-    Ok(properties)
+    Ok(if file.is_some() { properties } else { with_default_host(properties) })
+}
+
+/// Only a file has Confluent's default, which is all interfaces.
+fn with_default_host(mut properties: Properties) -> Properties {
+    const KEY: &str = "listeners";
+    let host = super::default_host();
+    if !host.is_empty() && properties.get(KEY).is_none_or(|own| own.trim_matches([',', ' ']).is_empty()) {
+        let port: u16 = properties.get("port").and_then(|port| port.parse().ok()).unwrap_or(8081);
+        tracing::info!(
+            target: "minikafka",
+            "Only this machine can connect. For other machines and containers, use --override {KEY}=http://ADDRESS:{port}"
+        );
+        properties.insert(KEY.to_owned(), format!("http://{host}:{port}"));
+    }
+    properties
 }
 
 async fn until_signal(properties: Properties) -> Outcome<Stop> {
@@ -82,10 +95,10 @@ async fn serve(mut properties: Properties) -> Outcome<()> {
 
     let (server, mut servers) = (Arc::new(server), JoinSet::new());
     for Listener { host, port, tls } in listeners {
-        let listener: TcpListener = observe::bind(&host, port)
-            .map_err(|error| format!("listeners: failed to bind to {host}:{port}: {error}"))?;
+        let listener =
+            net::Listener::bind(&host, port).await.map_err(|error| format!("listeners: {error}"))?;
         let scheme = if tls.is_some() { "https" } else { "http" };
-        tracing::info!(target: "minikafka", "Schema Registry: {scheme}://{}", listener.local_addr()?);
+        tracing::info!(target: "minikafka", "Schema Registry: {scheme}://{}", listener.address());
         servers.spawn(registry::http::serve(server.clone(), listener, tls));
     }
 

@@ -46,7 +46,21 @@ pub(crate) fn run(options: &ZooKeeperOptions) -> ExitCode {
     logging::init(&options.log);
     logging::log_release();
     let properties = properties::load(options.file.as_deref(), std::iter::empty(), &options.overrides);
+    let properties = properties.map(|own| if options.file.is_some() { own } else { with_default_host(own) });
     end(properties.map_err(ServerError::from).and_then(|properties| serve(properties, None)))
+}
+
+/// Only a file has ZooKeeper's own default, which is all interfaces.
+fn with_default_host(mut properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    const KEY: &str = "clientPortAddress";
+    let host = super::default_host();
+    if !host.is_empty() && !properties.contains_key(KEY) {
+        tracing::info!(
+            "Only this machine can connect. For other machines and containers, use --override {KEY}=ADDRESS"
+        );
+        properties.insert(KEY.to_owned(), host.to_owned());
+    }
+    properties
 }
 
 fn end(served: Result<Stop, ServerError>) -> ExitCode {

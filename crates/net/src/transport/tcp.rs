@@ -124,7 +124,7 @@ mod tests {
     #[tokio::test]
     async fn error_is_that_of_the_first_address_that_failed() {
         let closed = Listener::bind("127.0.0.1", 0).await.unwrap().address();
-        let _reserved = Reserved::at(closed);
+        let _reserved = Reserved::at(&[closed]);
         // The kernel rejects a link-local address without an interface, and sends nothing.
         let invalid = "[fe80::1]:1".parse().unwrap();
 

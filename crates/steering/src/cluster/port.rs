@@ -23,7 +23,7 @@ use futures_util::FutureExt;
 use net::links::{self, Node};
 use net::{Backlog, HttpConnection, HttpHandler, Listener};
 use tokio::io::Interest;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
@@ -96,6 +96,8 @@ pub(super) struct HttpHandoff {
 /// A bound port.
 pub(super) struct Port {
     pub(super) address: SocketAddr,
+    /// `address`, and its IPv6 counterpart if the port is on both loopback addresses.
+    addresses: Vec<SocketAddr>,
     dispatcher: Dispatcher,
     runtime: Handle,
     socket: Mutex<Socket>,
@@ -129,19 +131,18 @@ enum Socket {
 }
 
 impl Port {
+    /// `listener` must belong to `runtime`.
     pub(super) fn new(
         name: &str,
-        socket: std::net::TcpListener,
+        listener: Listener,
         http: Option<HttpHandoff>,
         (node, state): (Node, watch::Receiver<NodeState>),
         runtime: &Handle,
-    ) -> io::Result<Arc<Self>> {
-        let (address, dispatcher) = (
-            socket.local_addr()?,
-            Dispatcher { name: name.into(), backlog: Arc::default(), http, state, node },
-        );
-        let socket = Mutex::new(dispatcher.clone().open(socket, runtime)?);
-        Ok(Arc::new(Self { address, dispatcher, runtime: runtime.clone(), socket }))
+    ) -> Arc<Self> {
+        let (address, addresses) = (listener.address(), listener.addresses().to_vec());
+        let dispatcher = Dispatcher { name: name.into(), backlog: Arc::default(), http, state, node };
+        let socket = Mutex::new(dispatcher.clone().open(listener, runtime));
+        Arc::new(Self { address, addresses, dispatcher, runtime: runtime.clone(), socket })
     }
 
     pub(super) fn name(&self) -> &str {
@@ -165,10 +166,11 @@ impl Port {
                 accepting.abort();
                 // The task owns the socket, so wait for it to end before reserving the address.
                 let _ = accepting.await;
-                *socket = Socket::Closed { _reserved: net::Reserved::at(self.address) };
+                *socket = Socket::Closed { _reserved: net::Reserved::at(&self.addresses) };
             }
             (Socket::Closed { .. }, true) => {
-                *socket = self.dispatcher.clone().open(net::listen(self.address)?, &self.runtime)?;
+                let _entered = self.runtime.enter();
+                *socket = self.dispatcher.clone().open(Listener::at(&self.addresses)?, &self.runtime);
             }
             (Socket::Open(_), true) | (Socket::Closed { .. }, false) => {}
         }
@@ -180,19 +182,17 @@ impl Port {
 }
 
 impl Dispatcher {
-    fn open(self, socket: std::net::TcpListener, runtime: &Handle) -> io::Result<Socket> {
-        let _entered = runtime.enter();
-        let socket = TcpListener::from_std(socket)?;
-        Ok(Socket::Open(AbortOnDropHandle::new(runtime.spawn(self.accept(socket)))))
+    fn open(self, listener: Listener, runtime: &Handle) -> Socket {
+        Socket::Open(AbortOnDropHandle::new(runtime.spawn(self.accept(listener))))
     }
 
-    async fn accept(mut self, socket: TcpListener) {
+    async fn accept(mut self, listener: Listener) {
         let limit = self.http.as_ref().map_or(INTERNAL_STAGE_MAX, |http| http.http_handler.per_port);
         let (mut tasks, unclassified) = (JoinSet::new(), Arc::new(Semaphore::new(limit)));
         let held =
             Arc::new(Held { hurry: Notify::new(), waiting: Semaphore::new(limit), silent: Mutex::default() });
         loop {
-            let (stream, peer) = net::accept(&socket, &self.name).await;
+            let (stream, peer) = listener.accept(&self.name).await;
             let peeks_first = self.http.as_ref().is_some_and(|http| {
                 http.peeks_first
                     || http.faults.may_end_node()

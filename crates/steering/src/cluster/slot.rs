@@ -143,9 +143,12 @@ impl Slot {
             has_http_clients,
         });
 
-        let socket = net::bind(host, port).await?;
+        // The socket outlives the node, so it belongs to the cluster's runtime.
+        let host = host.to_owned();
+        let binding = cluster.runtime.spawn(async move { Listener::bind(&host, port).await });
+        let listener = binding.await.map_err(|error| failed(error.into()))??;
         let node = (cluster.links.node(self.id), self.state.subscribe());
-        let bound = Port::new(name, socket, http, node, &cluster.runtime).map_err(failed)?;
+        let bound = Port::new(name, listener, http, node, &cluster.runtime);
         self.ports.lock().push(bound.clone());
         Ok(bound.listener())
     }

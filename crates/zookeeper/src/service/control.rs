@@ -90,13 +90,11 @@ impl Core {
                 accepting.abort();
                 // The socket is closed when its task has ended.
                 let _ = accepting.await;
-                self.port = Port::Closed { _reserved: net::Reserved::at(self.acceptor.address) };
+                self.port = Port::Closed { _reserved: net::Reserved::at(&self.acceptor.addresses) };
                 self.server.close_all(out);
             }
             (ControlCommand::Up, Port::Closed { .. }) => {
-                let address = self.acceptor.address;
-                let listener = Listener::bind(&address.ip().to_string(), address.port()).await;
-                self.port = self.acceptor.open(listener.map_err(io::Error::other)?);
+                self.port = self.acceptor.open(Listener::at(&self.acceptor.addresses)?);
                 self.server.renew_sessions(now);
             }
             (ControlCommand::Down | ControlCommand::Up, _) => {}

@@ -44,16 +44,16 @@ pub(super) fn advertised(listeners: &str) -> String {
     ALL_INTERFACES.iter().fold(listeners.to_owned(), |all, host| all.replace(host, "://localhost:"))
 }
 
-/// Returns a startup notice if the cluster listens on all interfaces. The bootstrap address says `localhost`,
-/// which hides that other machines can connect. `listeners` is the value of that property, if the user has
-/// set it.
+/// Returns a startup notice about who can connect, for a cluster without `--host`. `listeners` is the value of
+/// that property, if the user has set it.
 pub(super) fn notice(host: &str, listeners: Option<&str>) -> Option<&'static str> {
-    let is_on_all_interfaces = |listeners: &str| ALL_INTERFACES.iter().any(|host| listeners.contains(host));
     match listeners {
-        Some(listeners) => is_on_all_interfaces(listeners)
+        Some(listeners) => ALL_INTERFACES
+            .iter()
+            .any(|host| listeners.contains(host))
             .then_some("Listening on all interfaces. To keep other machines out, set a host in listeners"),
-        None => is_on_all_interfaces(&format!("://{host}:"))
-            .then_some("Listening on all interfaces. To keep other machines out, use --host 127.0.0.1"),
+        None if host.is_empty() => Some("Listening on all interfaces"),
+        None => Some("Only this machine can connect. For other machines and containers, use --host ADDRESS"),
     }
 }
 
@@ -82,13 +82,9 @@ mod tests {
     }
 
     #[test]
-    fn remote_access_notice_is_shown_only_for_a_listener_on_all_interfaces() {
-        for host in ["", "0.0.0.0", "[::]"] {
-            assert!(notice(host, None).unwrap().contains("--host"), "{host}");
-        }
-        for host in ["127.0.0.1", "[::1]", "localhost"] {
-            assert_eq!(notice(host, None), None);
-        }
+    fn notice_says_who_can_connect() {
+        assert!(notice("localhost", None).unwrap().contains("--host"));
+        assert!(notice("", None).unwrap().contains("all interfaces"));
         assert!(notice("", Some("A://127.0.0.1:1,B://:2")).unwrap().contains("in listeners"));
         assert_eq!(notice("", Some("A://127.0.0.1:1")), None);
     }
