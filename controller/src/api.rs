@@ -17,6 +17,7 @@ pub(crate) mod end_quorum_epoch;
 mod envelope;
 pub(crate) mod fetch;
 pub(crate) mod fetch_snapshot;
+pub(crate) mod forwarded;
 #[cfg(test)]
 mod golden;
 mod loggers;
@@ -51,8 +52,9 @@ use crate::api_error::ApiError;
 use crate::error_response::reject;
 use crate::event::{Attributed, DecidedResponse, Request, Response};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
-pub(crate) use authorize::Check;
+pub(crate) use authorize::{AUTHENTICATE_NODES, Check};
 pub(crate) use delegation_tokens::{Change as TokenChange, attribute};
+use forwarded::Screened;
 
 /// A request whose bytes [`protocol::guard`] has checked.
 struct Incoming<'a> {
@@ -131,6 +133,25 @@ macro_rules! apis {
     (@reject ($header:ident, $body:ident, $error:ident) handler($($handler:tt)+)) => {
         Err(invalid($header, "no controller responded"))
     };
+    (@screen ($check:ident, $header:ident, $body:ident) $needs:ident($($right:tt)*) decided($request:ident)) => {
+        forwarded::decided::<$request>($check, $header, $body)
+    };
+    (@screen ($check:ident, $header:ident, $body:ident) itself() tokens($request:ident)) => {
+        forwarded::token_change::<$request>($check, $header, $body)
+    };
+    (@screen ($check:ident, $header:ident, $body:ident) cluster($right:ident)
+        handler($response:ident, $handler:expr)) => {
+        if authorize::may_with_cluster($check.access, Operation::$right) {
+            Ok(Screened::whole($body))
+        } else {
+            let mut response = <$response>::default();
+            response.error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED.code();
+            encode($header, &response).map(Screened::Denied)
+        }
+    };
+    (@screen ($check:ident, $header:ident, $body:ident) $needs:ident() handler($handler:expr)) => {
+        Err(invalid($header, "not forwarded to a controller"))
+    };
     (@is_enveloped enveloped) => { true };
     (@is_enveloped direct) => { false };
     (($controller:ident, $access:ident, $listener:ident, $header:ident, $body:ident)
@@ -165,6 +186,14 @@ macro_rules! apis {
                     _ => Err(invalid($header, "not served by a controller")),
                 }
             })
+        }
+
+        /// Authorizes a request on the broker that is about to forward it.
+        fn screen(check: &Check<'_>, header: &RequestHeader, body: Bytes) -> Result<Screened, InvalidRequest> {
+            match header.api_key {
+                $(ApiKey::$key => apis!(@screen (check, header, body) $needs($($right)*) $how($($who)+)),)+
+                _ => Err(invalid(header, "not served by a controller")),
+            }
         }
 
         /// An error response for a request that no controller has handled.

@@ -30,6 +30,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::api;
+use crate::api::forwarded::Screened;
 use crate::api::raft::topic_name;
 use crate::handle::{ControllerHandle, EncodedResponse};
 use crate::store::LeaderAndEpoch;
@@ -204,13 +205,34 @@ impl ActiveController {
         guard::decode_response::<Q>(version, response.slice(start..)).map_err(|_| Unavailable::Rejected)
     }
 
-    /// Forwards a client's request to the active controller. Everything that the request changed is at or
-    /// below the response's `committed_offset`. If the controller does not respond, this returns an error
-    /// response for the client.
+    /// Authorizes a client's request, and forwards the authorized parts to the active controller. Everything
+    /// that the request changed is at or below the response's `committed_offset`. If the controller does not
+    /// respond, this returns an error response for the client.
     ///
     /// # Errors
     /// The controller does not support the version, or this API's response cannot carry an error.
     pub async fn forward(
+        &self,
+        request: Bytes,
+        client: Requester,
+        timeout: Duration,
+    ) -> Result<EncodedResponse, Unavailable> {
+        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Rejected)?;
+        let screened =
+            Screened::of(&self.handle, client.clone(), &header, request.slice(header.body_start..));
+        let (body, complete) = match screened.map_err(|_| Unavailable::Rejected)? {
+            Screened::Denied(response) => return Ok(response),
+            Screened::Forwarded { body, complete } => (body, complete),
+        };
+
+        let authorized = [&request[..header.body_start], &body].concat();
+        let response = self.forward_authorized(authorized.into(), client, timeout).await?;
+        let bytes = complete(&header, response.bytes).map_err(|_| Unavailable::Rejected)?;
+        Ok(EncodedResponse { bytes, ..response })
+    }
+
+    /// Like [`ActiveController::forward`], for a request that the caller has authorized.
+    pub(crate) async fn forward_authorized(
         &self,
         request: Bytes,
         client: Requester,

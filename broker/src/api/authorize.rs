@@ -13,7 +13,8 @@
 //! - A transactional Produce is authorized before the coordinator is contacted, so an unauthorized client
 //!   cannot add a partition to a transaction.
 //!
-//! A forwarded request carries the client's principal and address, and the controller authorizes that client.
+//! The channel to the controller authorizes a request before it forwards it. The request carries the client's
+//! principal and address, and the controller authorizes that client again.
 //! The broker needs ClusterAction for the Envelope, unless it runs in the same process as the controller.
 //! Until a controller has read all committed ACLs, it authorizes only super users.
 //!

@@ -18,7 +18,7 @@ use protocol::messages::{
     CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse,
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, TopicName,
 };
-use protocol::{ErrorCode, StrBytes};
+use protocol::{ErrorCode, Principal, StrBytes};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -27,6 +27,10 @@ use crate::api_error::ApiError;
 const TOPIC_AUTHORIZATION_FAILED: i16 = ErrorCode::TOPIC_AUTHORIZATION_FAILED.code();
 /// The first version of CreateTopics whose response includes the configuration of the new topics.
 const WITH_SETTINGS: i16 = 5;
+
+/// The advice for nodes that are refused as `User:ANONYMOUS`. Making that a super user would let everyone in.
+pub(crate) const AUTHENTICATE_NODES: &str = "make the nodes authenticate on this listener, with SASL or with \
+    ssl.client.auth=required, and add the user that they then have to super.users";
 
 /// The context for authorizing a request.
 pub(crate) struct Check<'a> {
@@ -50,9 +54,13 @@ pub(super) fn may_with_cluster(access: &Access, operation: Operation) -> bool {
         && WARNED.is_over(Instant::now())
     {
         let (user, host) = (sender.principal.to_string(), sender.host);
+        let remedy = match *sender.principal == Principal::anonymous() {
+            true => AUTHENTICATE_NODES,
+            false => "add this user to super.users on every node",
+        };
         tracing::warn!(
             "{user:?} at {host} is refused, because it lacks the ClusterAction permission. If that is a \
-             node of this cluster, add this user to super.users on every node"
+             node of this cluster, {remedy}"
         );
     }
     may

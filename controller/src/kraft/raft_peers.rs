@@ -22,6 +22,7 @@ use net::LogPause;
 use net::client::{Backoff, ClientError, ClientLimits, Connection, Connector, Traffic};
 use net::reach::lifeline::{self, EndedProcesses};
 use protocol::ErrorCode;
+use protocol::Principal;
 use protocol::features::KRAFT_VERSION;
 use raft::effect::TWO_QUORUMS;
 use raft::message::{Request, Response};
@@ -30,6 +31,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use crate::api::AUTHENTICATE_NODES;
 use crate::api::{begin_quorum_epoch, end_quorum_epoch, fetch, fetch_snapshot, raft_voters, vote};
 use crate::store::kraft::quorum::Peers;
 
@@ -342,9 +344,9 @@ impl Link {
         let remedy = match error {
             ErrorCode::INCONSISTENT_CLUSTER_ID => "format all nodes with the same cluster id".to_owned(),
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => match self.connector.limits().security.principal() {
+                Some(user) if user == Principal::anonymous().to_string() => AUTHENTICATE_NODES.to_owned(),
                 Some(user) => format!("add {user}, the user of this node, to super.users there"),
-                None => "add the user of this node to super.users there. The log of that controller names it"
-                    .to_owned(),
+                None => "the log of that controller names this node's user, and says what to do".to_owned(),
             },
             _ => return,
         };

@@ -376,7 +376,7 @@ impl ZkChannel {
         client: Requester,
         timeout: Duration,
     ) -> Result<EncodedResponse, Unavailable> {
-        self.active.forward(request, client, timeout).await
+        self.active.forward_authorized(request, client, timeout).await
     }
 
     /// Passes a request to the controller in this process, whether or not that controller is the active one.

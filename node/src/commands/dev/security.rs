@@ -23,7 +23,7 @@ const CONFLICTING_PROPERTIES: [&str; 2] = ["listeners", "security.inter.broker.p
 
 /// The error message for a configuration that [`denies_anonymous`] detects.
 pub(super) const ANONYMOUS_DENIED: &str = "without SASL the brokers are User:ANONYMOUS, and the authorizer would deny them. \
-    Use --security-protocol SASL_SSL or SASL_PLAINTEXT, or set super.users";
+    Use --security-protocol SASL_SSL or SASL_PLAINTEXT";
 
 /// Returns the protocol and SCRAM mechanism selected by `--security-protocol` and `--sasl-mechanism`.
 pub(super) fn choose(
