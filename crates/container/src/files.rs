@@ -4,6 +4,7 @@
 //! The rest are the user's edits. So an edit survives each start, and a value from an earlier start does not.
 
 use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -98,6 +99,8 @@ fn write_synced(path: &Path, text: &str) -> io::Result<()> {
         return durable::replace(path, text.as_bytes()).map_err(|error| error.source);
     }
     let mut file = fs::File::options().write(true).create(true).truncate(false).open(path)?;
+    // The text may have passwords. Only the file's owner can change the mode.
+    let _ = file.set_permissions(fs::Permissions::from_mode(file.metadata()?.permissions().mode() & !0o007));
     file.write_all(text.as_bytes())?;
     file.set_len(text.len() as u64)?;
     file.sync_data()

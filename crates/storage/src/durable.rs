@@ -1,11 +1,14 @@
 //! Syncs files and directories, and replaces files atomically.
 //!
 //! All syncs of this crate are controlled by this module, which skips them inside a [`ThrowAway`] directory.
+//!
+//! What this module creates gives other users no rights. The umask decides about the group, because
+//! containers run as any user of group 0.
 
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 
@@ -15,6 +18,9 @@ use crate::platform;
 /// The size of the chunks that [`sync_and_verify`] evicts and compares. The kernel evicts only whole folios
 /// (groups of pages), so this is a multiple of the folio size.
 const VERIFY_CHUNK_BYTES: u64 = 4 << 20;
+
+const DIR_MODE: u32 = 0o770;
+const FILE_MODE: u32 = 0o660;
 
 static THROW_AWAY: RwLock<Vec<PathBuf>> = RwLock::new(Vec::new());
 
@@ -100,7 +106,8 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
 
-    let mut file = File::create(&temporary).map_err(StorageError::of("create", &temporary))?;
+    let created = File::options().write(true).create(true).truncate(true).mode(FILE_MODE).open(&temporary);
+    let mut file = created.map_err(StorageError::of("create", &temporary))?;
     file.write_all(content).map_err(StorageError::of("write", &temporary))?;
     sync_all(&file, path).map_err(StorageError::of("sync", &temporary))?;
     drop(file);
@@ -112,10 +119,15 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     }
 }
 
+/// Creates one directory, without a sync.
+pub fn create_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(DIR_MODE).create(path)
+}
+
 /// Creates a directory and its missing parents, and syncs the parent of each one that it creates.
 pub fn create_dir_all(path: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.is_dir()).collect();
-    fs::create_dir_all(path)?;
+    DirBuilder::new().recursive(true).mode(DIR_MODE).create(path)?;
 
     // The parent of a relative path like `data` is the empty path, which cannot be opened. Joining it to `.`
     // fixes that.

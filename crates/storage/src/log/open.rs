@@ -48,7 +48,7 @@ impl Log {
         let mut args = args.in_range();
         let created = !dir.is_dir();
         if created {
-            fs::create_dir(dir).map_err(StorageError::of("create", dir))?;
+            crate::durable::create_dir(dir).map_err(StorageError::of("create", dir))?;
         }
 
         // An older release may have moved segments to a subdirectory while it fetched their records again.

@@ -82,7 +82,7 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf], first_id: i32) -> Result<(
 
     // Step 3: move the old logs away, without overwriting those of an earlier migration.
     let old = data.join("metadata.old");
-    fs::create_dir_all(&old).map_err(StorageError::of("create", &old))?;
+    storage::durable::create_dir_all(&old).map_err(StorageError::of("create", &old))?;
     storage::durable::sync_dir(data)?;
     for node in nodes.iter().filter(|node| node.join(CLUSTER_METADATA_DIR).exists()) {
         let mut to = old.join(node.file_name().unwrap_or_default());

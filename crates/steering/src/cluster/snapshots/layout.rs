@@ -122,7 +122,7 @@ impl Snapshot {
         metadata: Option<&(String, Vec<u8>)>,
     ) -> io::Result<()> {
         storage::dirs::remove_dir(dir).map_err(io::Error::other)?;
-        fs::create_dir(dir)?;
+        storage::durable::create_dir(dir)?;
 
         // Write only the logs of which this node has a replica.
         let is_here = |(name, _): &(&TopicPartition, &SavedLog)| {
@@ -140,7 +140,7 @@ impl Snapshot {
         // Only KRaft mode has a metadata log. It also uses version 1 of `meta.properties`, with a directory
         // id.
         if let Some((name, bytes)) = metadata {
-            fs::create_dir(dir.join(CLUSTER_METADATA_DIR))?;
+            storage::durable::create_dir(&dir.join(CLUSTER_METADATA_DIR))?;
             fs::write(dir.join(CLUSTER_METADATA_DIR).join(name), bytes)?;
         }
         let properties = MetaProperties {

@@ -155,7 +155,7 @@ impl SavedLog {
 
     /// Creates the directory `dir`, and writes the files into it.
     pub(super) fn write(&self, dir: &Path) -> io::Result<()> {
-        fs::create_dir(dir)?;
+        storage::durable::create_dir(dir)?;
         self.files.iter().try_for_each(|(name, saved)| {
             let mut file = File::create(dir.join(name))?;
             file.write_all(&saved.bytes)?;
