@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -14,8 +15,9 @@ use crate::commands::names::{self, name_of};
 use crate::process::platform;
 use crate::process::platform::others::OtherProcess;
 
-const KAFKA_USAGE: &str = "Usage: kafka-server-stop.sh [--node-id=ID | --process-role=ROLES]\n\n\
+const KAFKA_USAGE: &str = "Usage: kafka-server-stop.sh [--node-id=ID | --process-role=ROLES] [FILE]\n\n\
                            Stops all nodes of this machine, or those with this node.id or exactly these process.roles.\n\
+                           With a properties file, stops only nodes that were started with it.\n\
                            The variable SIGNAL names another signal than TERM.";
 const ZOOKEEPER_USAGE: &str = "Usage: zookeeper-server-stop.sh\n\nStops all ZooKeeper servers of this machine.\n\
                                The variable SIGNAL names another signal than TERM.";
@@ -39,7 +41,9 @@ type Properties = BTreeMap<String, String>;
 struct Selection {
     node_id: Option<String>,
     roles: Option<String>,
-    /// Other arguments, such as the properties file that tutorials pass. They are ignored, as in Kafka's script.
+    /// Properties files. Kafka's script ignores them and stops every node, which nobody who passes one expects.
+    files: Vec<PathBuf>,
+    /// Other options, such as `-daemon`.
     ignored: Vec<String>,
 }
 
@@ -60,8 +64,12 @@ impl Selection {
                 {
                     return Err(format!("{name} is not an option. Use --node-id or --process-role"));
                 }
-                _ => {
+                _ if name.starts_with('-') => {
                     selection.ignored.push(argument);
+                    continue;
+                }
+                _ => {
+                    selection.files.push(argument.into());
                     continue;
                 }
             };
@@ -76,7 +84,15 @@ impl Selection {
     }
 
     fn is_all(&self) -> bool {
-        self.node_id.is_none() && self.roles.is_none()
+        self.node_id.is_none() && self.roles.is_none() && self.files.is_empty()
+    }
+
+    /// Whether a node that was started with this file is selected. A container's node has no file, and is
+    /// the one that every file in the container stands for.
+    fn includes_file(&self, file: Option<&Path>) -> bool {
+        let Some(file) = file.filter(|_| !self.files.is_empty()) else { return true };
+        file.canonicalize()
+            .is_ok_and(|file| self.files.iter().any(|own| own.canonicalize().is_ok_and(|own| own == file)))
     }
 
     /// Whether a node with these properties is selected. As in Kafka, the id takes precedence over the roles.
@@ -100,7 +116,7 @@ pub(crate) fn kafka(command_line: Vec<OsString>) -> ExitCode {
         let selection = Selection::parse(arguments)?;
         if !selection.ignored.is_empty() {
             eprintln!(
-                "WARN Ignoring {}. Only --node-id and --process-role select nodes",
+                "WARN Ignoring {}. Only --node-id, --process-role and a properties file select nodes",
                 selection.ignored.join(" ")
             );
         }
@@ -120,13 +136,16 @@ pub(crate) fn kafka(command_line: Vec<OsString>) -> ExitCode {
                 has_unknown = true;
             };
             selection.is_all()
-                || properties_of(process, command_line)
-                    .inspect_err(unknown)
-                    .is_ok_and(|node| selection.includes(&node))
+                || properties_of(process, command_line).inspect_err(unknown).is_ok_and(|(file, node)| {
+                    selection.includes_file(file.as_deref()) && selection.includes(&node)
+                })
         });
 
         match (nodes.is_empty(), has_unknown) {
             (true, true) => return Err("No node was stopped".to_owned()),
+            (true, false) if !selection.files.is_empty() => {
+                return Err("No node was stopped, because none was started with this file".to_owned());
+            }
             (true, false) => eprintln!("WARN No running node has this node.id or these process.roles"),
             (false, _) => {}
         }
@@ -183,8 +202,12 @@ fn is_zookeeper(command: &[String]) -> bool {
         || command.starts_with(&["zkServer".into(), "start-foreground".into()])
 }
 
-/// Reads a node's properties again, from its command line, working directory and environment.
-fn properties_of(process: &OtherProcess, command_line: &[OsString]) -> Result<Properties, String> {
+/// Reads a node's properties again, from its command line, working directory and environment. Also returns
+/// the path of its file.
+fn properties_of(
+    process: &OtherProcess,
+    command_line: &[OsString],
+) -> Result<(Option<PathBuf>, Properties), String> {
     let (file, sources, overrides) = match Cli::try_parse_from(command_line).map(|cli| cli.command) {
         Ok(Some(Command::Start(options))) => {
             (Some(process.resolve(&options.file)), options.sources, options.overrides)
@@ -196,8 +219,9 @@ fn properties_of(process: &OtherProcess, command_line: &[OsString]) -> Result<Pr
     };
 
     let variables = process.environment().into_iter().filter(|_| sources == Sources::All);
-    properties::load(file.as_deref(), variables, &overrides)
-        .map_err(|error| format!("its properties cannot be read: {error}"))
+    let properties = properties::load(file.as_deref(), variables, &overrides)
+        .map_err(|error| format!("its properties cannot be read: {error}"))?;
+    Ok((file, properties))
 }
 
 fn signal_all(servers: &[Server]) -> Result<ExitCode, String> {
@@ -244,7 +268,7 @@ mod tests {
     fn options_select_nodes_by_their_id_or_their_exact_roles() {
         for (arguments, expected) in [
             ("", &[0, 1, 2, 3][..]),
-            ("config/server.properties", &[0, 1, 2, 3]),
+            ("-daemon", &[0, 1, 2, 3]),
             ("--node-id=1", &[0]),
             ("--node-id 12", &[1]),
             ("--node-id=4 --process-role=controller", &[3]),
@@ -254,6 +278,17 @@ mod tests {
         ] {
             assert_eq!(selected(arguments).unwrap(), expected, "{arguments}");
         }
+    }
+
+    #[test]
+    fn a_properties_file_selects_only_the_nodes_that_were_started_with_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let [one, two] = ["1.properties", "2.properties"].map(|name| dir.path().join(name));
+        [&one, &two].iter().for_each(|file| std::fs::write(file, "node.id=1").unwrap());
+        let selection = Selection::parse([format!("{}/./1.properties", dir.path().display())]).unwrap();
+
+        assert!(selection.includes_file(Some(&one)) && !selection.includes_file(Some(&two)));
+        assert!(!selection.is_all());
     }
 
     #[test]
