@@ -45,6 +45,7 @@ external:
   firstNodePort: 31090 # Broker N uses this port plus N
   annotations: {} # For each broker's Service, also with {id}
   loadBalancerSourceRanges: []
+  allowUnauthenticated: false # Needed without scram, client certificates or source ranges
 
 serviceMonitor:
   enabled: false

@@ -26,6 +26,15 @@
 {{- if and (eq $v.external.type "LoadBalancer") (not (contains "{id}" $v.external.host)) }}
   {{- fail "external.host must name each broker's load balancer, as in kafka-{id}.example.com" }}
 {{- end }}
+{{- if and $v.external.type (not $v.scram.secretName) (not $v.external.allowUnauthenticated) }}
+  {{- $clientAuth := get $v.config "listener.name.external.ssl.client.auth" | default (get $v.config "ssl.client.auth") }}
+  {{- $hasCertificates := and $v.tls.secretName (eq (toString $clientAuth) "required") }}
+  {{- $ranges := $v.external.loadBalancerSourceRanges }}
+  {{- $hasRanges := and (eq $v.external.type "LoadBalancer") $ranges (not (regexMatch `/0\b` (join "," $ranges))) }}
+  {{- if not (or $hasCertificates $hasRanges) }}
+    {{- fail "anyone who reaches the external listener could read and delete all data. Set scram.secretName, or external.loadBalancerSourceRanges for a load balancer. If the network keeps others out, set external.allowUnauthenticated" }}
+  {{- end }}
+{{- end }}
 {{- $protocol := lookup "v1" "ConfigMap" .Release.Namespace (include "minikafka.service" .) | dig "data" "protocol" "" }}
 {{- if and $protocol (ne $protocol (include "minikafka.protocol" .)) }}
   {{- fail (printf "the running nodes use %s. To switch tls or scram on or off, uninstall and install again, which keeps the data" $protocol) }}

@@ -10,6 +10,8 @@ from typing import Any
 
 import yaml
 
+NODE_PORT = {"type": "NodePort", "allowUnauthenticated": True}
+BALANCER = {"type": "LoadBalancer", "host": "k{id}.test"}
 SECURED = {"tls": {"secretName": "tls"}, "scram": {"secretName": "users"}}
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 ZOOKEEPER = {"caSecretName": "ca", "certificateSecretName": "certificate", "loginSecretName": "login"}
@@ -54,7 +56,7 @@ class Chart(unittest.TestCase):
             {"topics": None},
             {"brokers": 1, "controllers": {"count": 1}, "serviceMonitor": {"enabled": True}},
             {"controllers": {"dedicated": True}, "external": {"type": "NodePort"}, **SECURED},
-            {"zookeeperConnect": "a:2181,b:2181/k", "external": {"type": "LoadBalancer", "host": "k{id}.test"}},
+            {"zookeeperConnect": "a:2181,b:2181/k", "external": {**BALANCER, "loadBalancerSourceRanges": ["10.0.0.0/8"]}},
             {"zookeeperConnect": "a:2281", "zookeeper": ZOOKEEPER, "networkPolicy": {"enabled": True}},
             {"dev": {"enabled": True}, "topics": [{"name": "t"}]},
         ]
@@ -69,13 +71,13 @@ class Chart(unittest.TestCase):
             assert {"default.replication.factor=3", "min.insync.replicas=2"} <= set(properties(items, pod))
 
     def test_more_brokers_change_neither_the_quorum_nor_the_running_pods(self) -> None:
-        three, five = (objects(render(brokers=count, external={"type": "NodePort"})) for count in (3, 5))
+        three, five = (objects(render(brokers=count, external=NODE_PORT)) for count in (3, 5))
         assert three["ConfigMap/kafka-identity"] == five["ConfigMap/kafka-identity"]
         assert three["StatefulSet/kafka"]["spec"]["template"] == five["StatefulSet/kafka"]["spec"]["template"]
 
     def test_each_pod_writes_its_own_properties(self) -> None:
         config = {"text": '$(POD) $$ `id` {id} %s "a\\b"\nnode.id=7 '}
-        items = objects(render(brokers=12, external={"type": "NodePort", "host": "k{id}.test"}, config=config))
+        items = objects(render(brokers=12, external={**NODE_PORT, "host": "k{id}.test"}, config=config))
         assert {"node.id=2", "process.roles=broker,controller"} <= set(properties(items, "kafka-2"))
         last = properties(items, "kafka-11")
         assert {"node.id=11", "process.roles=broker", r'text=$(POD) $$ `id` {id} %s "a\\b"\nnode.id=7 '} <= set(last)
@@ -159,6 +161,9 @@ class Chart(unittest.TestCase):
             "count": {"controllers": {"count": 2}},
             "controllers.count": {"brokers": 2},
             "external.host": {"external": {"type": "LoadBalancer"}},
+            "allowUnauthenticated": {"external": BALANCER},
+            "anyone": {"external": {**BALANCER, "loadBalancerSourceRanges": ["0.0.0.0/0"]}},
+            "scram.secretName": {"external": {"type": "NodePort"}, "tls": {"secretName": "tls"}},
             "dev.enabled": {"dev": {"enabled": True}, **SECURED},
             "wide": {"topics": [{"name": "wide", "replicas": 4}]},
             "storage.className": {"global": {"storageClass": "fast"}},

@@ -206,7 +206,7 @@ def objects_of_release() -> set[str]:
 
 def earlier_chart() -> None:
     issue_certificate()
-    deploy_release(tls=TLS, topics=[TOPIC], external={"type": "NodePort"})
+    deploy_release(tls=TLS, topics=[TOPIC], external={"type": "NodePort", "allowUnauthenticated": True})
     before = objects_of_release()
     assert accepted(None) == {9091, 9092, 9093}
     with under_load(TLS_CLIENT) as load:
@@ -221,7 +221,7 @@ def earlier_chart() -> None:
 def upgrade_from(release: str) -> None:
     """Upgrades the chart first, because it must also work with the image and the values of that release."""
     issue_certificate()
-    deploy_release(release, tls=TLS, topics=[TOPIC], external={"type": "NodePort"})
+    deploy_release(release, tls=TLS, topics=[TOPIC], external={"type": "NodePort", "allowUnauthenticated": True})
     before = objects_of_release()
     with under_load(TLS_CLIENT) as load:
         with load.step(f"new chart with the image of {release}"):
