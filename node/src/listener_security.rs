@@ -196,10 +196,9 @@ impl Listener<'_> {
             && !settings.has_trust_store()
             && !net::tls::java_options::has_trust_store()?
         {
-            tracing::warn!(
-                "SECURITY: Listener {}: without ssl.truststore.location, client certificates from any public CA may be accepted",
-                self.name
-            );
+            return Err("ssl.client.auth would accept a certificate from any public CA. Set \
+                        ssl.truststore.location to the CAs of your clients"
+                .to_owned());
         }
         TlsListener::new(&settings, rules)
     }
@@ -249,7 +248,7 @@ impl Listener<'_> {
         let way = match mechanism {
             Mechanism::Plain => ServerMechanism::Plain(PlainUsers::of(&entries)),
             Mechanism::Scram(scram) => ServerMechanism::Scram(scram),
-            Mechanism::OauthBearer if self.has_signed_tokens(mechanism)? => {
+            Mechanism::OauthBearer if self.has_signed_tokens(mechanism, first)? => {
                 ServerMechanism::OauthBearer(self.signed_tokens(first)?)
             }
             Mechanism::OauthBearer => {
@@ -267,31 +266,34 @@ impl Listener<'_> {
 
     /// Whether the listener is configured with Kafka's callback handler for signed tokens.
     ///
-    /// Without that handler, anyone can authenticate under any name. It is therefore an error to set a
-    /// different handler (except Kafka's default for unsecured tokens), or to set the handler without its
-    /// listener and mechanism prefix. If no handler is set, the other properties for signed tokens only cause
-    /// a warning, because Kafka ignores them too.
-    fn has_signed_tokens(&self, mechanism: Mechanism) -> Result<bool, String> {
-        let is_set = |class: &&str| !class.trim().is_empty();
-        let own = self.own(mechanism, HANDLER_KEY).filter(is_set);
-        let is_configured =
-            |key: &&str| self.of_mechanism(mechanism, key).is_some_and(|text| !text.is_empty());
+    /// Without that handler, anyone can authenticate under any name. So the user must have asked for
+    /// unsecured tokens: with their handler or, if nothing speaks of signed tokens, with one of the login
+    /// module's `unsecured…` options.
+    fn has_signed_tokens(&self, mechanism: Mechanism, entry: &JaasEntry) -> Result<bool, String> {
+        let own = self.own(mechanism, HANDLER_KEY);
         if own.and_then(token_class) == Some(SIGNED_TOKEN_VALIDATOR) {
             return Ok(true);
         }
 
+        let is_set = |key: &&str| self.of_mechanism(mechanism, key).is_some_and(|text| !text.is_empty());
+        let ignored = SIGNED_TOKEN_PROPERTIES.into_iter().find(is_set);
+        let has_option = entry.options.keys().any(|name| name.starts_with("unsecured"));
+        if own.is_some_and(is_unsecured_validator) || (has_option && ignored.is_none()) {
+            return Ok(false);
+        }
+
         let key = self.keys.name_of(&format!("{}.{HANDLER_KEY}", mechanism.name().to_lowercase()));
-        let remedy = format!(
-            "Signed tokens need {key}=org.apache.kafka.common.security.oauthbearer.{}",
-            SIGNED_TOKEN_VALIDATOR
-        );
-        if is_configured(&HANDLER_KEY) && !own.is_some_and(is_unsecured_validator) {
-            return Err(remedy);
-        }
-        for ignored in SIGNED_TOKEN_PROPERTIES.into_iter().filter(is_configured) {
-            tracing::warn!("SECURITY: {ignored} is NOT enforced, so anyone can forge a token. {remedy}");
-        }
-        Ok(false)
+        let remedy =
+            format!("Set {key}=org.apache.kafka.common.security.oauthbearer.{SIGNED_TOKEN_VALIDATOR}");
+        Err(match ignored {
+            Some(ignored) => {
+                format!("{ignored} would have no effect, so anyone could forge a token. {remedy}")
+            }
+            None => format!(
+                "OAUTHBEARER would accept unsigned tokens, which anyone can forge. {remedy}. In a test, give \
+                 the login module the option unsecuredLoginStringClaim_sub instead"
+            ),
+        })
     }
 
     /// Opens the JWKS that verifies signed tokens. The login module's `ssl.*` options configure TLS for the
@@ -329,12 +331,13 @@ impl Listener<'_> {
                 .is_some_and(|value| value.eq_ignore_ascii_case("true"))
         };
 
-        // Without an expected issuer, only warn, although Apache Kafka 4.4 would not start.
-        if get("sasl.oauthbearer.expected.issuer").is_none() && !allows("issuer") {
-            tracing::warn!(
-                "Tokens from any issuer are accepted if they are signed with a key from {KEYS}. Apache \
-                 Kafka 4.4 would not start: set sasl.oauthbearer.expected.issuer, or \
-                 sasl.oauthbearer.allow.unverified.issuer=true"
+        // A provider can sign the tokens of all its tenants with the same keys.
+        let issuer = get("sasl.oauthbearer.expected.issuer").filter(|issuer| !issuer.is_empty());
+        if issuer.is_none() && !allows("issuer") {
+            return Err(
+                "tokens from any issuer would be accepted. Set sasl.oauthbearer.expected.issuer, or \
+                        sasl.oauthbearer.allow.unverified.issuer=true if only your issuer has these keys"
+                    .to_owned(),
             );
         }
 
@@ -348,7 +351,7 @@ impl Listener<'_> {
                 keys,
                 audience: audience.collect(),
                 allows_any_audience: allows("audience"),
-                issuer: get("sasl.oauthbearer.expected.issuer"),
+                issuer,
             }),
         })
     }
@@ -418,7 +421,8 @@ impl Listener<'_> {
 const HANDLER_KEY: &str = "sasl.server.callback.handler.class";
 
 /// Properties that take effect only with signed tokens.
-const SIGNED_TOKEN_PROPERTIES: [&str; 4] = [
+const SIGNED_TOKEN_PROPERTIES: [&str; 5] = [
+    HANDLER_KEY,
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",
     "sasl.oauthbearer.jwks.endpoint.url",
@@ -521,18 +525,27 @@ mod tests {
         };
         assert_eq!((rules.user_claim.as_str(), rules.clock_skew_ms), ("uid", 1000));
         assert_eq!(rules.signed.as_ref().unwrap().issuer.as_deref(), Some("ours"));
+
+        let mut keys = Vec::from_iter(keys.into_iter().filter(|(key, _)| !key.ends_with("issuer")));
+        assert!(refusal(&keys).contains("sasl.oauthbearer.expected.issuer"));
+        keys.push(("sasl.oauthbearer.allow.unverified.issuer", "true"));
+        assert!(read(&keys, "").is_ok());
     }
 
     #[test]
-    fn misconfigured_oauth_callback_handler_fails_at_startup() {
+    fn unsigned_tokens_are_accepted_only_if_the_user_has_asked_for_them() {
         let offered = ("sasl.enabled.mechanisms", "OAUTHBEARER");
-        let module = ("listener.name.clients.oauthbearer.sasl.jaas.config", BEARER);
-        assert!(read(&[offered, module], "").is_ok());
-        assert!(read(&[offered, module, ("sasl.oauthbearer.jwks.endpoint.url", "file:/keys")], "").is_ok());
+        let jaas = "listener.name.clients.oauthbearer.sasl.jaas.config";
         let own = "listener.name.clients.oauthbearer.sasl.server.callback.handler.class";
+        let unsecured = BEARER.replace(';', " unsecuredLoginStringClaim_sub=\"node\";");
+        let module = (jaas, unsecured.as_str());
+        assert!(read(&[offered, module], "").is_ok());
+        assert!(refusal(&[offered, (jaas, BEARER)]).contains(own));
+
         let of_clients = VALIDATOR.replace("Validator", "Login");
         for handler in [
             (own, of_clients.as_str()),
+            ("sasl.oauthbearer.jwks.endpoint.url", "file:/keys"),
             ("listener.name.clients.sasl.server.callback.handler.class", VALIDATOR),
             ("sasl.server.callback.handler.class", VALIDATOR),
         ] {

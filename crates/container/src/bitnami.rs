@@ -3,7 +3,7 @@
 //!
 //! Invariant: the image's default password, which everybody knows, is only for an environment that is clearly
 //! Bitnami's and says nothing else about logins. People mix the variables of several images. It never applies
-//! beside a properties file or JAAS file of the user.
+//! beside a password, a JAAS configuration or a properties file of the user.
 
 pub(super) mod stores;
 mod zookeeper;
@@ -14,6 +14,7 @@ use std::io;
 use security::jaas::JaasFile;
 use security::sasl::Mechanism;
 
+use super::client_auth;
 use super::family::Family;
 use super::java_options::JAAS_OPTION;
 use super::variables::{Meaning, Pairs, Rank, meaning};
@@ -50,6 +51,10 @@ const IN_FILES: [&str; 28] = [
     "KAFKA_ZOOKEEPER_USER",
 ];
 
+/// The variables with the passwords of the image's users.
+const PASSWORDS: [&str; 3] =
+    ["KAFKA_CLIENT_PASSWORDS", "KAFKA_CONTROLLER_PASSWORD", "KAFKA_INTER_BROKER_PASSWORD"];
+
 /// Names of older versions of the image, and those of today.
 const OLD_NAMES: [(&str, &str); 5] = [
     ("KAFKA_CLIENT_USER", "KAFKA_CLIENT_USERS"),
@@ -80,32 +85,22 @@ pub(super) fn is_yes(value: &str) -> bool {
 ///
 /// # Errors
 ///
-/// A file with credentials cannot be read. Other unreadable files keep their variable, for [`warnings`]. If
-/// the file would have said whether clients need certificates, they do.
+/// A file cannot be read, or a password is a placeholder that nothing has replaced.
 pub(super) fn in_files(
     mut variables: Pairs,
     read: impl Fn(&str) -> io::Result<String>,
 ) -> Result<Pairs, String> {
+    let is_placeholder = |name: &&str| {
+        variables.get(*name).is_some_and(|value| settings::providers::placeholders(value).next().is_some())
+    };
+    if let Some(name) = PASSWORDS.into_iter().find(is_placeholder) {
+        return Err(format!("{name} contains a ${{…}} that nothing has replaced. Set the password itself"));
+    }
+
     for name in IN_FILES {
         let variable = format!("{name}_FILE");
         let Some(path) = variables.remove(&variable).filter(|path| !path.is_empty()) else { continue };
-        let text = match read(&path) {
-            Ok(text) => text,
-            // Without its login, the connection to ZooKeeper fails by itself if it needs one.
-            Err(error)
-                if (name.contains("_USER") || name.contains("_PASSWORD"))
-                    && !name.contains("_ZOOKEEPER_") =>
-            {
-                return Err(format!("{variable}: {path}: {error}"));
-            }
-            Err(_) => {
-                if name == "KAFKA_TLS_CLIENT_AUTH" {
-                    variables.entry(name.to_owned()).or_insert_with(|| "required".to_owned());
-                }
-                variables.insert(variable, path);
-                continue;
-            }
-        };
+        let text = read(&path).map_err(|error| format!("{variable}: {path}: {error}"))?;
         variables.entry(name.to_owned()).or_insert_with(|| text.trim_end_matches(['\r', '\n']).to_owned());
     }
     for (old, name) in OLD_NAMES {
@@ -147,51 +142,62 @@ fn ignored_dir(variables: &Pairs) -> Option<&str> {
     (!["", "/bitnami/kafka/config"].contains(&dir)).then_some(dir)
 }
 
-/// Whether [`in_files`] has left this variable because it cannot read the file.
-fn is_unreadable_file(name: &str) -> bool {
-    name.strip_suffix("_FILE").is_some_and(|name| IN_FILES.contains(&name))
+/// Returns a warning if `KAFKA_TLS_TYPE` is unknown.
+pub(super) fn check_tls_type(variables: &Pairs) -> Option<String> {
+    let value = variables.get("KAFKA_TLS_TYPE")?;
+    let is_known = ["", "JKS", "PEM", "PKCS12"].contains(&value.trim().to_uppercase().as_str());
+    (!is_known).then(|| {
+        format!("KAFKA_TLS_TYPE: {value} is neither JKS nor PEM. Using whichever keystore is mounted")
+    })
 }
 
-/// Warnings about variables that do not do what they say. Comes after [`in_files`].
-pub(super) fn warnings(variables: &Pairs) -> Vec<String> {
-    let about = |(name, value): (&String, &String)| match name.as_str() {
-        // Bitnami's scripts do not read these either.
-        "KAFKA_TLS_INTER_BROKER_AUTH" | "KAFKA_TLS_CONTROLLER_AUTH" if value != "none" => {
-            Some(format!("SECURITY: {name} is NOT enforced: set KAFKA_TLS_<LISTENER>_CLIENT_AUTH instead"))
+/// Rejects variables that ask for client certificates in vain. Bitnami's scripts do not read them either.
+pub(super) fn check_client_auth(variables: &Pairs, properties: &Pairs) -> Result<(), String> {
+    let is_required =
+        |pairs: &Pairs, name: &str| pairs.get(name).is_some_and(|value| value.trim() == "required");
+    let mut names = ["KAFKA_TLS_INTER_BROKER_AUTH", "KAFKA_TLS_CONTROLLER_AUTH"].into_iter();
+    match names.find(|name| is_required(variables, name) && !is_required(properties, client_auth::KEY)) {
+        Some(name) => {
+            Err(format!("{name} would not be enforced. Set KAFKA_TLS_<LISTENER>_CLIENT_AUTH instead"))
         }
-        "KAFKA_TLS_TYPE" if !["JKS", "PEM", "PKCS12"].contains(&value.trim().to_uppercase().as_str()) => {
-            Some(format!("{name}: {value} is neither JKS nor PEM. Using whichever keystore is mounted"))
-        }
-        _ if is_unreadable_file(name) => {
-            Some(format!("SECURITY: {name} is NOT applied, because {value} cannot be read"))
-        }
-        _ => None,
-    };
-    variables.iter().filter(|(_, value)| !value.is_empty()).filter_map(about).collect()
+        None => Ok(()),
+    }
+}
+
+/// Spells out that the image's default for `ssl.client.auth` is not meant for listeners with SASL.
+pub(super) fn exempt_sasl_listeners(properties: &mut Pairs) {
+    for name in listeners_with("SASL_SSL", properties) {
+        let key = format!("listener.name.{}.{}", name.to_lowercase(), client_auth::KEY);
+        properties.entry(key).or_insert_with(|| "none".to_owned());
+    }
 }
 
 /// Gives the listeners their mechanisms and users. Returns the keys with which a tool reaches the listener
 /// for clients.
+///
+/// # Errors
+///
+/// The controllers have no login for each other.
 pub(super) fn add_logins(
     variables: &Pairs,
     jaas: &JaasFile,
     has_own_file: bool,
     properties: &mut Pairs,
     warnings: &mut Vec<String>,
-) -> Pairs {
+) -> Result<Pairs, String> {
     add_mechanisms(jaas, properties);
     let users = Users::of(variables, has_own_file);
     if let Some(users) = &users {
         if users.lists_differ {
             let names: Vec<&str> = users.clients.iter().map(|user| user.name.as_str()).collect();
             warnings.push(format!(
-                "SECURITY: KAFKA_CLIENT_PASSWORDS needs one password for each user of KAFKA_CLIENT_USERS. Only these users exist: {}",
+                "KAFKA_CLIENT_PASSWORDS needs one password for each user of KAFKA_CLIENT_USERS. Only these users exist: {}",
                 if names.is_empty() { "(none)".to_owned() } else { names.join(", ") }
             ));
         }
-        warnings.extend(add_users(users, properties));
+        warnings.extend(add_users(users, properties)?);
     }
-    keys_of_clients(variables, users.as_ref().and_then(|users| users.clients.first()), properties)
+    Ok(keys_of_clients(variables, users.as_ref().and_then(|users| users.clients.first()), properties))
 }
 
 /// The keys for `producer.properties` and `consumer.properties`: the stores of the node, and the login of the
@@ -222,7 +228,7 @@ fn keys_of_clients(variables: &Pairs, user: Option<&User>, properties: &Pairs) -
 }
 
 /// A user with a password.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 struct User {
     name: String,
     password: String,
@@ -250,17 +256,17 @@ impl Users {
         }
         let get = |name: &str| variables.get(name).map(String::as_str);
         // A file that is not read may contain the real credentials.
-        let has_file = has_own_file
-            || ignored_dir(variables).is_some()
-            || variables.keys().any(|name| is_unreadable_file(name));
-        let default = (!has_file && is_clearly_bitnamis(variables)).then_some(DEFAULT_PASSWORD);
-        // Who has written a JAAS text does not expect one more user.
+        let has_file = has_own_file || ignored_dir(variables).is_some();
         let has_jaas =
             variables.keys().any(|name| name.ends_with("_SASL_JAAS_CONFIG") && !name.contains("_ZOOKEEPER_"));
+        let has_password = PASSWORDS.iter().any(|name| get(name).is_some_and(|value| !value.is_empty()));
+        let has_logins = has_file || has_jaas || has_password;
+        let default = (!has_logins && is_clearly_bitnamis(variables)).then_some(DEFAULT_PASSWORD);
+
         let names = get("KAFKA_CLIENT_USERS").unwrap_or("user");
         let has_names = entries(names).any(|name| !name.is_empty());
         let own = get("KAFKA_CLIENT_PASSWORDS");
-        let passwords = own.or(default.filter(|_| !has_jaas && has_names));
+        let passwords = own.or(default.filter(|_| has_names));
         let (mut clients, lists_differ) = paired(names, passwords.unwrap_or_default());
         if lists_differ && own.is_none() {
             clients.clear();
@@ -409,18 +415,11 @@ fn add_mechanisms(jaas: &JaasFile, properties: &mut Pairs) {
 }
 
 /// Gives each listener with SASL its users, unless it has some. Comes after [`add_mechanisms`]. Returns
-/// warnings about missing users.
-fn add_users(users: &Users, properties: &mut Pairs) -> Vec<String> {
+/// a warning if there are no users for clients.
+fn add_users(users: &Users, properties: &mut Pairs) -> Result<Option<String>, String> {
     let names = listeners_with("SASL_", properties);
-    let Some(first) = names.first() else { return Vec::new() };
-    let is_nobody = users.clients.is_empty() && users.broker.is_none() && users.controller.is_none();
-    let mut warnings = Vec::new();
-    if is_nobody && !properties.keys().any(|key| key.ends_with(".sasl.jaas.config")) {
-        warnings.push(format!(
-            "SECURITY: Listener {first} uses SASL but has no users, and Bitnami's default password does not apply. Set \
-             KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, or provide a JAAS configuration"
-        ));
-    }
+    let has_jaas = properties.keys().any(|key| key.ends_with(".sasl.jaas.config"));
+    let mut warning = None;
     let mechanisms = properties.get("sasl.enabled.mechanisms").cloned().unwrap_or_default();
     let between = properties.get("inter.broker.listener.name").map_or("INTERNAL", |name| name).to_owned();
     let of_controllers = properties.get("controller.listener.names").cloned().unwrap_or_default();
@@ -434,17 +433,24 @@ fn add_users(users: &Users, properties: &mut Pairs) -> Vec<String> {
         let (own, accepted) = if is_of_controllers {
             (users.controller.as_ref(), users.controller.as_slice().to_vec())
         } else if name == between {
-            (users.broker.as_ref(), [&users.clients[..], users.broker.as_slice()].concat())
+            let broker = users.broker.iter().filter(|broker| !users.clients.contains(broker));
+            (users.broker.as_ref(), users.clients.iter().chain(broker).cloned().collect())
         } else {
             (None, users.clients.clone())
         };
+        if !is_of_controllers && accepted.is_empty() && !has_jaas {
+            warning = Some(format!(
+                "Listener {name} uses SASL but has no users, and Bitnami's default password does not apply. Set \
+                 KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, or provide a JAAS configuration"
+            ));
+        }
         let has_text = users.has_jaas
             || properties
                 .keys()
                 .any(|key| key.starts_with(&format!("{prefix}.")) && key.ends_with(".sasl.jaas.config"));
         if is_of_controllers && has_sasl_quorum(properties) && own.is_none() && !has_text {
-            warnings.push(format!(
-                "SECURITY: Listener {name} uses SASL, but the controllers have no credentials and cannot form a quorum. \
+            return Err(format!(
+                "Listener {name} uses SASL, but the controllers have no credentials and cannot form a quorum. \
                  Set KAFKA_CONTROLLER_PASSWORD"
             ));
         }
@@ -454,7 +460,7 @@ fn add_users(users: &Users, properties: &mut Pairs) -> Vec<String> {
         }
         properties.entry(format!("{prefix}.sasl.enabled.mechanisms")).or_insert(mechanisms);
     }
-    warnings
+    Ok(warning)
 }
 
 /// The text of `sasl.jaas.config`. With SCRAM, the metadata has the users that are accepted.
@@ -474,15 +480,10 @@ fn login_module(mechanism: &str, own: Option<&User>, accepted: &[User]) -> Strin
 }
 
 /// The users that the metadata must have. `properties` are those of the node. Every listener accepts these
-/// users. So brokers and controllers get one only for the mechanism with which they log in, and no default
-/// password if a JAAS text gives them another login.
+/// users. So brokers and controllers get one only for the mechanism with which they log in.
 pub(super) fn scram_users(users: &Users, properties: &Pairs) -> Vec<ScramUser> {
-    let Users { clients, broker, controller, has_jaas, .. } = users;
+    let Users { clients, broker, controller, .. } = users;
     let value = |key: &str| properties.get(key).map_or("", |value| value.trim()).to_owned();
-    let is_used = |user: &&User| {
-        let login = login_module("SCRAM", Some(user), &[]);
-        !has_jaas || user.password != DEFAULT_PASSWORD || properties.values().any(|text| *text == login)
-    };
     let enabled = value("sasl.enabled.mechanisms");
     let mut all: Vec<(String, &User)> = Vec::new();
     for mechanism in enabled.split(',') {
@@ -491,7 +492,7 @@ pub(super) fn scram_users(users: &Users, properties: &Pairs) -> Vec<ScramUser> {
     for (key, user) in
         [("sasl.mechanism.inter.broker.protocol", broker), ("sasl.mechanism.controller.protocol", controller)]
     {
-        all.extend(user.iter().filter(is_used).map(|user| (value(key), user)));
+        all.extend(user.iter().map(|user| (value(key), user)));
     }
     let mut seen = HashSet::new();
     let scram = all
@@ -532,23 +533,30 @@ mod tests {
             ("inter.broker.listener.name", "INTERNAL"),
             ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512"),
         ]);
-        assert!(add_users(&two, &mut properties).is_empty());
+        assert_eq!(add_users(&two, &mut properties), Ok(None));
         let module =
             |key: &str| properties[&format!("listener.name.{key}.sasl.jaas.config")].split_once(" required");
         assert_eq!(module("client.plain").unwrap().1, r#" user_a="1" user_b="\"2";"#);
         assert_eq!(module("client.scram-sha-512").unwrap().1, ";");
-        let inside = r#" username="user" password="bitnami" user_a="1" user_b="\"2" user_user="bitnami";"#;
+        let inside = r#" username="a" password="1" user_a="1" user_b="\"2";"#;
         assert_eq!(module("internal.plain").unwrap().1, inside);
         assert!(!properties.keys().any(|key| key.starts_with("listener.name.controller")));
         let scram = scram_users(&two, &properties);
         assert_eq!(scram[0].option(), "SCRAM-SHA-512=[name=a,password=1]");
-        assert_eq!(scram.len(), 2, "nobody has a default password");
         properties.insert("sasl.mechanism.inter.broker.protocol".to_owned(), "SCRAM-SHA-512".to_owned());
-        assert_eq!(scram_users(&two, &properties)[2].option(), "SCRAM-SHA-512=[name=user,password=bitnami]");
-        properties
-            .insert("listener.name.internal.scram-sha-512.sasl.jaas.config".to_owned(), "own".to_owned());
-        let two = Users { has_jaas: true, ..two };
-        assert_eq!(scram_users(&two, &properties).len(), 2, "the brokers have a login of their own");
+        assert_eq!(scram_users(&two, &properties).len(), 2, "nobody has a default password");
+    }
+
+    #[test]
+    fn no_default_password_exists_once_the_user_has_set_any() {
+        let passwords = |users: Users| {
+            let all = users.clients.into_iter().chain(users.broker).chain(users.controller);
+            all.map(|user| user.password).collect::<Vec<_>>()
+        };
+        assert_eq!(passwords(users(&[]).unwrap()), [DEFAULT_PASSWORD; 3]);
+        for name in PASSWORDS.into_iter().chain(["KAFKA_CFG_LISTENER_NAME_A_PLAIN_SASL_JAAS_CONFIG"]) {
+            assert!(passwords(users(&[(name, "own")]).unwrap()).iter().all(|it| it == "own"), "{name}");
+        }
     }
 
     #[test]
@@ -583,9 +591,9 @@ mod tests {
                 ("sasl.enabled.mechanisms", "PLAIN"),
             ])
         };
-        assert!(add_users(&users, &mut properties("1@a:9093")).is_empty());
-        let warnings = add_users(&users, &mut properties("1@a:9093,2@b:9093"));
-        assert!(warnings[0].contains("KAFKA_CONTROLLER_PASSWORD"), "{warnings:?}");
+        assert_eq!(add_users(&users, &mut properties("1@a:9093")), Ok(None));
+        let refusal = add_users(&users, &mut properties("1@a:9093,2@b:9093")).unwrap_err();
+        assert!(refusal.contains("KAFKA_CONTROLLER_PASSWORD"), "{refusal}");
     }
 
     #[test]

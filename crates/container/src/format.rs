@@ -35,7 +35,7 @@ pub fn prepare(
     let options: Vec<String> = users.iter().map(ScramUser::option).collect();
     let texts = config.properties.originals().map(|(_, text)| text);
     if texts.chain(options.iter().map(String::as_str)).any(bitnami::has_default_password) {
-        tracing::warn!(target: "minikafka", "SECURITY: A user has the default password \"bitnami\", so anyone can authenticate. Set KAFKA_CLIENT_PASSWORDS, KAFKA_INTER_BROKER_PASSWORD and KAFKA_CONTROLLER_PASSWORD");
+        tracing::warn!(target: "minikafka", "A user has the default password \"bitnami\", so anyone can authenticate. Set KAFKA_CLIENT_PASSWORDS, KAFKA_INTER_BROKER_PASSWORD and KAFKA_CONTROLLER_PASSWORD");
     }
     let mounts = data_dir::mounts();
     if directories.iter().any(|directory| data_dir::is_covered(&mounts, directory)) {

@@ -314,6 +314,7 @@ pub fn translate_with_mounts(
             let warning = "Because keystores are mounted, SSL listeners require client certificates by default. Set \
                            KAFKA_TLS_CLIENT_AUTH to none, requested or required";
             with_stores.warnings.push(warning.to_owned());
+            bitnami::exempt_sasl_listeners(&mut with_stores.properties);
         }
         return Ok(with_stores);
     }

@@ -91,8 +91,9 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
     let (mut from_variables, mut sources) = properties_from_variables(variables);
     let mut properties = container_files.file.as_ref().unwrap_or(&container_files.edits).clone();
     let mut warnings = client_auth::resolve(variables, &mut from_variables);
-    warnings.extend(bitnami::warnings(variables));
+    warnings.extend(bitnami::check_tls_type(variables));
     properties.extend(from_variables);
+    bitnami::check_client_auth(variables, &properties).map_err(ConfigError::Invalid)?;
     let mut ignored = ignored(variables, family);
     ignored.extend(add_overrides(variables, &mut properties, &mut sources));
     // Compose files have variables such as `KAFKA_ADVERTISED_LISTENERS: ${LISTENERS:-}`. An address without
@@ -129,7 +130,8 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
         let before = properties.len();
         let has_file = container_files.may_have_logins();
         client_properties =
-            bitnami::add_logins(variables, &container_files.jaas, has_file, &mut properties, &mut warnings);
+            bitnami::add_logins(variables, &container_files.jaas, has_file, &mut properties, &mut warnings)
+                .map_err(ConfigError::Invalid)?;
         has_guessed |= properties.len() > before;
     }
     if is_set(&properties, "process.roles") {

@@ -83,6 +83,15 @@ pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), Placehol
     // The parameters of the providers have no effect. Their keys stay, so that the log says so.
     providers.keys().for_each(|name| drop(properties.remove(&format!("{KEY}.{name}.class"))));
     for (key, value) in properties {
+        let is_unresolved =
+            |inside: &str| inside.split_once(':').is_none_or(|(name, _)| !providers.contains_key(name));
+        if is_secret(key) && placeholders(value).any(is_unresolved) {
+            let reason = format!(
+                "no provider in {KEY} resolves the ${{…}} in this secret. Add the provider, or write the \
+                 secret itself. A secret that really contains ${{…}} must come from a provider"
+            );
+            return Err(PlaceholderError { key: key.clone(), reason });
+        }
         if names_another(value, &providers) {
             tracing::warn!(
                 target: "minikafka::config::providers",
@@ -95,12 +104,23 @@ pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), Placehol
     Ok(())
 }
 
-/// Whether the value looks as if it wanted a provider that is not listed. It may be a password that only
-/// looks so.
+/// Whether the value of this property is or contains a password.
+fn is_secret(key: &str) -> bool {
+    ["password", "secret", "secret.key", "master.key", "jaas.config", "user.info"]
+        .iter()
+        .any(|end| key.ends_with(end))
+}
+
+/// The texts between `${` and `}`.
+pub fn placeholders(value: &str) -> impl Iterator<Item = &str> {
+    value.split("${").skip(1).filter_map(|after| Some(after.split_once('}')?.0))
+}
+
+/// Whether the value looks as if it wanted a provider that is not listed.
 fn names_another(value: &str, providers: &BTreeMap<&str, Option<Provider>>) -> bool {
-    let mut names =
-        value.split("${").skip(1).filter_map(|after| Some(after.split_once('}')?.0.split_once(':')?.0));
-    names.any(|name| !providers.contains_key(name))
+    placeholders(value)
+        .filter_map(|inside| inside.split_once(':'))
+        .any(|(name, _)| !providers.contains_key(name))
 }
 
 /// What a provider returns is not searched for placeholders again.
@@ -164,6 +184,17 @@ mod tests {
                 .unwrap_err()
                 .ends_with("the file has no such property")
         );
+    }
+
+    #[test]
+    fn a_placeholder_never_becomes_a_password() {
+        for (key, text) in
+            [("ssl.key.password", "${env:PATH}"), ("a.sasl.jaas.config", "M user_a=\"${PW}\";")]
+        {
+            let refusal = resolve(&mut BTreeMap::from([(key.into(), text.into())])).unwrap_err().to_string();
+            assert!(refusal.starts_with(key) && !refusal.contains(text), "{refusal}");
+        }
+        assert!(resolve(&mut BTreeMap::from([("ssl.key.password".into(), "a$b${c".into())])).is_ok());
     }
 
     #[test]

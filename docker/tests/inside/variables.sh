@@ -21,13 +21,16 @@ not logged WARN
 finish
 
 start $run KAFKA_CFG_{NUM_PARTITIONS,NODE_ID,LOG_DIRS,COMPRESSION_TYPE,CONTROLLER_LISTENER_NAMES}= \
-  KAFKA_TLS_{INTER_BROKER,CONTROLLER}_AUTH=required KAFKA_TLS_CLIENT_AUTH=false KAFKA_TLS_TYPE=other KAFKA_OPTS_FILE=/missing \
+  KAFKA_TLS_CLIENT_AUTH=false KAFKA_TLS_TYPE=other \
   KAFKA_MOUNTED_CONF_DIR=/missing KAFKA_SKIP_KRAFT_STORAGE_INIT=true KAFKA_NODE_ID_COMMAND=true
-for name in CFG_NUM_PARTITIONS TLS_CLIENT_AUTH TLS_TYPE OPTS_FILE MOUNTED_CONF_DIR SKIP_KRAFT_STORAGE_INIT NODE_ID_COMMAND; do
+for name in CFG_NUM_PARTITIONS TLS_CLIENT_AUTH TLS_TYPE MOUNTED_CONF_DIR SKIP_KRAFT_STORAGE_INIT NODE_ID_COMMAND; do
   logged "WARN.*KAFKA_$name"
 done
-logged 'SECURITY: KAFKA_TLS_INTER_BROKER_AUTH is NOT enforced'
 finish
+
+for mistake in KAFKA_{TLS_INTER_BROKER_AUTH=required,OPTS_FILE=/missing,TLS_CLIENT_AUTH_FILE=/missing} "KAFKA_CLIENT_PASSWORDS=\${UNSET}"; do
+  run_until "ERROR.*${mistake%%=*}" $run "$mistake"
+done
 
 echo authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer > /tmp/server.properties
 run_until 'ERROR.*contains security settings' $run KAFKA_MOUNTED_CONF_DIR=/tmp
@@ -42,32 +45,27 @@ finish
 
 bitnami=KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,SASL_PLAINTEXT://:9094
 start $run $bitnami
-logged 'SECURITY: A user has the default password'
+logged 'A user has the default password'
 logs_in user bitnami
 finish
 
-for mistake in KAFKA_{SASL_ENABLED_MECHANISMS=PLAIN,CLIENTS_PASSWORD=secret,OPTS_FILE=/missing,MOUNTED_CONF_DIR=/missing} \
+for mistake in KAFKA_{SASL_ENABLED_MECHANISMS=PLAIN,CLIENTS_PASSWORD=secret,INTER_BROKER_PASSWORD=secret,MOUNTED_CONF_DIR=/missing} \
   KAFKA_CLIENT_USERS=user,bob 'KAFKA_CLIENT_PASSWORDS=bitnami and more'; do
   start $run $bitnami "$mistake"
-  logged 'SECURITY: .* has no users'
+  logged 'has no users'
   not logs_in user bitnami
   finish
 done
 
-run_until 'SECURITY: .* the controllers have no credentials' $run KAFKA_CLIENT_PASSWORDS=secret KAFKA_LISTENERS=CONTROLLER://:9094 \
+run_until 'ERROR.* the controllers have no credentials' $run KAFKA_CLIENT_PASSWORDS=secret KAFKA_LISTENERS=CONTROLLER://:9094 \
   KAFKA_CFG_{NODE_ID=1,PROCESS_ROLES=controller,CONTROLLER_LISTENER_NAMES=CONTROLLER,SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN} \
   KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SASL_PLAINTEXT KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@localhost:9094,2@localhost:9095
-wait-for-port --timeout=60 9094
-not grep -q '"bitnami"' /etc/kafka/kafka.properties
-finish
 
 tls=KAFKA_LISTENERS=PLAINTEXT://:9092,SSL://:9094
 echo "${TEST_PEM:?}" > /tmp/client.pem
 own=("$tls" KAFKA_SSL_KEYSTORE_{TYPE=PEM,LOCATION=/tmp/client.pem})
-start $run "${own[@]}" KAFKA_TLS_CLIENT_AUTH_FILE=/missing SSL_CERT_FILE=/tmp/client.pem
-SSL_CERT_FILE=/tmp/client.pem connects security.protocol=SSL ssl.keystore.type=PEM ssl.keystore.location=/tmp/client.pem
-SSL_CERT_FILE=/tmp/client.pem not connects security.protocol=SSL
-finish
+run_until 'ERROR.*any public CA' $run "${own[@]}" KAFKA_SSL_CLIENT_AUTH=required
+delete_data
 
 certs=/opt/bitnami/kafka/config/certs
 sed -n '/BEGIN PRIVATE/,/END PRIVATE/p' <<< "${TEST_PEM:?}" > $certs/kafka.keystore.key

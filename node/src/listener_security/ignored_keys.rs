@@ -1,12 +1,12 @@
 //! Finds security settings that this node would not enforce.
 //!
-//! A missing protection is easy to overlook, because everything works. If Apache Kafka would enforce the
-//! setting, startup fails. If Apache Kafka ignores it too, the node starts with a prominent warning.
-//! Properties for the listeners of other nodes cause no error or warning, because many clusters share one
-//! file among all nodes.
+//! A missing protection is easy to overlook, because everything works. So startup fails, even where Apache
+//! Kafka ignores the setting. Properties for the listeners of other nodes cause no error, because many
+//! clusters share one file among all nodes.
 
 use metadata::config::Layers;
 use metadata::config::listener_keys::ListenerKeys;
+use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -31,11 +31,11 @@ const PROTECTIONS: [&str; 12] = [
 /// The mechanism prefixes that a property name can contain.
 const MECHANISMS: [&str; 4] = ["oauthbearer.", "plain.", "scram-sha-256.", "scram-sha-512."];
 
-/// Checks the properties. Returns warnings about settings that have no effect in Apache Kafka either.
+/// Checks the properties. Returns warnings about settings that have no effect, and leave nothing open.
 ///
 /// # Errors
 ///
-/// Apache Kafka would enforce a setting, and this node cannot. The message suggests a fix.
+/// A setting asks for a protection that would be off. The message suggests a fix.
 pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
     let listeners: Vec<ListenerKeys<'_>> = config
         .listeners
@@ -46,23 +46,20 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
         listeners.iter().flat_map(|listener| PROTECTIONS.map(|key| listener.name_of(key))).collect();
     let set = config.properties.originals().map(|(name, value)| (name, value.trim()));
 
-    let mut warnings = warnings(config, &listeners);
     for (name, value) in set.filter(|(_, value)| !value.is_empty()) {
-        if let Some(reason) = unsupported(&listeners, name, value) {
-            return Err(format!("{name} is a security setting that this node would not enforce: {reason}"));
-        }
-
         // Skip the spelling check for a name that is correct for any listener. Otherwise, a property of the
         // listener `SASL_PLAIN` would look like a misspelled property of the listener `SASL`.
         let is_correct = correct_names.iter().any(|correct| correct == name);
-        let reason =
-            listeners.iter().filter(|_| !is_correct).find_map(|listener| misspelt(listener, name, value));
-        let reason = reason.or_else(|| lost_client_auth(config, &listeners, name, value));
-        if let Some(reason) = reason.or_else(|| without_authorizer(config, name, value)) {
-            warnings.push(format!("SECURITY: {name} is NOT enforced: {reason}"));
+        let reason = unsupported(&listeners, name, value)
+            .or_else(|| listeners.iter().filter(|_| !is_correct).find_map(|own| misspelt(own, name, value)))
+            .or_else(|| lost_client_auth(config, &listeners, name, value))
+            .or_else(|| idle_client_auth(config, &listeners, name, value))
+            .or_else(|| without_authorizer(config, name, value));
+        if let Some(reason) = reason {
+            return Err(format!("{name} is a security setting that this node would not enforce: {reason}"));
         }
     }
-    Ok(warnings)
+    Ok(warnings(config, &listeners))
 }
 
 /// Lowercases a name and removes its separators, because users often get case and separators wrong.
@@ -82,7 +79,10 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
     let key = PROTECTIONS.into_iter().find(|key| written.ends_with(&normalized(key)))?;
     let is_of_tls = key.starts_with("ssl.");
     let is_concerned = if is_of_tls { listener.has_tls() } else { listener.has_sasl() };
-    if !is_concerned || listener.get(key).map(str::trim) == Some(value) {
+    if !is_concerned
+        || (key == CLIENT_AUTH && admits_everyone(value))
+        || listener.get(key).map(str::trim) == Some(value)
+    {
         return None;
     }
 
@@ -96,7 +96,12 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
     Some(format!("the correct name is {correct}. In an environment variable, write __ for _ and ___ for -"))
 }
 
-/// Returns an explanation if a property appears to request client certificates, but applies to no listener.
+/// Whether this value of `ssl.client.auth` lets clients without a certificate in.
+fn admits_everyone(value: &str) -> bool {
+    ["none", "false", "requested"].contains(&value.to_lowercase().as_str())
+}
+
+/// Returns an explanation if a property appears to require client certificates, but applies to no listener.
 fn lost_client_auth(
     config: &NodeConfig,
     listeners: &[ListenerKeys<'_>],
@@ -106,7 +111,7 @@ fn lost_client_auth(
     let written = normalized(name);
     let is_about_it = written.contains("clientauth")
         && ["ssl", "tls", "listener"].iter().any(|start| written.starts_with(start));
-    if !is_about_it || name == CLIENT_AUTH || ["none", "false"].contains(&value.to_lowercase().as_str()) {
+    if !is_about_it || name == CLIENT_AUTH || admits_everyone(value) {
         return None;
     }
 
@@ -116,7 +121,7 @@ fn lost_client_auth(
             .then(|| "this listener does not use TLS. See listener.security.protocol.map".to_owned());
     }
 
-    // Do not warn if the property is for another node's listener, if all TLS listeners require certificates
+    // The property is harmless if it is for another node's listener, if all TLS listeners require certificates
     // anyway, or on a controller-only node without TLS.
     let is_of_others = config
         .protocols
@@ -133,6 +138,35 @@ fn lost_client_auth(
              listener name in lower case"
         )
     })
+}
+
+/// Returns an explanation if `ssl.client.auth`, without a prefix, requires certificates of nobody.
+fn idle_client_auth(
+    config: &NodeConfig,
+    listeners: &[ListenerKeys<'_>],
+    name: &str,
+    value: &str,
+) -> Option<String> {
+    if name != CLIENT_AUTH || admits_everyone(value) {
+        return None;
+    }
+
+    // In a shared file, a controller's line may be meant for the brokers, and a broker's for the controllers.
+    let has_tls = |name: &String| {
+        matches!(config.protocols.get(name), Some(SecurityProtocol::Ssl | SecurityProtocol::SaslSsl))
+    };
+    let is_for_others =
+        !config.is_broker || (!config.is_controller && config.controller_listener_names.iter().any(has_tls));
+    if is_for_others || listeners.iter().any(|own| own.has_tls() && !own.has_sasl()) {
+        return None;
+    }
+
+    if !listeners.iter().any(ListenerKeys::has_tls) {
+        return Some("no listener uses TLS. See listener.security.protocol.map".to_owned());
+    }
+    let left_out = listeners.iter().find(|own| own.has_tls() && own.get(CLIENT_AUTH).is_none())?;
+    let own = left_out.name_of(CLIENT_AUTH);
+    Some(format!("without a prefix, it does not apply to SASL_SSL. Set {own} to required or to none"))
 }
 
 /// Returns the reason if Apache Kafka would enforce a property, but this node cannot.
@@ -152,8 +186,9 @@ fn unsupported(listeners: &[ListenerKeys<'_>], name: &str, value: &str) -> Optio
 /// Returns the reason if an authorization property has no effect because there is no authorizer.
 fn without_authorizer(config: &NodeConfig, name: &str, value: &str) -> Option<String> {
     let restricts = name == "allow.everyone.if.no.acl.found" && !value.eq_ignore_ascii_case("true");
-    (config.authorizer.is_none() && (restricts || normalized(name).starts_with("authorizerclass")))
-        .then(|| format!("without {AUTHORIZER}, all operations are allowed"))
+    (config.authorizer.is_none() && (restricts || normalized(name).starts_with("authorizerclass"))).then(
+        || format!("without {AUTHORIZER}, all operations are allowed. Set that, or remove this property"),
+    )
 }
 
 fn warnings(config: &NodeConfig, listeners: &[ListenerKeys<'_>]) -> Vec<String> {
@@ -162,7 +197,7 @@ fn warnings(config: &NodeConfig, listeners: &[ListenerKeys<'_>]) -> Vec<String> 
     if config.authorizer.is_none() && set("super.users").is_some() {
         warnings.push(format!("super.users has no effect: without {AUTHORIZER}, all operations are allowed"));
     }
-    if set(CLIENT_AUTH).is_some_and(|mode| mode != "none") {
+    if set(CLIENT_AUTH).is_some_and(|mode| !admits_everyone(mode)) {
         let left_out =
             listeners.iter().filter(|listener| listener.has_tls() && listener.get(CLIENT_AUTH).is_none());
         warnings.extend(left_out.map(|listener| {
@@ -172,9 +207,6 @@ fn warnings(config: &NodeConfig, listeners: &[ListenerKeys<'_>]) -> Vec<String> 
                  Set {own} to request one"
             )
         }));
-        if !listeners.iter().any(ListenerKeys::has_tls) {
-            warnings.push(format!("{CLIENT_AUTH} has no effect: no listener of this node uses TLS"));
-        }
     }
     warnings
 }
@@ -220,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn security_setting_that_kafka_also_ignores_causes_a_warning() {
+    fn security_setting_that_kafka_also_ignores_fails_at_startup() {
         for (line, remedy) in [
             ("listener.name.TLS.ssl.client.auth=required", "listener.name.tls.ssl.client.auth."),
             (
@@ -233,14 +265,19 @@ mod tests {
             ),
             ("ssl.enabledProtocols=TLSv1.3", "correct name is ssl.enabled.protocols."),
             ("listener.name.plaintext.ssl.client.auth=required", "this listener does not use TLS"),
-            ("listener.name.tsl.ssl.client.auth=requested", "does not apply to any listener"),
+            ("listener.name.tsl.ssl.client.auth=required", "does not apply to any listener"),
             ("ssl.client.authentication=REQUIRED", "does not apply to any listener"),
+            ("ssl.client.auth=required listeners=PLAINTEXT://:1", "no listener uses TLS"),
+            (
+                "ssl.client.auth=required listeners=PLAINTEXT://:1,SASL_SSL://:3",
+                "Set listener.name.sasl_ssl.",
+            ),
             ("authorizer.class=kafka.security.authorizer.AclAuthorizer", "without authorizer.class.name"),
             ("allow.everyone.if.no.acl.found=false", "all operations are allowed"),
         ] {
-            let warning = check(&config(line)).unwrap().remove(0);
-            let start = format!("SECURITY: {} is NOT enforced", line.split('=').next().unwrap());
-            assert!(warning.starts_with(&start) && warning.contains(remedy), "{warning}");
+            let refusal = check(&config(line)).unwrap_err();
+            let name = line.split('=').next().unwrap();
+            assert!(refusal.starts_with(name) && refusal.contains(remedy), "{refusal}");
         }
     }
 
@@ -266,6 +303,8 @@ mod tests {
             "listener.name.gone.ssl.client.auth=none listener.name.gone.ssl.truststore.location=x",
             "listener.name.sasl.ssl.sasl.enabled.mechanisms=PLAIN sasl.enabled.mechanisms=PLAIN",
             "listener.name.sasl_ssl.oauthbearer.sasl.oauthbearer.expected.issuer=a",
+            "ssl.client.auth=requested listeners=PLAINTEXT://:1,SASL_SSL://:3",
+            "ssl.client.auth=required listeners=PLAINTEXT://:1,SASL_SSL://:3 listener.name.sasl_ssl.ssl.client.auth=none",
             "allow.everyone.if.no.acl.found=true zookeeper.protocol=PLAINTEXT authorizer.class.name=",
         ] {
             assert_eq!(check(&config(lines)), Ok(Vec::new()), "{lines}");
@@ -285,12 +324,12 @@ mod tests {
     }
 
     #[test]
-    fn listeners_with_similar_names_cause_no_typo_warning() {
+    fn listeners_with_similar_names_are_no_typos() {
         let lines = "listeners=PLAINTEXT://:1,SASL://:2,SASL_PLAIN://:3 \
                      listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,SASL_PLAIN:SASL_PLAINTEXT";
         let with =
             |key: &str| check(&config(&format!("{lines} listener.name.{key}.sasl.enabled.mechanisms=PLAIN")));
         assert_eq!(with("sasl_plain"), Ok(Vec::new()));
-        assert!(with("SASL_PLAIN").unwrap()[0].contains("the correct name is"));
+        assert!(with("SASL_PLAIN").unwrap_err().contains("the correct name is"));
     }
 }

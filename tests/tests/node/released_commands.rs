@@ -83,16 +83,9 @@ fn a_non_ascii_group_id_keeps_offsets_committed_under_its_latin1_spelling() {
 }
 
 #[test]
-fn ignored_and_mistyped_properties_are_logged() {
-    let log = output_of(
-        "KAFKA_NUM_PARTITONS=2 KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND=false serve dev --host 127.0.0.1 --port 0
-         grep WARN server.log",
-    );
-    for warning in
-        ["Did you mean num.partitions?", "SECURITY: allow.everyone.if.no.acl.found is NOT enforced"]
-    {
-        assert!(log.contains(warning), "{log}");
-    }
+fn mistyped_properties_are_logged() {
+    let log = output_of("KAFKA_NUM_PARTITONS=2 serve dev --port 0; grep WARN server.log");
+    assert!(log.contains("Did you mean num.partitions?"), "{log}");
 }
 
 fn testdata(name: &str) -> PathBuf {

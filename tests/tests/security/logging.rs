@@ -15,7 +15,7 @@ use minikafka_tests::wire::Wire;
 use protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use serde_json::{Value, json};
 
-const BEARER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
+const BEARER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"node\";";
 
 /// A node with the listeners `SASL`, which takes unsecured tokens, and `TLS`. Also returns their addresses.
 fn protected() -> (Node, [String; 2]) {

@@ -3,6 +3,7 @@
 mod authorization;
 mod authorization_order;
 mod client_quotas;
+mod defaults;
 mod key_usage;
 mod logging;
 mod logins;

@@ -220,15 +220,13 @@ fn znode_of_another_identity_fails_only_the_requests_that_need_it() {
 
 #[test]
 #[ignore = "needs Java"]
-fn broker_that_needs_no_login_starts_despite_a_wrong_password() {
+fn rejected_login_stops_a_broker_even_if_the_server_admits_anonymous_clients() {
     let secured = Secured::start(1);
     let mut broker = secured.broker(Target::Ours, "/kafka", 1);
     broker.set("zookeeper.set.acl", None);
     broker.set_system_properties(&secured.login("wrong"));
 
-    broker.start();
-    assert!(broker.output().text(0).contains("has rejected the SASL login of user kafka"));
-    assert_eq!(secured.acls("/kafka")["/brokers/ids/1"], ["world:anyone:31"]);
+    assert!(failure(broker).contains("has rejected the SASL login of user kafka"));
 }
 
 #[test]

@@ -54,9 +54,7 @@ pub(super) enum Login {
     /// The server has not checked the password. The connection stays open, and is anonymous.
     Ignored,
     /// The server closes the connection.
-    Rejected {
-        allows_anonymous: bool,
-    },
+    Rejected,
 }
 
 impl Connection {
@@ -116,8 +114,7 @@ impl Connection {
         let response = self.call(request::SASL, Writer::new().buffer(Some(token))).await?;
         match response.and_then(|mut response| Ok(response.buffer()?)) {
             Ok(token) => Ok(token.ok_or(Login::Ignored)),
-            Err(Error::AuthFailed) => Ok(Err(Login::Rejected { allows_anonymous: true })),
-            Err(Error::LoginRequired) => Ok(Err(Login::Rejected { allows_anonymous: false })),
+            Err(Error::AuthFailed | Error::LoginRequired) => Ok(Err(Login::Rejected)),
             Err(error) => Err(io::Error::other(error)),
         }
     }

@@ -275,11 +275,12 @@ impl Settings<'_> {
                 (entry.option("username").filter(|user| !user.is_empty())?, entry.option("password")?);
             Some(Credentials { user: user.to_owned(), password: password.to_owned() })
         });
-        if credentials.is_none() && !entries.is_empty() {
-            tracing::warn!(
-                "The {section} section of the JAAS configuration has no effect: logging in to ZooKeeper needs a \
-                 username and a password, and Kerberos is not supported"
-            );
+        // An empty user name is an unset variable in a template, and asks for no login.
+        if credentials.is_none() && entries.iter().any(|entry| entry.option("username") != Some("")) {
+            return Err(format!(
+                "The {section} section of the JAAS configuration needs a username and a password, because Kerberos \
+                 is not supported. If ZooKeeper needs no login, remove the section"
+            ));
         }
         Ok(credentials)
     }
@@ -311,7 +312,7 @@ mod tests {
         let user = |options| read("", options).unwrap().credentials.map(|credentials| credentials.user);
         assert_eq!(user("").as_deref(), Some("kafka"));
         assert_eq!(user("-Dzookeeper.sasl.clientconfig=Other").as_deref(), Some("other"));
-        assert_eq!(user("-Dzookeeper.sasl.clientconfig=Tickets"), None);
+        assert!(read("", "-Dzookeeper.sasl.clientconfig=Tickets").unwrap_err().contains("Kerberos"));
         assert_eq!(user("-Dzookeeper.sasl.clientconfig=Unset"), None);
         assert_eq!(user("-Dzookeeper.sasl.client=false"), None);
     }

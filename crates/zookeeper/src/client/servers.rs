@@ -217,8 +217,8 @@ impl Servers {
 
     /// Connects to one address, and logs in.
     ///
-    /// Many JAAS files have a `Client` section that their cluster does not need. So if the login has never
-    /// succeeded, and neither the server nor `zookeeper.set.acl` requires it, this client goes on without it.
+    /// Many JAAS files have a `Client` section although their server has no logins. Without
+    /// `zookeeper.set.acl`, a login would protect nothing there, so this client goes on without it.
     async fn open(
         &self,
         server: &Server,
@@ -226,8 +226,7 @@ impl Servers {
         request: &Connect,
     ) -> io::Result<Result<Connection, Error>> {
         let Security { tls, credentials, has_certificate, set_acl } = &self.security;
-        let connect = || Connection::open((server.host(), address), tls.as_ref(), request);
-        let mut connection = connect().await?;
+        let mut connection = Connection::open((server.host(), address), tls.as_ref(), request).await?;
         let Some(credentials) = credentials.as_ref().filter(|_| !connection.session.timeout.is_zero()) else {
             return Ok(Ok(connection));
         };
@@ -240,23 +239,23 @@ impl Servers {
                 return Ok(Ok(connection));
             }
             Login::Ignored => format!("the server {name} has ignored the SASL login of user {user}"),
-            Login::Rejected { .. } => format!(
+            Login::Rejected => format!(
                 "the server {name} has rejected the SASL login of user {user}: the username or the password in \
                  the Client section of the JAAS configuration is wrong"
             ),
         };
 
         let is_required = self.has_logged_in.load(Ordering::Relaxed)
-            || login == (Login::Rejected { allows_anonymous: false })
-            || (*set_acl == SetAcl::Always && !(*has_certificate && login == Login::Ignored));
+            || login == Login::Rejected
+            || (*set_acl == SetAcl::Always && !has_certificate);
         if is_required {
             return Ok(Err(Error::Rejected(failure)));
         }
 
         if self.warned_of_login.is_over(Instant::now()) {
-            tracing::warn!("SECURITY: Using ZooKeeper without a login, because {failure}");
+            tracing::warn!("Using ZooKeeper without a login, because {failure}");
         }
-        Ok(Ok(if login == Login::Ignored { connection } else { connect().await? }))
+        Ok(Ok(connection))
     }
 
     fn request(&self, session: Option<&Session>, last_zxid: i64) -> Connect {

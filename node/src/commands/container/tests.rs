@@ -244,7 +244,7 @@ fn judged(lines: &str, file: Option<Pairs>) -> Result<Pairs, String> {
 }
 
 #[test]
-fn variables_about_client_certificates_take_effect_or_are_reported() {
+fn variables_about_client_certificates_take_effect_or_stop_the_node() {
     let base = "KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,SECURE://:9094 KAFKA_CFG_ZOOKEEPER_CONNECT=z:1 \
                 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,SECURE:SSL";
     let with = |more: &str| judged(&format!("{base} KAFKA_CFG_SSL_TRUSTSTORE_LOCATION=/ca {more}"), None);
@@ -259,8 +259,7 @@ fn variables_about_client_certificates_take_effect_or_are_reported() {
         "KAFKA_TLS_PLAINTEXT_CLIENT_AUTH=required",
         "KAFKA_TLS_CLIENTAUTH=required",
     ] {
-        let warnings = with(lost).map(|properties| ignored_keys::check(&check(properties).unwrap()).unwrap());
-        assert!(!warnings.unwrap().is_empty(), "{lost}");
+        assert!(with(lost).unwrap_err().contains("would not enforce"), "{lost}");
     }
     let both = with("KAFKA_TLS_CLIENT_AUTH=required KAFKA_CFG_SSL_CLIENT_AUTH=none");
     assert_eq!(both.unwrap()["ssl.client.auth"], "required");
@@ -305,7 +304,10 @@ fn mechanisms_beside(text: &str, more: &[(&str, &str)]) -> Result<[String; 2], S
     let package = "org.apache.kafka.common.security";
     let text = text.replace("PLAIN", &format!("{package}.plain.PlainLoginModule required user_a=\"b\";"));
     let text = text.replace("SCRAM", &format!("{package}.scram.ScramLoginModule required;"));
-    let text = text.replace("BEARER", &format!("{package}.oauthbearer.OAuthBearerLoginModule required;"));
+    let text = text.replace(
+        "BEARER",
+        &format!("{package}.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=a;"),
+    );
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), &text).unwrap();
     let options = format!("-Djava.security.auth.login.config={}", file.path().display());
@@ -360,11 +362,13 @@ fn mounted_certificates_are_ignored_without_tls() {
     assert!(!with(base).keys().any(|key| key.starts_with("ssl.")));
     assert_eq!(warnings(with(base)), [""; 0]);
     for own in ["KAFKA_TLS_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH", "KAFKA_CFG_SSL_CLIENT_AUTH"] {
-        assert!(warnings(with(&format!("{base} {own}=required")))[0].contains("has no effect"), "{own}");
+        let refusal = check(with(&format!("{base} {own}=required"))).unwrap_err().to_string();
+        assert!(refusal.contains("no listener uses TLS"), "{own}");
     }
     for listener in ["SSL", "ssl"] {
         assert_eq!(with(&format!("{base},{listener}://:9093"))["ssl.client.auth"], "required");
     }
+    assert_eq!(warnings(with(&format!("{base},SASL_SSL://:9093"))), [""; 0]);
     let broker = with(
         "KAFKA_CFG_PROCESS_ROLES=broker KAFKA_CFG_NODE_ID=1 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=2@c:1 \
          KAFKA_CFG_LISTENERS=PLAINTEXT://:9092 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL",

@@ -83,7 +83,7 @@ pub(super) const KEYS: &[ConfigDef] = &[
         .per_broker()
         .does_at_start("SASL mechanism that this node uses to authenticate to other brokers."),
     boolean("sasl.oauthbearer.allow.unverified.audience").newer().or("false").does_at_start("Whether tokens with any audience are accepted when sasl.oauthbearer.expected.audience is not set."),
-    boolean("sasl.oauthbearer.allow.unverified.issuer").newer().or("false").does_at_start("Suppresses the startup warning that sasl.oauthbearer.expected.issuer is not set."),
+    boolean("sasl.oauthbearer.allow.unverified.issuer").newer().or("false").does_at_start("Whether the node starts without sasl.oauthbearer.expected.issuer, and accepts tokens of any issuer."),
     string("sasl.oauthbearer.assertion.algorithm").or("RS256")
         .does("RS256 or ES256, for signing an assertion."),
     string("sasl.oauthbearer.assertion.claim.aud")
