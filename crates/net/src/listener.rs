@@ -56,8 +56,20 @@ pub struct Listener {
 enum Source {
     /// Connections are refused until [`Listener::open`] is called.
     Reserved(Reserved),
-    Sockets(Vec<TcpListener>),
+    Sockets(Sockets),
     Backlog(Arc<Backlog>),
+}
+
+/// Listening sockets.
+struct Sockets(Vec<TcpListener>);
+
+impl Drop for Sockets {
+    /// A child process that is being started has copies of them, which would go on accepting connections.
+    fn drop(&mut self) {
+        for socket in &self.0 {
+            let _ = socket2::SockRef::from(socket).shutdown(std::net::Shutdown::Read);
+        }
+    }
 }
 
 impl Listener {
@@ -73,13 +85,13 @@ impl Listener {
             Ok((socket.local_addr()?, socket))
         })
         .await?;
-        Ok(Self::of(Source::Sockets(sockets), addresses))
+        Ok(Self::of(Source::Sockets(Sockets(sockets)), addresses))
     }
 
     /// Listens again at the [`Listener::addresses`] of an earlier listener.
     pub fn at(addresses: &[SocketAddr]) -> io::Result<Self> {
         let sockets = addresses.iter().map(|address| bound(*address)?.listen(BACKLOG));
-        Ok(Self::of(Source::Sockets(sockets.collect::<Result<_, _>>()?), addresses.to_vec()))
+        Ok(Self::of(Source::Sockets(Sockets(sockets.collect::<Result<_, _>>()?)), addresses.to_vec()))
     }
 
     /// Like [`Listener::bind`], but the port refuses connections until [`Listener::open`] is called. Health
@@ -111,7 +123,7 @@ impl Listener {
             let failed = |source| BindError { host: address.ip().to_string(), port: address.port(), source };
             socket.and_then(|socket| socket.listen(BACKLOG)).map_err(failed)
         });
-        self.source = Source::Sockets(sockets.collect::<Result<_, _>>()?);
+        self.source = Source::Sockets(Sockets(sockets.collect::<Result<_, _>>()?));
         Ok(())
     }
 
@@ -156,7 +168,7 @@ impl Listener {
     pub async fn accept(&self, name: &str) -> (TcpStream, SocketAddr) {
         match &self.source {
             Source::Reserved(_) => std::future::pending().await,
-            Source::Sockets(sockets) => {
+            Source::Sockets(Sockets(sockets)) => {
                 let first = || select_all(sockets.iter().map(|socket| Box::pin(socket.accept())));
                 retrying(name, || async { first().await.0 }).await
             }
