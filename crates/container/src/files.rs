@@ -93,14 +93,24 @@ fn edits_in(file: &Path, packaged: &Pairs) -> Result<Pairs, ContainerError> {
 }
 
 /// A power loss must not leave the file empty: without its mark, the next start would take it for the user's.
-/// An existing file is overwritten in place, because it may be a link or a mount point.
+/// An existing file is overwritten in place if possible, because it may be a link or a mount point.
 fn write_synced(path: &Path, text: &str) -> io::Result<()> {
-    if fs::symlink_metadata(path).is_err() {
-        return durable::replace(path, text.as_bytes()).map_err(|error| error.source);
+    // The image's own files have no secrets, and must be readable for any user that runs it.
+    let has_secrets = ["password", "secret", "LoginModule", "PRIVATE"].iter().any(|word| text.contains(word));
+    let mode = fs::Permissions::from_mode(if has_secrets { 0o660 } else { 0o664 });
+
+    // Only its owner can change a file's mode.
+    let is_new = fs::symlink_metadata(path).is_err();
+    let stays_open = has_secrets && !path.is_symlink() && fs::set_permissions(path, mode.clone()).is_err();
+    if is_new || stays_open {
+        match durable::replace(path, text.as_bytes()) {
+            Ok(()) => return fs::set_permissions(path, mode),
+            Err(error) if is_new => return Err(error.source),
+            Err(_) => {}
+        }
     }
+
     let mut file = fs::File::options().write(true).create(true).truncate(false).open(path)?;
-    // The text may have passwords. Only the file's owner can change the mode.
-    let _ = file.set_permissions(fs::Permissions::from_mode(file.metadata()?.permissions().mode() & !0o007));
     file.write_all(text.as_bytes())?;
     file.set_len(text.len() as u64)?;
     file.sync_data()

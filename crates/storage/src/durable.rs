@@ -98,6 +98,18 @@ pub fn sync_and_verify(path: &Path, from: u64) -> io::Result<()> {
     Ok(())
 }
 
+/// The options for opening a file that may have to be created.
+pub fn options() -> fs::OpenOptions {
+    let mut options = File::options();
+    options.write(true).mode(FILE_MODE);
+    options
+}
+
+/// Like [`File::create`].
+pub fn create(path: impl AsRef<Path>) -> io::Result<File> {
+    options().create(true).truncate(true).open(path)
+}
+
 /// Replaces the file at `path`: writes `<path>.tmp`, syncs it, renames it, and syncs the directory.
 ///
 /// After a crash the file has either the old or the new content.
@@ -106,8 +118,7 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
 
-    let created = File::options().write(true).create(true).truncate(true).mode(FILE_MODE).open(&temporary);
-    let mut file = created.map_err(StorageError::of("create", &temporary))?;
+    let mut file = create(&temporary).map_err(StorageError::of("create", &temporary))?;
     file.write_all(content).map_err(StorageError::of("write", &temporary))?;
     sync_all(&file, path).map_err(StorageError::of("sync", &temporary))?;
     drop(file);

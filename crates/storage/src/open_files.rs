@@ -97,7 +97,7 @@ impl OpenFiles {
 type Identity = (u64, Option<SystemTime>);
 
 fn open(path: &Path, create: bool) -> io::Result<(File, Identity)> {
-    let file = File::options().read(true).write(true).create(create).truncate(false).open(path)?;
+    let file = crate::durable::options().read(true).create(create).truncate(false).open(path)?;
     let metadata = file.metadata()?;
     Ok((file, (metadata.ino(), metadata.created().ok())))
 }

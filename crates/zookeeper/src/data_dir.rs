@@ -133,7 +133,7 @@ impl DataDir {
         let path = self.settings.log_dir.join(format!("log.{first:x}"));
         // Testcontainers for Rust waits for this line.
         tracing::info!("Creating new log file: log.{first:x}");
-        let created = OpenOptions::new().create_new(true).write(true).open(&path);
+        let created = durable::options().create_new(true).open(&path);
         let mut log = created.map_err(DataError::of(&path))?;
         log.write_all(log_file::START).map_err(DataError::of(&path))?;
         sync_dir(&self.settings.log_dir)?;

@@ -14,7 +14,7 @@ pub(crate) mod synced_end;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
@@ -375,7 +375,7 @@ impl raft::Log for KraftLog {
         if let Some((old, _)) = self.partial.take() {
             fs::remove_file(self.partial_path(old))?;
         }
-        let options = OpenOptions::new().create(true).write(true).truncate(true).open(self.partial_path(id));
+        let options = durable::create(self.partial_path(id));
         self.partial = Some((id, options?));
         Ok(())
     }
@@ -444,7 +444,7 @@ impl KraftLog {
             // A temporary directory needs no atomic replacement, so overwrite the file in place. Set its
             // length only afterwards. If the file were truncated first, ext4 would start writing it to disk,
             // and the next change would have to wait for that write.
-            let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
+            let mut file = durable::options().create(true).truncate(false).open(path)?;
             let text = state.encode();
             file.write_all(text.as_bytes())?;
             file.set_len(text.len() as u64)
@@ -482,7 +482,7 @@ impl KraftLog {
     pub(super) fn snapshot_writer(&self, id: OffsetAndEpoch) -> impl FnOnce(&[u8]) -> io::Result<()> + use<> {
         let partial = self.partial_path(id);
         move |bytes| {
-            let mut file = File::create(&partial)?;
+            let mut file = durable::create(&partial)?;
             file.write_all(bytes)?;
             durable::sync_all(&file, &partial)
         }

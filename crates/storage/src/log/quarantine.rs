@@ -1,7 +1,7 @@
 //! Quarantines data: before data that may exist on no other replica is removed from a log, a copy is kept in
 //! a file or subdirectory named `*.quarantined`.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 use std::ops::Range;
 use std::path::Path;
@@ -137,7 +137,7 @@ pub(super) fn remove_damage(
 
 /// Copies byte ranges of a segment to a new file, and syncs it.
 pub(super) fn write_ranges(to: &Path, from: &SegmentFile, ranges: &[Range<u64>]) -> Result<(), StorageError> {
-    let mut out = File::create(to).map_err(StorageError::of("create", to))?;
+    let mut out = durable::create(to).map_err(StorageError::of("create", to))?;
     let longest = ranges.iter().map(|range| range.end - range.start).max().unwrap_or(0);
     let mut buffer = vec![0; longest.min(COPY_CHUNK as u64) as usize];
 

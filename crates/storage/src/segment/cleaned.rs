@@ -53,8 +53,8 @@ impl CleanedSegment {
     ) -> Result<CleanedSegment, StorageError> {
         Self::remove(dir, base_offset)?;
         let path = |kind| Self::path(dir, kind, base_offset);
-        let file =
-            File::create(path(FileKind::Log)).map_err(StorageError::of("create", path(FileKind::Log)))?;
+        let file = crate::durable::create(path(FileKind::Log))
+            .map_err(StorageError::of("create", path(FileKind::Log)))?;
         Ok(CleanedSegment {
             dir: dir.clone(),
             base_offset,
