@@ -30,7 +30,7 @@ use metadata::config::node::NodeConfig;
 use metadata::config::{Layers, StaticConfig, Value};
 use net::client::{Backoff, ClientSecurity, Login};
 use net::http::Endpoint;
-use net::tls::{ClientAuth, TlsClient, TlsListener, TlsSettings, rehearse};
+use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
 use net::{Protection, SaslListener};
 use security::jaas::{self, JaasEntry, JaasFile};
 use security::principal_rules::PrincipalRules;
@@ -192,14 +192,6 @@ impl Listener<'_> {
             rules.map_or_else(|| Ok(PrincipalRules::default()), |rules| PrincipalRules::parse(&rules));
         let rules = rules.map_err(|error| format!("ssl.principal.mapping.rules: {error}"))?;
         let settings = TlsSettings::read(&|key| self.get(key))?;
-        if settings.client_auth != ClientAuth::None
-            && !settings.has_trust_store()
-            && !net::tls::java_options::has_trust_store()?
-        {
-            return Err("ssl.client.auth would accept a certificate from any public CA. Set \
-                        ssl.truststore.location to the CAs of your clients"
-                .to_owned());
-        }
         TlsListener::new(&settings, rules)
     }
 
@@ -287,7 +279,10 @@ impl Listener<'_> {
             format!("Set {key}=org.apache.kafka.common.security.oauthbearer.{SIGNED_TOKEN_VALIDATOR}");
         Err(match ignored {
             Some(ignored) => {
-                format!("{ignored} would have no effect, so anyone could forge a token. {remedy}")
+                format!(
+                    "{ignored} would have no effect, so anyone could forge a token. {remedy}, or remove the property \
+                 if the tokens are meant to be unsigned"
+                )
             }
             None => format!(
                 "OAUTHBEARER would accept unsigned tokens, which anyone can forge. {remedy}. In a test, give \

@@ -448,7 +448,15 @@ fn add_users(users: &Users, properties: &mut Pairs) -> Result<Option<String>, St
             || properties
                 .keys()
                 .any(|key| key.starts_with(&format!("{prefix}.")) && key.ends_with(".sasl.jaas.config"));
-        if is_of_controllers && has_sasl_quorum(properties) && own.is_none() && !has_text {
+        let lacks_login = is_of_controllers && own.is_none() && !has_text;
+        if lacks_login {
+            warning.get_or_insert_with(|| {
+                format!(
+                    "Other nodes cannot log in on listener {name} until you set KAFKA_CONTROLLER_PASSWORD"
+                )
+            });
+        }
+        if lacks_login && has_sasl_quorum(properties) {
             return Err(format!(
                 "Listener {name} uses SASL, but the controllers have no credentials and cannot form a quorum. \
                  Set KAFKA_CONTROLLER_PASSWORD"
@@ -591,7 +599,7 @@ mod tests {
                 ("sasl.enabled.mechanisms", "PLAIN"),
             ])
         };
-        assert_eq!(add_users(&users, &mut properties("1@a:9093")), Ok(None));
+        assert!(add_users(&users, &mut properties("1@a:9093")).is_ok());
         let refusal = add_users(&users, &mut properties("1@a:9093,2@b:9093")).unwrap_err();
         assert!(refusal.contains("KAFKA_CONTROLLER_PASSWORD"), "{refusal}");
     }

@@ -246,7 +246,11 @@ mod tests {
         for (tag, mounts, expected) in [
             ("apache", format!("31 22 0:9 / /tmp rw - tmpfs tmpfs rw\n{volume}"), DEFAULT),
             ("wurstmeister", format!("{anonymous}\n{volume}"), DEFAULT),
-            ("apache", "31 22 8:1 /scripts /kafka ro - ext4 /dev/sda1 rw".to_owned(), "/tmp/kafka-logs"),
+            (
+                "apache",
+                "31 22 8:1 /scripts /kafka ro - ext4 /dev/sda1 rw".to_owned(),
+                "/tmp/kraft-combined-logs",
+            ),
         ] {
             let variables = Pairs::from([("MINIKAFKA_IMAGE".to_owned(), tag.to_owned())]);
             assert_eq!(choose(&mounts, &variables, |_| false, Vec::new).unwrap(), expected, "{mounts}");

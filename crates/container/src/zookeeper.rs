@@ -2,6 +2,8 @@
 
 mod variables;
 
+pub use self::variables::JVM_OPTIONS;
+
 use std::fs;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};

@@ -165,12 +165,7 @@ impl Config {
         let access = Access::new(&properties, jaas, &mut warnings)?;
 
         let has_tls = listeners.iter().any(|listener| listener.tls.is_some());
-        if !has_tls && properties[CLIENT_AUTHENTICATION].eq_ignore_ascii_case("REQUIRED") {
-            return Err(format!(
-                "{CLIENT_AUTHENTICATION} would not be enforced, because no listener uses HTTPS. Change \
-                 {LISTENERS}, or remove the property"
-            ));
-        }
+        check_protections(supplied, has_tls)?;
 
         let is_used = |key: &str| {
             KEYS.iter()
@@ -196,6 +191,24 @@ impl Config {
             warnings,
         })
     }
+}
+
+/// Rejects properties that ask for a protection which would be off.
+fn check_protections(supplied: &BTreeMap<String, String>, has_tls: bool) -> Result<(), String> {
+    for (key, value) in supplied.iter().map(|(key, value)| (key.as_str(), value.trim().to_lowercase())) {
+        let reason = match (key, value.as_str()) {
+            (CLIENT_AUTHENTICATION, "required") | ("ssl.client.auth", "true") if !has_tls => {
+                format!("no listener uses HTTPS. Change {LISTENERS}")
+            }
+            (_, "") => continue,
+            _ if key.starts_with("authentication.") && !supplied.contains_key(access::METHOD) => {
+                format!("{} is not set. Set it to BASIC", access::METHOD)
+            }
+            _ => continue,
+        };
+        return Err(format!("{key} would not be enforced, because {reason}, or remove the property"));
+    }
+    Ok(())
 }
 
 fn registry(

@@ -42,6 +42,11 @@ impl Remote {
         instances.collect::<Result<_, _>>().map(Self)
     }
 
+    /// Whether any request carries credentials in its headers.
+    pub fn has_login(&self) -> bool {
+        self.0.iter().any(|(_, authorization)| authorization.is_some())
+    }
+
     async fn send_to_any(
         &self,
         Request { method, path, query, body, .. }: Request,

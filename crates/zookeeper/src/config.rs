@@ -104,6 +104,12 @@ impl Keys {
 }
 
 impl Config {
+    /// Whether this property, or system property, makes Apache ZooKeeper authenticate its clients.
+    pub fn asks_for_logins(key: &str) -> bool {
+        let key = key.trim_start_matches("zookeeper.");
+        AUTHENTICATION.iter().any(|name| key == *name || (name.ends_with('.') && key.starts_with(name)))
+    }
+
     /// Reads the properties of a `zoo.cfg`.
     ///
     /// # Errors
@@ -189,10 +195,7 @@ fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
 
 /// Refuses a file that protects the data in a way that this server cannot.
 fn reject_authentication(keys: &mut Keys) -> Result<(), ConfigError> {
-    let protects = |key: &str| {
-        AUTHENTICATION.iter().any(|name| key == *name || (name.ends_with('.') && key.starts_with(name)))
-    };
-    let found: Vec<String> = keys.0.keys().filter(|key| protects(key)).cloned().collect();
+    let found: Vec<String> = keys.0.keys().filter(|key| Config::asks_for_logins(key)).cloned().collect();
     for key in found {
         let value = keys.text(&key);
         if !["", "false", "no"].contains(&value.to_lowercase().as_str()) {
@@ -302,6 +305,7 @@ mod tests {
         for (key, value) in [
             ("sessionRequireClientSASLAuth", "true"),
             ("requireClientAuthScheme", "sasl"),
+            ("zookeeper.sessionRequireClientSASLAuth", "true"),
             ("authProvider.1", "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"),
             ("enforce.auth.enabled", "true"),
             ("secureClientPort", "2281"),

@@ -83,27 +83,25 @@ fn read_password(path: &Path) -> Outcome<String> {
     }
 }
 
-fn connect(mut properties: Pairs) -> Outcome<Remote> {
+fn registry_of(properties: &Pairs) -> Outcome<Option<registry::Remote>> {
     // Hide the unprefixed `ssl.*` properties from the registry client, because they are meant for Kafka.
     let of_registry = |key: &str| properties.get(key).filter(|_| !key.starts_with("ssl.")).cloned();
-    let registry =
-        properties.contains_key(REGISTRY_URL).then(|| registry::Remote::new(&of_registry)).transpose()?;
+    Ok(properties.contains_key(REGISTRY_URL).then(|| registry::Remote::new(&of_registry)).transpose()?)
+}
 
+fn connect(mut properties: Pairs, registry: Option<registry::Remote>) -> Outcome<Remote> {
     properties.retain(|key, _| !REGISTRY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)));
     let config = tools::client_with(&properties)?.config().clone();
     Ok(Remote::new(config, registry.map(|registry| Arc::new(registry) as Arc<dyn Transport>))?)
 }
 
 /// Whether the dashboard authenticates to Kafka or to the Schema Registry.
-fn has_login(client: &Pairs) -> bool {
+fn has_login(client: &Pairs, registry: Option<&registry::Remote>) -> bool {
     let protocol = client.get("security.protocol").map(|name| name.trim().to_uppercase()).unwrap_or_default();
-    let is_credential = |key: &str| {
-        (key.starts_with("ssl.keystore.") && protocol == "SSL")
-            || ["schema.registry.ssl.keystore.", "basic.auth.user.info", "bearer.auth.token"]
-                .iter()
-                .any(|start| key.starts_with(start))
-    };
-    protocol.starts_with("SASL_") || client.keys().any(|key| is_credential(key))
+    let has = |start: &str| client.keys().any(|key| key.starts_with(start));
+    protocol.starts_with("SASL_")
+        || (protocol == "SSL" && has("ssl.keystore."))
+        || registry.is_some_and(|registry| registry.has_login() || has("schema.registry.ssl.keystore."))
 }
 
 async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
@@ -115,14 +113,16 @@ async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
     let listener = net::Listener::bind(&host, settings.port.unwrap_or(8080)).await?;
     let address = listener.address();
     let is_open = settings.login.is_none() && !address.ip().is_loopback();
-    if is_open && has_login(&settings.client) && !settings.needs_no_password {
+    let registry = registry_of(&settings.client)?;
+    if is_open && has_login(&settings.client, registry.as_ref()) && !settings.needs_no_password {
         return Err(NEEDS_PASSWORD.into());
     }
 
-    hosts.push(host.clone());
+    // A listed name is also trusted as the origin of changes, at any port. So list only one that needs it.
+    hosts.extend((host.contains('.') && host.parse::<std::net::IpAddr>().is_err()).then_some(host));
     let http_handler = Standalone {
         name: settings.name.unwrap_or_else(|| settings.client[SERVERS].clone()),
-        remote: Arc::new(connect(settings.client)?),
+        remote: Arc::new(connect(settings.client, registry)?),
         is_read_only: settings.is_read_only,
         users: settings.login.map(|(user, password)| Users::one(&user, &password)),
         hosts,

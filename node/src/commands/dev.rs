@@ -137,7 +137,7 @@ impl DevCluster {
         let from = read_snapshot(&mut plan)?;
         let listeners = plan.properties.get("listeners").map(String::as_str);
         let host = host_of(&plan, listeners)?;
-        let notice = host::notice(&host, listeners).filter(|_| plan.host.is_none());
+        let notice = host::notice(&host, listeners);
         let (protocol, scram) = security::choose(plan.security_protocol, plan.sasl_mechanism.as_deref())
             .map_err(|why| StartError::Unsupported(format!("--sasl-mechanism: {why}")))?;
         let access = security::protect(protocol, scram, &host, &mut plan.properties)

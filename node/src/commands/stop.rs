@@ -87,8 +87,8 @@ impl Selection {
         self.node_id.is_none() && self.roles.is_none() && self.files.is_empty()
     }
 
-    /// Whether a node that was started with this file is selected. A container's node has no file, and is
-    /// the one that every file in the container stands for.
+    /// Whether a node that was started with this file is selected. A container's node has no file of the
+    /// user, and is the one that every file in the container stands for.
     fn includes_file(&self, file: Option<&Path>) -> bool {
         let Some(file) = file.filter(|_| !self.files.is_empty()) else { return true };
         file.canonicalize()
@@ -221,7 +221,7 @@ fn properties_of(
     let variables = process.environment().into_iter().filter(|_| sources == Sources::All);
     let properties = properties::load(file.as_deref(), variables, &overrides)
         .map_err(|error| format!("its properties cannot be read: {error}"))?;
-    Ok((file, properties))
+    Ok((file.filter(|_| sources != Sources::Container), properties))
 }
 
 fn signal_all(servers: &[Server]) -> Result<ExitCode, String> {

@@ -47,14 +47,28 @@ pub(crate) fn run(options: &ZooKeeperOptions) -> ExitCode {
     logging::log_release();
     let properties = properties::load(options.file.as_deref(), std::iter::empty(), &options.overrides);
     let properties = properties.map(|own| if options.file.is_some() { own } else { with_default_host(own) });
-    end(properties.map_err(ServerError::from).and_then(|properties| serve(properties, None)))
+    end(properties.map_err(ServerError::from).and_then(|properties| serve(with_logins(properties), None)))
+}
+
+/// Adds the JVM options that ask for authentication, so that the server refuses to start without it.
+fn with_logins(mut properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    for options in container::zookeeper::JVM_OPTIONS.iter().filter_map(|name| std::env::var(name).ok()) {
+        let system = security::java_options::system_properties(&options).into_iter();
+        let logins = system.filter(|(key, _)| Config::asks_for_logins(key));
+        properties.extend(logins.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    }
+    properties
 }
 
 /// Only a file has ZooKeeper's own default, which is all interfaces.
 fn with_default_host(mut properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
     const KEY: &str = "clientPortAddress";
     let host = super::default_host();
-    if !host.is_empty() && !properties.contains_key(KEY) {
+    let has_address = |(key, value): (&String, &String)| {
+        key == KEY
+            || key.starts_with("server.") && value.split_once(';').is_some_and(|(_, own)| own.contains(':'))
+    };
+    if !host.is_empty() && !properties.iter().any(has_address) {
         tracing::info!(
             "Only this machine can connect. For other machines and containers, use --override {KEY}=ADDRESS"
         );

@@ -16,7 +16,8 @@ pub(crate) fn warnings(properties: &StaticConfig) -> Vec<String> {
         .collect()
 }
 
-fn nearest(name: &str) -> Option<&'static str> {
+/// The known property that `name` differs from by a typo.
+pub(crate) fn nearest(name: &str) -> Option<&'static str> {
     let normalized = name.to_lowercase().replace(['_', '-'], ".");
     let normalized = normalized.strip_prefix("kafka.").unwrap_or(&normalized);
     // Count a missing `log.` prefix as one edit. Users often write a topic property such as `retention.ms`

@@ -9,8 +9,11 @@ use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
 
+use crate::config::typos;
+
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const AUTHORIZER: &str = "authorizer.class.name";
+const IN_VARIABLES: &str = "In an environment variable, write __ for _ and ___ for -";
 
 /// Properties that restrict which clients a listener admits.
 const PROTECTIONS: [&str; 12] = [
@@ -52,6 +55,7 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
         let is_correct = correct_names.iter().any(|correct| correct == name);
         let reason = unsupported(&listeners, name, value)
             .or_else(|| listeners.iter().filter(|_| !is_correct).find_map(|own| misspelt(own, name, value)))
+            .or_else(|| mistyped(config, &listeners, name, value))
             .or_else(|| lost_client_auth(config, &listeners, name, value))
             .or_else(|| idle_client_auth(config, &listeners, name, value))
             .or_else(|| without_authorizer(config, name, value));
@@ -93,7 +97,24 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
         of_mechanisms.chain([key.to_owned()]).filter(|own| listener.own(own).map(str::trim) != Some(value));
     let mut names = own.map(|own| listener.name_of(&own)).chain([key.to_owned()]);
     let correct = names.find(|correct| correct != name && normalized(correct) == written)?;
-    Some(format!("the correct name is {correct}. In an environment variable, write __ for _ and ___ for -"))
+    Some(format!("the correct name is {correct}. {IN_VARIABLES}"))
+}
+
+/// Returns an explanation if `name` has a typo, and the security property that it resembles is not set.
+fn mistyped(config: &NodeConfig, listeners: &[ListenerKeys<'_>], name: &str, value: &str) -> Option<String> {
+    let unprefixed = listeners.iter().find_map(|own| name.strip_prefix(&own.name_of("")));
+    let meant =
+        unprefixed.filter(|key| *key == AUTHORIZER).or_else(|| typos::nearest(unprefixed.unwrap_or(name)))?;
+
+    let lacks_it = |own: &ListenerKeys<'_>| {
+        own.get(meant).is_none() && if meant.starts_with("ssl.") { own.has_tls() } else { own.has_sasl() }
+    };
+    let is_off = match meant {
+        AUTHORIZER => config.authorizer.is_none(),
+        CLIENT_AUTH if admits_everyone(value) => false,
+        _ => PROTECTIONS.contains(&meant) && listeners.iter().any(lacks_it),
+    };
+    is_off.then(|| format!("the correct name is {meant}"))
 }
 
 /// Whether this value of `ssl.client.auth` lets clients without a certificate in.
@@ -166,7 +187,9 @@ fn idle_client_auth(
     }
     let left_out = listeners.iter().find(|own| own.has_tls() && own.get(CLIENT_AUTH).is_none())?;
     let own = left_out.name_of(CLIENT_AUTH);
-    Some(format!("without a prefix, it does not apply to SASL_SSL. Set {own} to required or to none"))
+    Some(format!(
+        "without a prefix, it does not apply to SASL_SSL. Set {own} to required or to none. {IN_VARIABLES}"
+    ))
 }
 
 /// Returns the reason if Apache Kafka would enforce a property, but this node cannot.
@@ -272,6 +295,10 @@ mod tests {
                 "ssl.client.auth=required listeners=PLAINTEXT://:1,SASL_SSL://:3",
                 "Set listener.name.sasl_ssl.",
             ),
+            ("ssl.clinet.auth=required", "the correct name is ssl.client.auth"),
+            ("listener.name.tls.ssl.client.aut=required", "the correct name is ssl.client.auth"),
+            ("authoriser.class.name=a.B", "the correct name is authorizer.class.name"),
+            ("listener.name.tls.authorizer.class.name=a.B", "the correct name is authorizer.class.name"),
             ("authorizer.class=kafka.security.authorizer.AclAuthorizer", "without authorizer.class.name"),
             ("allow.everyone.if.no.acl.found=false", "all operations are allowed"),
         ] {

@@ -37,16 +37,26 @@ fn listens(host: &str, address: &str) -> bool {
 }
 
 #[test]
-fn dev_listens_on_all_interfaces_by_default_and_prints_a_notice() {
-    for options in ["", "--brokers 2", "--host 0.0.0.0"] {
+fn dev_listens_on_both_loopback_addresses_by_default_and_names_the_option_for_others() {
+    for options in ["", "--brokers 2"] {
         let mut terminal = Terminal::open();
         let (addresses, printed) = serve(&mut terminal, options);
-        assert_eq!(printed.matches(NOTICE).count(), 1, "{printed}");
+
+        assert_eq!(printed.matches("use --host ADDRESS").count(), 1, "{printed}");
         assert!(addresses[0].starts_with("localhost:"), "{addresses:?}");
-        let mut hosts =
-            other_hosts().into_iter().filter(|host| !options.contains("0.0.0.0") || *host != "[::1]");
-        assert!(hosts.all(|host| listens(host, &addresses[0])), "{options}");
+        for host in other_hosts() {
+            assert_eq!(listens(host, &addresses[0]), host == "[::1]", "{host}");
+        }
     }
+}
+
+#[test]
+fn dev_says_when_it_listens_on_all_interfaces() {
+    let mut terminal = Terminal::open();
+    let (addresses, printed) = serve(&mut terminal, "--host 0.0.0.0");
+
+    assert_eq!(printed.matches(NOTICE).count(), 1, "{printed}");
+    assert!(other_hosts().into_iter().all(|host| host == "[::1]" || listens(host, &addresses[0])));
 }
 
 #[test]
@@ -61,7 +71,7 @@ fn the_host_option_sets_the_only_address_that_brokers_listen_on_and_advertise() 
         for address in &addresses {
             assert!(address.starts_with(&format!("{host}:")), "{addresses:?}");
             for other in other_hosts().into_iter().chain(["127.0.0.1"]) {
-                let is_own = other == host.replace("localhost", "127.0.0.1");
+                let is_own = other == host || host == "localhost" && other != "127.0.0.2";
                 assert_eq!(listens(other, address), is_own, "{address} at {other}");
             }
         }

@@ -42,7 +42,10 @@ async fn aborted_record_stays_aborted(between: fn(&Steered, i64)) {
     kafka.output.wait(0, minikafka_tests::node::WAIT_TIMEOUT, refusal).expect("the late marker is refused");
     producer.abort().await.unwrap();
 
-    kafka.post("expect", json!({"that": [{"transaction": "shop", "state": "CompleteAbort"}]}));
+    kafka.post(
+        "expect",
+        json!({"that": [{"transaction": "shop", "state": "CompleteAbort"}], "within": "30s"}),
+    );
     let records = kafka.get("topics/orders/records")["records"].take();
     let mut outcomes: Vec<_> =
         column(&records, "value").into_iter().zip(column(&records, "transaction")).collect();

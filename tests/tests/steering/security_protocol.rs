@@ -61,8 +61,8 @@ fn dev_rejects_security_options_that_conflict_or_lock_out_all_clients() {
         (&[tls, ready, "--sasl-mechanism=PLAIN"], "Use SASL_SSL"),
         (&[ready, "--sasl-mechanism=SCRAM"], "expected PLAIN, SCRAM-SHA-256"),
         (&[tls], "Add --ready-json or --steer loopback"),
-        (&[tls, ready, AUTHORIZER], "or set super.users"),
-        (&["--brokers=2", AUTHORIZER], "or set super.users"),
+        (&[tls, ready, AUTHORIZER], "Use --security-protocol SASL_SSL"),
+        (&["--brokers=2", AUTHORIZER], "Use --security-protocol SASL_SSL"),
         (&[tls, ready, "--override=ssl.client.auth=required"], "does not generate client certificates"),
         (&[tls, ready, "--override=ssl.keystore.type=JKS"], "ssl.keystore.type is also set"),
     ];

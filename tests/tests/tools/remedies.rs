@@ -58,7 +58,7 @@ fn share_consumer_error_explains_how_to_enable_share_groups() {
 }
 
 #[test]
-fn broker_and_controller_both_log_the_unauthorized_principal() {
+fn anonymous_nodes_that_are_refused_are_told_to_authenticate() {
     let keys = [("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")];
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Mode::KRAFT, &keys);
@@ -67,7 +67,7 @@ fn broker_and_controller_both_log_the_unauthorized_principal() {
         cluster.node_mut(id).spawn();
     }
     for id in [1, 2] {
-        logs(cluster.node(id), &["User:ANONYMOUS", "super.users"]).unwrap();
+        logs(cluster.node(id), &["make the nodes authenticate"]).unwrap();
     }
 }
 

@@ -48,7 +48,7 @@ const IDS: [&str; 2] = ["MY_ID", "SERVER_ID"];
 /// Bitnami's switches for a protection.
 const PROTECTIONS: [&str; 2] = ["ZOO_ENABLE_AUTH", "ZOO_TLS_CLIENT_ENABLE"];
 /// Variables with options of the JVM, where `-Dzookeeper.KEY=VALUE` sets a key.
-const JVM_OPTIONS: [&str; 4] = ["KAFKA_OPTS", "EXTRA_ARGS", "JVMFLAGS", "SERVER_JVMFLAGS"];
+pub const JVM_OPTIONS: [&str; 4] = ["KAFKA_OPTS", "EXTRA_ARGS", "JVMFLAGS", "SERVER_JVMFLAGS"];
 /// Only Bitnami's image for ZooKeeper has this variable. People copy it to their brokers too.
 const ANONYMOUS: &str = "ALLOW_ANONYMOUS_LOGIN";
 

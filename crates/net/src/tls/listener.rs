@@ -155,6 +155,11 @@ pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Ident
 
     let clients: Arc<dyn ClientCertVerifier> = match settings.client_auth {
         ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
+        _ if !settings.has_trust_store() && !super::java_options::has_trust_store()? => {
+            return Err("ssl.client.auth would accept a certificate from any public CA. Set \
+                        ssl.truststore.location to the CAs of your clients"
+                .to_owned());
+        }
         client_auth => {
             let trusted = settings.trusted(false)?;
             let usual = WebPkiClientVerifier::builder_with_provider(trusted.roots.clone(), provider.clone());

@@ -44,16 +44,17 @@ pub(super) fn advertised(listeners: &str) -> String {
     ALL_INTERFACES.iter().fold(listeners.to_owned(), |all, host| all.replace(host, "://localhost:"))
 }
 
-/// Returns a startup notice about who can connect, for a cluster without `--host`. `listeners` is the value of
-/// that property, if the user has set it.
+/// Returns a startup notice about who can connect. `listeners` is the value of that property, if the user has
+/// set it.
 pub(super) fn notice(host: &str, listeners: Option<&str>) -> Option<&'static str> {
+    let is_on_all_interfaces = |listeners: &str| ALL_INTERFACES.iter().any(|host| listeners.contains(host));
     match listeners {
-        Some(listeners) => ALL_INTERFACES
-            .iter()
-            .any(|host| listeners.contains(host))
+        Some(listeners) => is_on_all_interfaces(listeners)
             .then_some("Listening on all interfaces. To keep other machines out, set a host in listeners"),
-        None if host.is_empty() => Some("Listening on all interfaces"),
-        None => Some("Only this machine can connect. For other machines and containers, use --host ADDRESS"),
+        None if host == net::LOOPBACK => {
+            Some("Only this machine can connect. For other machines and containers, use --host ADDRESS")
+        }
+        None => is_on_all_interfaces(&format!("://{host}:")).then_some("Listening on all interfaces"),
     }
 }
 
