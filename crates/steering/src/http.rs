@@ -49,8 +49,8 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 const HEADER_BYTES: usize = 16 * 1024;
 /// The maximum size of a request body.
 const BODY_BYTES: usize = 4 * 1024 * 1024;
-/// The maximum body size for a route that ignores its body.
-const IGNORED_BODY_BYTES: usize = 1024;
+/// The maximum body size for a route that takes no body, or only an empty one.
+const EMPTY_BODY_BYTES: usize = 1024;
 /// The memory reserved for a parsed body is this many times the size of its text, up to `PARSED_BYTES_MAX`.
 /// That is enough for a large body too, because the lengths of its arrays are limited.
 const PARSED_RATIO: usize = 64;
@@ -320,14 +320,13 @@ async fn handle_control_api(
 
     let limit = match route.body {
         Some(_) => guard::check_content_type(&head.headers).map(|()| BODY_BYTES)?,
-        None => IGNORED_BODY_BYTES,
+        None => EMPTY_BODY_BYTES,
     };
     let (body, received) = read_body(entry, body, limit).await?;
 
     // Apply the route's concurrency limit, and reserve memory for the parsed body before parsing it.
     let (_busy, under_way) = entry.begin((route.method.as_str(), route.path)).await?;
     let parsed = entry.memory().parsed.take(PARSED_BYTES_MAX.min(PARSED_RATIO * body.len())).await;
-    route.narrowing.as_ref().map_or(Ok(()), |narrowing| narrowing.check(cluster, &body))?;
     let work = (route.call)(cluster.clone(), &format!("{in_path}&{query}"), &body)?;
     drop(body);
     cluster.record_call(route);

@@ -11,8 +11,8 @@
 //! Invariants:
 //! - When a call returns, its change has taken effect on every running broker that is connected and not
 //!   fenced.
-//! - Nothing in a request is ignored silently. An unknown field is an error. A duplicate key, or a body on a
-//!   route that takes none, logs a warning.
+//! - Nothing in a request is ignored silently. An unknown field, a duplicate key and a body on a route that
+//!   takes none are errors.
 //! - The control API has its own runtime, so it keeps working while a node hangs or is frozen.
 
 mod cluster;

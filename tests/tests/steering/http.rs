@@ -181,6 +181,7 @@ fn unknown_parameters_and_fields_are_rejected() {
     }
     for (method, path, body) in [
         ("GET", "/v1/topics/t?topic=t", ""),
+        ("PUT", "/v1/topics/t", r#"{"configs":{"retention.ms":"-1","retention.ms":"-1"}}"#),
         ("GET", "/v1/requests?client=%ff", ""),
         ("GET", "/v1/topics/t/records?after=0.0", ""),
     ] {
@@ -195,7 +196,7 @@ fn unusual_but_unambiguous_http_requests_are_accepted() {
     let kafka = Steered::start(&[]);
     let status_of = |method: &str, path: &str, body| status(&mut send(&kafka, &request(method, path, body)));
     for (method, path, body) in [
-        ("PUT", "/v1/topics/t", r#"{"configs":{"retention.ms":"-1","retention.ms":"-1"}}"#),
+        ("PUT", "/v1/topics/t", r#"{"configs":{"retention.ms":"-1"}}"#),
         ("PUT", "/v1/nodes/1", r#"["running"]"#),
         ("POST", "/v1/expect", r#"{"that":[{"topic":"t","records":0,"leader":null,"lag":null}]}"#),
         ("GET", "/v1/topics/t/records?offset=-7", ""),
@@ -205,13 +206,13 @@ fn unusual_but_unambiguous_http_requests_are_accepted() {
     ] {
         assert_eq!(status_of(method, path, body), "200", "{path} {body}");
     }
-    for body in ["", "\n", "{}", "null", "\"\"", r#"{"x":1}"#] {
+    for body in ["", "\n", "{}", "null", "\"\""] {
         assert_eq!(status_of("DELETE", "/v1/rules", body), "200", "{body}");
     }
 }
 
 #[test]
-fn a_body_that_would_narrow_a_destructive_request_is_refused() {
+fn a_route_without_a_body_refuses_one_and_changes_nothing() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/t", json!({"configs": {"cleanup.policy": "compact"}}));
     kafka.put("groups/g/offsets", json!({"offsets": [{"topic": "t", "offset": 0}]}));
@@ -219,18 +220,18 @@ fn a_body_that_would_narrow_a_destructive_request_is_refused() {
     kafka.post("rules", json!({"when": {"api": "Produce"}, "then": {"close": true}}));
 
     let status_of = |method, path, body| status(&mut send(&kafka, &request(method, path, body)));
-    for (method, path, narrowing) in [
+    for (method, path, body) in [
         ("DELETE", "/v1/rules", r#"{"id":"r1"}"#),
         ("DELETE", "/v1/snapshots", r#"["warm"]"#),
         ("DELETE", "/v1/groups/g", r#"{"topic":"t"}"#),
         ("POST", "/v1/topics/t/compact", r#"{"partition":0}"#),
-        ("DELETE", "/v1/topics/t", "beforeOffset=5"),
+        ("DELETE", "/v1/topics/t", r#"{"dryRun":true}"#),
     ] {
         let read = || ["rules", "snapshots", "groups", "topics/t"].map(|path| kafka.get(path));
         let before = read();
-        assert_eq!(status_of(method, path, narrowing), "400", "{path}");
+        assert_eq!(status_of(method, path, body), "400", "{path}");
         assert_eq!(read(), before);
-        assert_eq!(status_of(method, path, r#"{"reason":"cleanup"}"#), "200", "{path}");
+        assert_eq!(status_of(method, path, ""), "200", "{path}");
     }
 }
 

@@ -30,7 +30,7 @@ pub use self::offsets::{LogPosition, NewOffset, NewOffsets, TargetOffset};
 pub(super) use self::reading::Reading;
 use super::Cluster;
 use super::changes::Changes;
-use super::route::{Narrowing, NoParameters, Route};
+use super::route::{NoParameters, Route};
 use super::topics::asking::{QUERY_TIMEOUT, WRITE_TIMEOUT};
 use super::topics::check_code;
 use crate::problem::{Problem, unknown};
@@ -105,11 +105,7 @@ pub(super) fn routes() -> Vec<Route> {
             (Method::DELETE, "/v1/groups/{group}"),
             "Delete an empty group and its offsets",
             |cluster, path: GroupInPath| async move { cluster.delete_group(&path.group).await },
-        )
-        .rejecting(Narrowing::by_fields(
-            &["topic", "partition", "offset", "member", "memberid", "client"],
-            "deletes the whole group; to change some offsets, use PUT /v1/groups/{group}/offsets",
-        )),
+        ),
         Route::new(
             (Method::GET, "/v1/groups/{group}/last-commit"),
             "Get the time of a group's latest offset commit",

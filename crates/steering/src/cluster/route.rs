@@ -2,7 +2,6 @@
 //!
 //! The same types parse a request and describe it in the OpenAPI document, so the two cannot differ.
 
-mod narrowing;
 mod unique_keys;
 
 use std::fmt;
@@ -20,7 +19,6 @@ use utoipa::openapi::path::{Parameter, ParameterIn};
 use utoipa::openapi::schema::Schema;
 use utoipa::{IntoParams, ToSchema};
 
-pub(crate) use self::narrowing::Narrowing;
 use self::unique_keys::UniqueKeys;
 use super::Cluster;
 use crate::problem::{Problem, unknown};
@@ -42,9 +40,6 @@ pub(crate) struct Route {
     pub(crate) summary: &'static str,
     pub(crate) parameters: fn() -> Vec<Parameter>,
     pub(crate) body: Option<Describe>,
-    /// Set for a destructive route that takes no body. It recognizes a body that tries to limit what is deleted, which
-    /// is rejected instead of ignored.
-    pub(crate) narrowing: Option<Narrowing>,
     /// The content type and the schema of the response. Only JSON has a schema.
     pub(crate) response: (&'static str, Option<Describe>),
     pub(crate) call: Call,
@@ -74,7 +69,7 @@ impl Route {
         F: Future<Output = Result<A, Problem>> + Send + 'static,
     {
         let call: Call = Box::new(move |cluster, query, body| {
-            ignore_body(path, body);
+            reject_body(body)?;
             Ok(respond(Box::pin(handle(cluster, parse_query(query)?))))
         });
         let response = (JSON, Some(describe::<A> as Describe));
@@ -84,7 +79,6 @@ impl Route {
             summary,
             parameters: parameters::<P>,
             body: None,
-            narrowing: None,
             response,
             call,
         }
@@ -112,15 +106,9 @@ impl Route {
             summary,
             parameters: parameters::<P>,
             body: Some(describe::<B>),
-            narrowing: None,
             response,
             call,
         }
-    }
-
-    /// Marks a route without a body as destructive, so that it rejects a body that selects only part of its target.
-    pub(crate) fn rejecting(self, narrowing: Narrowing) -> Self {
-        Self { narrowing: Some(narrowing), ..self }
     }
 
     /// Returns the parameters in `path`, encoded as a query, or `None` if the path does not match this route.
@@ -172,22 +160,19 @@ pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem
         .map_err(|error| parse_problem(error.path(), &error.inner().to_string()))
 }
 
-/// Logs a warning if a route that takes no body has received one. An empty JSON value such as `{}` is not
-/// reported, because some clients send one with every request.
-fn ignore_body(path: &str, body: &[u8]) {
-    if !matches!(body.trim_ascii(), b"" | b"\"\"") && parse_json::<Option<NoParameters>>(body).is_err() {
-        tracing::warn!("Ignoring the body of a request to {path}, which does not take one");
+/// Rejects the body of a request to a route that takes none, because it may be meant to limit what is deleted.
+/// An empty JSON value such as `{}` is accepted, since some clients send one with every request.
+fn reject_body(body: &[u8]) -> Result<(), Problem> {
+    if matches!(body.trim_ascii(), b"" | b"\"\"") || parse_json::<Option<NoParameters>>(body).is_ok() {
+        return Ok(());
     }
+    Err(Problem::new(400, "this route takes no body"))
 }
 
 fn parse_body<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
-    parse_json(body).inspect(|_| warn_of_duplicate_keys(body))
-}
-
-fn warn_of_duplicate_keys(body: &[u8]) {
-    if parse_json::<UniqueKeys>(body).is_err() {
-        tracing::warn!("A request to the control API gives a key several values. The last one is used");
-    }
+    let parsed = parse_json(body)?;
+    parse_json::<UniqueKeys>(body)?;
+    Ok(parsed)
 }
 
 /// Parses JSON. An empty body is treated as `{}`.

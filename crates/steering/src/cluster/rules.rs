@@ -32,7 +32,7 @@ use self::rule::{ActiveRule, Effect};
 pub use self::rule::{At, Rule, RuleView, Then};
 use super::Cluster;
 use super::journal::{error_code, narrow_apis, rule_id};
-use super::route::{Narrowing, NoParameters, Route};
+use super::route::{NoParameters, Route};
 use crate::problem::Problem;
 
 /// The maximum number of rules at the same time.
@@ -43,30 +43,6 @@ const HURRY_TIMEOUT: Duration = Duration::from_secs(2);
 const FIRING_TIMEOUT: Duration = Duration::from_secs(1);
 /// Requests of these APIs may name topics that do not exist yet, so a rule for them may too.
 const CREATING: [i16; 2] = [ApiKey::CREATE_TOPICS, ApiKey::METADATA];
-/// `DELETE /v1/rules` rejects a body with any of these fields, because its sender means to delete only some rules.
-const RULE_FIELDS: [&str; 21] = [
-    "error",
-    "delay",
-    "close",
-    "hold",
-    "throttle",
-    "removemember",
-    "cause",
-    "id",
-    "rule",
-    "ruleid",
-    "name",
-    "when",
-    "then",
-    "api",
-    "topic",
-    "partition",
-    "group",
-    "transactionalid",
-    "key",
-    "client",
-    "node",
-];
 
 /// The rules, in the order in which they are tried.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -96,12 +72,7 @@ pub(super) fn routes() -> Vec<Route> {
             (Method::DELETE, "/v1/rules"),
             "Delete all rules",
             |cluster, _: NoParameters| async move { Ok(cluster.delete_rules()) },
-        )
-        .rejecting(Narrowing {
-            fields: &RULE_FIELDS,
-            names: |cluster| cluster.rules().rules.into_iter().map(|rule| rule.id).collect(),
-            remedy: "deletes all rules; to delete one, use DELETE /v1/rules/{rule}",
-        }),
+        ),
         Route::new((Method::GET, "/v1/rules/{rule}"), "Get a rule", |cluster, path: RulePath| async move {
             cluster.rule(&path.rule)
         }),
@@ -109,8 +80,7 @@ pub(super) fn routes() -> Vec<Route> {
             (Method::DELETE, "/v1/rules/{rule}"),
             "Delete a rule, and release the requests that it holds",
             |cluster, path: RulePath| async move { cluster.delete_rule(&path.rule) },
-        )
-        .rejecting(Narrowing::by_fields(&[], "deletes the whole rule")),
+        ),
     ]
 }
 

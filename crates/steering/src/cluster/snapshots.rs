@@ -41,7 +41,7 @@ use zookeeper::Znodes;
 pub use self::snapshot::Snapshot;
 use self::snapshot::{BYTES_MAX, CaptureError};
 use super::Cluster;
-use super::route::{Narrowing, NoParameters, Route, parse_query};
+use super::route::{NoParameters, Route, parse_query};
 use crate::problem::{Problem, unknown};
 
 /// The maximum number of snapshots in a cluster.
@@ -134,11 +134,6 @@ pub(super) fn routes() -> Vec<Route> {
         ),
         Route::new((Method::DELETE, all), "Delete all snapshots", |cluster, _: NoParameters| async move {
             Ok(cluster.delete_snapshots())
-        })
-        .rejecting(Narrowing {
-            fields: &["name", "id", "snapshot"],
-            names: |cluster| cluster.snapshots().snapshots.into_iter().map(|view| view.name).collect(),
-            remedy: "deletes all snapshots; to delete one, use DELETE /v1/snapshots/{name}",
         }),
         tar,
         Route::new((Method::GET, one), "Get a snapshot", |cluster, path: SnapshotPath| async move {
@@ -146,8 +141,7 @@ pub(super) fn routes() -> Vec<Route> {
         }),
         Route::new((Method::DELETE, one), "Delete a snapshot", |cluster, path: SnapshotPath| async move {
             cluster.delete_snapshot(&path.name)
-        })
-        .rejecting(Narrowing::by_fields(&["topic", "group"], "deletes the whole snapshot")),
+        }),
         Route::with_body(
             (Method::POST, "/v1/reset"),
             "Reset the cluster to a snapshot or its initial state while clients keep running",

@@ -13,7 +13,7 @@ use self::asking::topic_in;
 pub use self::change::TopicWish;
 pub(super) use self::change::check_code;
 use super::Cluster;
-use super::route::{Narrowing, NoParameters, Route};
+use super::route::{NoParameters, Route};
 use crate::problem::Problem;
 
 #[derive(Deserialize, IntoParams)]
@@ -53,11 +53,7 @@ pub(super) fn routes() -> Vec<Route> {
             (Method::DELETE, "/v1/topics/{topic}"),
             "Delete a topic",
             |cluster, path: TopicInPath| async move { cluster.delete_topic(&path.topic).await },
-        )
-        .rejecting(Narrowing::by_fields(
-            &["partition", "offset", "record", "key", "beforeoffset", "timestamp", "config"],
-            "deletes the whole topic; to delete some records, use kafka-delete-records",
-        )),
+        ),
         Route::new(
             (Method::GET, "/v1/topics/{topic}/partitions/{partition}"),
             "Get a partition",

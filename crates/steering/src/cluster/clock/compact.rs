@@ -8,7 +8,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::cluster::Cluster;
-use crate::cluster::route::{Narrowing, Route};
+use crate::cluster::route::{Route};
 use crate::cluster::topics::TopicInPath;
 use crate::cluster::topics::asking::{WRITE_TIMEOUT, topic_in};
 use crate::problem::Problem;
@@ -30,10 +30,6 @@ pub(super) fn route() -> Route {
         "Roll a topic's active segments and compact it",
         |cluster, path: TopicInPath| async move { cluster.compact(&path.topic).await },
     )
-    .rejecting(Narrowing::by_fields(
-        &["partition", "offset", "key", "node"],
-        "compacts all partitions of the topic",
-    ))
 }
 
 impl Cluster {

@@ -1,20 +1,18 @@
 //! Finds duplicate keys in JSON. Serde rejects them in a struct, but in a map it silently keeps the last
 //! value.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use serde_json::Value;
 
-/// Deserializes any JSON value, but fails if an object has two different values for one key. Only scalar
-/// values are compared, so a repeated key always fails if its value is an object or an array.
-pub(super) struct UniqueKeys(Option<Value>);
+/// Deserializes any JSON value, but fails if an object repeats a key.
+pub(super) struct UniqueKeys;
 
 impl<'de> Deserialize<'de> for UniqueKeys {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Self(None))
+        deserializer.deserialize_any(Self)
     }
 }
 
@@ -26,42 +24,41 @@ impl<'de> Visitor<'de> for UniqueKeys {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self, A::Error> {
-        let mut seen = BTreeMap::<String, Option<Value>>::new();
-        while let Some((key, Self(value))) = map.next_entry::<String, Self>()? {
-            if seen.get(&key).is_some_and(|earlier| value.is_none() || *earlier != value) {
+        let mut seen = BTreeSet::new();
+        while let Some((key, Self)) = map.next_entry::<String, Self>()? {
+            if let Some(key) = seen.replace(key) {
                 return Err(A::Error::custom(format!("duplicate key `{key}`")));
             }
-            seen.insert(key, value);
         }
-        Ok(Self(None))
+        Ok(Self)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self, A::Error> {
         while items.next_element::<Self>()?.is_some() {}
-        Ok(Self(None))
+        Ok(Self)
     }
 
     fn visit_unit<E>(self) -> Result<Self, E> {
-        Ok(Self(Some(Value::Null)))
+        Ok(Self)
     }
 
-    fn visit_bool<E>(self, value: bool) -> Result<Self, E> {
-        Ok(Self(Some(value.into())))
+    fn visit_bool<E>(self, _: bool) -> Result<Self, E> {
+        Ok(Self)
     }
 
-    fn visit_i64<E>(self, value: i64) -> Result<Self, E> {
-        Ok(Self(Some(value.into())))
+    fn visit_i64<E>(self, _: i64) -> Result<Self, E> {
+        Ok(Self)
     }
 
-    fn visit_u64<E>(self, value: u64) -> Result<Self, E> {
-        Ok(Self(Some(value.into())))
+    fn visit_u64<E>(self, _: u64) -> Result<Self, E> {
+        Ok(Self)
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<Self, E> {
-        Ok(Self(Some(value.into())))
+    fn visit_f64<E>(self, _: f64) -> Result<Self, E> {
+        Ok(Self)
     }
 
-    fn visit_str<E>(self, value: &str) -> Result<Self, E> {
-        Ok(Self(Some(value.into())))
+    fn visit_str<E>(self, _: &str) -> Result<Self, E> {
+        Ok(Self)
     }
 }
