@@ -9,7 +9,7 @@
 //! ACLs apply.
 //!
 //! Invariants: a cross-origin page can neither frame the dashboard nor read its data. While nobody uses it,
-//! it sends no requests and keeps only the latest events.
+//! it sends no requests.
 
 mod anonymous;
 pub mod api;
@@ -25,28 +25,18 @@ pub mod views;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-use client::{Client, Config};
-use metadata::delta::MetadataDelta;
-use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use client::Config;
 
-pub use anonymous::{DATA_PATHS, handle};
+pub use anonymous::handle;
 pub use http::response;
 pub use remote::{CLIENT_DEFAULTS, Remote};
 pub use standalone::Standalone;
-use timeline::Timeline;
 pub use timeline::events_of;
-
-/// How many requests for the [`DATA_PATHS`] read the cluster at a time.
-const MAX_READERS: usize = 2;
 
 /// The page of `dev`. All nodes of a process share it.
 pub struct Page {
     /// Made for the first visitor.
     remote: OnceLock<Arc<Remote>>,
-    committed_reader: OnceLock<Client>,
-    permits: Semaphore,
-    timeline: Mutex<Timeline>,
     /// The host at which the user has made the cluster listen.
     host: String,
 }
@@ -56,9 +46,6 @@ impl Page {
     pub fn new(host: &str) -> Arc<Self> {
         Arc::new(Self {
             remote: OnceLock::new(),
-            committed_reader: OnceLock::new(),
-            permits: Semaphore::new(MAX_READERS),
-            timeline: Mutex::default(),
             host: host.to_owned(),
         })
     }
@@ -69,41 +56,15 @@ impl Page {
         !name.is_empty() && name.eq_ignore_ascii_case(&self.host) || http::is_own_host(host)
     }
 
-    /// Notes what a change of the metadata means for people. `now_ms` is the time since 1970.
-    pub fn record(&self, now_ms: i64, delta: &MetadataDelta) {
-        self.timeline.lock().record(now_ms, delta);
-    }
-
-    /// Forgets all events, at a reset. Their numbers keep rising.
-    pub fn clear_events(&self) {
-        self.timeline.lock().clear();
-    }
-
     /// The cluster as an anonymous client sees it. Its first address is the one that the visitor has used.
     pub fn remote(&self, reached: SocketAddr) -> client::Result<Arc<Remote>> {
         if let Some(remote) = self.remote.get() {
             return Ok(remote.clone());
         }
 
-        let made = Arc::new(Remote::new(anonymous_config(reached), None)?);
+        let mut config = Config::default();
+        config.set_all(CLIENT_DEFAULTS.into_iter().chain([("bootstrap.servers", &*reached.to_string())]));
+        let made = Arc::new(Remote::new(config, None)?);
         Ok(self.remote.get_or_init(|| made).clone())
     }
-
-    /// An anonymous client that does not see aborted records.
-    fn committed_reader(&self, reached: SocketAddr) -> client::Result<Client> {
-        if let Some(client) = self.committed_reader.get() {
-            return Ok(client.clone());
-        }
-
-        let mut config = anonymous_config(reached);
-        config.set_all([("isolation.level", "read_committed")]);
-        let made = Client::new(config)?;
-        Ok(self.committed_reader.get_or_init(|| made).clone())
-    }
-}
-
-fn anonymous_config(reached: SocketAddr) -> Config {
-    let mut config = Config::default();
-    config.set_all(CLIENT_DEFAULTS.into_iter().chain([("bootstrap.servers", &*reached.to_string())]));
-    config
 }

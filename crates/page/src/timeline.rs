@@ -1,53 +1,11 @@
 //! Describes metadata changes in words: broker registration and fencing, elections, ISRs and topics.
 
-use std::collections::VecDeque;
-
 use metadata::delta::MetadataDelta;
 use metadata::image::BrokerRegistration;
 use metadata::partition::PartitionRegistration;
-use serde::Serialize;
 
-/// The number of events that are kept.
-const MAX_EVENTS: usize = 200;
 /// If one change has the same kind of news of more partitions than this, only their number is told.
 const FEW_PARTITIONS: usize = 5;
-
-/// Something that happened.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Event {
-    /// Grows by one with each event.
-    pub(crate) number: u64,
-    /// Milliseconds since 1970.
-    pub(crate) at: i64,
-    pub(crate) kind: &'static str,
-    pub(crate) text: String,
-}
-
-/// The newest events, oldest first.
-#[derive(Debug, Default)]
-pub(crate) struct Timeline {
-    events: VecDeque<Event>,
-    next: u64,
-}
-
-impl Timeline {
-    pub(crate) fn record(&mut self, now_ms: i64, delta: &MetadataDelta) {
-        for (kind, text) in events_of(delta) {
-            self.events.push_back(Event { number: self.next, at: now_ms, kind, text });
-            self.next += 1;
-        }
-        let surplus = self.events.len().saturating_sub(MAX_EVENTS);
-        self.events.drain(..surplus);
-    }
-
-    pub(crate) fn clear(&mut self) {
-        self.events.clear();
-    }
-
-    pub(crate) fn events(&self) -> Vec<Event> {
-        self.events.iter().cloned().collect()
-    }
-}
 
 /// The kind and the text of each event in one change.
 pub fn events_of(delta: &MetadataDelta) -> Vec<(&'static str, String)> {

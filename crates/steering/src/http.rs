@@ -198,7 +198,7 @@ async fn dispatch(
         return Ok(readiness(&connection.cluster));
     }
     if path != "/v1" && !path.starts_with("/v1/") {
-        return serve_dashboard(connection, head).await;
+        return Ok(page::handle(head, &connection.cluster.page));
     }
 
     let (content_type, body) = handle_control_api(connection, head, body, leases).await?;
@@ -281,21 +281,6 @@ async fn handle_dashboard_api(
         read_only,
     };
     page::api::respond(source, &about, route, head, &body).await
-}
-
-async fn serve_dashboard(connection: &Connection, head: &Parts) -> Result<Response<Bytes>, Problem> {
-    let Connection { cluster, is_local, entry } = connection;
-    let may_read = guard::check_access(&cluster.setup, *is_local, false).is_ok();
-    let data = page::DATA_PATHS.into_iter().find(|path| *path == head.uri.path());
-    if data.is_some() && !may_read {
-        guard::check_client_view(*is_local)?;
-    }
-    let _under_way = match data {
-        Some(path) => Some(entry.begin(("GET", path)).await?),
-        None => None,
-    };
-    let reached = entry.connection.lock().peer().local;
-    Ok(Box::pin(page::handle(head, &cluster.page, reached, may_read)).await)
 }
 
 async fn handle_control_api(

@@ -187,7 +187,7 @@ fn the_dashboard_rejects_foreign_host_headers_and_post_requests() {
     let own = exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     assert!(own.expect("an answer").body.contains("<title>minikafka</title>"));
     let foreign =
-        exchange(&brokers[0], b"GET /cluster.json HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n");
+        exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n");
     assert_eq!(foreign.expect("an answer").status, 403, "another site gets nothing");
     let post = exchange(&brokers[0], b"POST / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     assert_eq!(post.expect("an answer").status, 405, "only /v1 changes something");

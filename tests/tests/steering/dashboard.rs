@@ -1,4 +1,4 @@
-//! The dashboard in a real browser, and the read-only routes `/cluster.json` and `/records.json`.
+//! The dashboard in a real browser.
 
 mod offsets;
 mod racks;
@@ -229,24 +229,6 @@ fn the_dashboard_is_read_only_without_access_to_the_control_api() {
     browser.wait_for("orders\t1\t1\t2\t");
     assert!(!browser.text().contains("Kill"));
     assert_eq!(browser.complaints(), [Value::Null; 0]);
-}
-
-#[test]
-fn the_dashboard_does_not_list_or_count_transaction_markers() {
-    let kafka = Steered::start(&[]);
-    kafka.put("topics/orders", json!({"partitions": 12}));
-    transact(&kafka, &["order"; 10]);
-    let look = |path: &str| -> Value {
-        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-        serde_json::from_str(&exchange(kafka.address(1), request.as_bytes()).unwrap().body).unwrap()
-    };
-    let newest = look("/records.json?topic=orders");
-    assert_eq!(newest["records"].as_array().unwrap().len(), 10);
-    assert_eq!((&newest["next"]["0"], &newest["next"]["11"]), (&json!(19), &json!(0)));
-    let cluster = look("/cluster.json");
-    let orders =
-        cluster["topics"].as_array().unwrap().iter().find(|topic| topic["name"] == "orders").unwrap();
-    assert_eq!(orders["records"], 10);
 }
 
 #[test]

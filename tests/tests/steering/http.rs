@@ -81,19 +81,6 @@ fn an_oversized_body_is_rejected_early_with_a_reason() {
     assert_eq!(status(&mut send(&kafka, &request("POST", "/v1/expect", &" ".repeat(20_000_000)))), "413");
 }
 
-#[test]
-fn a_cluster_with_an_authorizer_shows_events_only_if_the_control_api_is_enabled() {
-    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    let protected = ["--override", authorizer, "--override", "allow.everyone.if.no.acl.found=true"];
-    for (steer, has_events) in [("off", false), ("loopback", true)] {
-        let kafka = Steered::start(&[&protected[..], &["--steer", steer]].concat());
-        let request = "GET /cluster.json HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-        let seen = exchange(kafka.address(1), request.as_bytes()).unwrap().body;
-        let seen: Value = serde_json::from_str(&seen).unwrap();
-        assert_eq!(seen["events"] != json!([]), has_events, "{seen}");
-    }
-}
-
 /// They cannot inject faults. If there is an authorizer, they cannot read records either.
 #[test]
 #[ignore = "needs root"]
@@ -113,8 +100,8 @@ fn remote_hosts_have_limited_http_access_without_the_steer_all_option() {
         let kafka = Steered::start(&[&["--host", &host], options].concat());
         Wire::connect(kafka.address(1)).unwrap().create_by_metadata("orders");
         let asked = [
-            request("GET", "/cluster.json", ""),
-            request("GET", "/records.json?topic=orders", ""),
+            request("GET", "/page/api/overview", ""),
+            request("GET", "/page/api/topics", ""),
             request("GET", "/v1/topics/orders/records", ""),
             request("POST", "/v1/clock/advance", r#"{"by":"1s"}"#),
         ];
@@ -148,7 +135,7 @@ fn pending_expect_requests_are_cancelled_when_their_clients_disconnect() {
 fn host_headers_methods_and_half_closed_connections_are_handled_as_http_specifies() {
     let kafka = Steered::start(&[]);
     for (head, wanted) in [
-        ("GET /cluster.json HTTP/1.1\r\nHost: Kafka.LOCALHOST", " 200 OK"),
+        ("GET / HTTP/1.1\r\nHost: Kafka.LOCALHOST", " 200 OK"),
         ("GET /v1/rules HTTP/1.1\r\nHost: ::1:9092", " 200 OK"),
         ("GET /v1/rules HTTP/1.0", " 200 OK"),
         ("GET /v1/rules HTTP/1.1", " 400 Bad"),
@@ -201,8 +188,7 @@ fn unusual_but_unambiguous_http_requests_are_accepted() {
         ("POST", "/v1/expect", r#"{"that":[{"topic":"t","records":0,"leader":null,"lag":null}]}"#),
         ("GET", "/v1/topics/t/records?offset=-7", ""),
         ("GET", "/v1/openapi.json?v=1", ""),
-        ("GET", "/cluster.json?_=123", ""),
-        ("GET", "/records.json?topic=t&123", ""),
+        ("GET", "/?_=123", ""),
     ] {
         assert_eq!(status_of(method, path, body), "200", "{path} {body}");
     }

@@ -222,7 +222,6 @@ impl Cluster {
         }
         let step = last.map(|(_, image)| MetadataDelta::between(image, delta.after().clone()));
         let step = step.as_ref().unwrap_or(delta);
-        self.page.record(net::wall_ms(), step);
         page::events_of(step).into_iter().for_each(|(_, text)| self.note_event(text));
     }
 

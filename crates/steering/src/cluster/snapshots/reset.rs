@@ -158,7 +158,6 @@ impl Cluster {
             fetched,
         });
 
-        self.page.clear_events();
         self.mute_events(false);
         if replaced.is_ok() {
             let text = format!("The cluster was reset to {}", to.unwrap_or("its start"));
