@@ -1,8 +1,6 @@
 //! A cluster that runs inside the caller's process, such as a test.
 
-use std::ops::Deref;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use broker::refusals::Release;
@@ -83,8 +81,7 @@ impl Builder {
         self
     }
 
-    /// Secures the listener with generated users and a generated certificate. [`steering::Cluster::view`]
-    /// returns the credentials.
+    /// Secures the listener with generated users and a generated certificate.
     pub fn security_protocol(mut self, protocol: SecurityProtocol) -> Self {
         self.0.security_protocol = protocol;
         self
@@ -103,13 +100,13 @@ impl Builder {
         self
     }
 
-    /// Sets the initial value of [`steering::Settings::wait_for_slow_nodes`].
+    /// Sets the initial value of the setting `waitForSlowNodes`.
     pub fn wait_for_slow_nodes(mut self, wait: bool) -> Self {
         self.0.settings.wait_for_slow_nodes = Some(wait);
         self
     }
 
-    /// Sets the initial value of [`steering::Settings::wait_for_auto_created_topics`].
+    /// Sets the initial value of the setting `waitForAutoCreatedTopics`.
     pub fn wait_for_auto_created_topics(mut self, wait: bool) -> Self {
         self.0.settings.wait_for_auto_created_topics = Some(wait);
         self
@@ -155,7 +152,7 @@ impl Builder {
     }
 }
 
-/// A running cluster, which stops when it is dropped. Control it with the methods of [`steering::Cluster`].
+/// A running cluster, which stops when it is dropped. The kit controls it over HTTP.
 pub struct Cluster(Option<DevCluster>);
 
 impl Cluster {
@@ -163,13 +160,10 @@ impl Cluster {
     pub fn builder() -> Builder {
         Builder(Plan { metrics: Some("off".to_owned()), is_embedded: true, ..Plan::default() })
     }
-}
 
-impl Deref for Cluster {
-    type Target = Arc<steering::Cluster>;
-
-    fn deref(&self) -> &Self::Target {
-        self.0.as_ref().expect("kept until dropped").steering()
+    /// The addresses of the brokers, separated by commas.
+    pub fn bootstrap(&self) -> String {
+        self.0.as_ref().map(|cluster| cluster.steering().bootstrap()).unwrap_or_default()
     }
 }
 
@@ -195,12 +189,13 @@ mod tests {
         let (one, other) =
             tokio::join!(Cluster::builder().brokers(3).start(), Cluster::builder().zookeeper().start());
         let (one, other) = (one.unwrap(), other.unwrap());
-        let second = one.set_state(2, NodeState::Killed).await.unwrap().address.unwrap();
+        let nodes = one.0.as_ref().unwrap().steering().clone();
+        let second = nodes.set_state(2, NodeState::Killed).await.unwrap().address.unwrap();
         assert!(TcpStream::connect(&second).is_err());
-        one.set_state(2, NodeState::Running).await.unwrap();
-        let dir = one.slots()[0].dir().to_owned();
+        nodes.set_state(2, NodeState::Running).await.unwrap();
+        let dir = nodes.slots()[0].dir().to_owned();
         assert!(dir.exists() && TcpStream::connect(&second).is_ok());
-        drop(one);
+        drop((nodes, one));
         assert!(!dir.exists() && TcpStream::connect(&second).is_err());
         assert!(TcpStream::connect(other.bootstrap()).is_ok());
     }

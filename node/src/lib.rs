@@ -1,22 +1,13 @@
 //! The `minikafka` command, and a cluster that runs in the process of a test.
 //!
-//! ```no_run
-//! use minikafka::{Cluster, steering::NodeState};
-//!
-//! # async fn test() -> Result<(), Box<dyn std::error::Error>> {
-//! let kafka = Cluster::builder().brokers(3).start().await?;
-//! println!("bootstrap.servers={}", kafka.bootstrap());
-//! kafka.set_state(2, NodeState::Killed).await?;
-//! # Ok(())
-//! # }
-//! ```
+//! This crate is internal to minikafka, and has no stable API. Tests use `minikafka-kit`.
 //!
 //! Only [`main`] handles signals and panics, installs a log subscriber or ends the process.
 //!
 //! | modules | purpose |
 //! |---|---|
 //! | `cli`, `commands` | the command line, and a module for each command |
-//! | `config` | minikafka's own properties, and warnings about misspelled ones |
+//! | `config` | certificate reloading, and warnings about misspelled ones |
 //! | `node` | starts and stops the broker and the controller of a node |
 //! | `log_dirs`, `listener_security` | opens a node's log directories, and reads its TLS and SASL properties |
 //! | `observe` | metrics and health over HTTP |
@@ -45,7 +36,8 @@ use crate::commands::aliases::Invocation;
 pub use crate::embedded::{Builder, Cluster, StartError};
 pub use broker::refusals::Release;
 pub use metadata::config::listeners::SecurityProtocol;
-pub use steering;
+pub use steering::exchange::VARIABLE as EXPLORE_VARIABLE;
+pub use steering::{LinkState, NodeState, Span, Steer};
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {

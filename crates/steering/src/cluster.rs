@@ -94,6 +94,12 @@ pub struct Setup {
     pub has_only_sasl: bool,
     /// The credentials generated for `--security-protocol`.
     pub access: Access,
+    /// The SCRAM mechanism that the client settings name in place of PLAIN. The brokers must have it enabled.
+    pub client_mechanism: Option<protocol::scram::ScramMechanism>,
+    /// The rack of each node that has one.
+    pub racks: std::collections::BTreeMap<i32, String>,
+    /// The initial one-way delay between different racks.
+    pub rack_delay: std::time::Duration,
     /// The number of voters in KRaft mode. They are the first entries of `nodes`.
     pub controllers: usize,
     /// Whether the metadata is in ZooKeeper.
@@ -175,15 +181,8 @@ impl Cluster {
             exploration: OnceLock::new(),
         });
         cluster.restore_settings(Settings::default().with(cluster.setup.settings));
+        cluster.add_racks();
         cluster
-    }
-
-    /// Uses this SCRAM mechanism instead of PLAIN in the client settings. The brokers must have it enabled.
-    #[doc(hidden)]
-    pub fn set_client_mechanism(&self, scram: Option<protocol::scram::ScramMechanism>) {
-        if let Some(mechanism) = scram {
-            self.scram.mechanism.get_or_init(|| mechanism);
-        }
     }
 
     /// Returns the slots of the nodes, in the order of [`Setup::nodes`].

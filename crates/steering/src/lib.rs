@@ -5,6 +5,8 @@
 //!   Kafka's clients ─▶ port ─▶ service (rules, request log) ─▶ the broker's own handlers
 //! ```
 //!
+//! This crate is internal to minikafka, and has no stable API. Tests use `minikafka-kit`.
+//!
 //! Each feature is a module with its own types, [`Cluster`] methods and routes. The same types parse the
 //! requests and generate the OpenAPI document.
 //!
@@ -29,15 +31,9 @@ pub use self::cluster::*;
 pub use self::duration::Span;
 pub use self::problem::Problem;
 
-/// Creates a cluster without starting its nodes. The cluster accepts connections and serves HTTP on
-/// `runtime`, which is expected to be single-threaded.
-pub fn cluster(setup: Setup, runtime: &Handle) -> Arc<Cluster> {
-    cluster_with_runtimes(setup, runtime, runtime)
-}
-
-/// Like [`cluster()`], but with a separate runtime for HTTP, so that a slow response does not delay Kafka
-/// clients.
-pub fn cluster_with_runtimes(setup: Setup, ports: &Handle, http: &Handle) -> Arc<Cluster> {
+/// Creates a cluster without starting its nodes. It accepts connections on `ports`, and serves HTTP on another
+/// runtime, so that a slow response does not delay Kafka clients.
+pub fn cluster(setup: Setup, ports: &Handle, http: &Handle) -> Arc<Cluster> {
     let (sender, connections) = mpsc::channel(setup.connections_per_stage());
     let cluster = Cluster::new(setup, ports.clone(), sender);
     http.spawn(http::serve(cluster.clone(), connections));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use minikafka::SecurityProtocol;
-use minikafka::steering::Steer;
+use minikafka::Steer;
 
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};

@@ -36,7 +36,7 @@ pub struct Cluster {
 
 /// The name of the running test, if `minikafka explore` needs it. The test harness names each thread after its test.
 fn explored_test() -> Option<String> {
-    std::env::var_os(minikafka::steering::exchange::VARIABLE)?;
+    std::env::var_os(minikafka::EXPLORE_VARIABLE)?;
     let file = std::env::current_exe().ok()?.file_name()?.to_string_lossy().into_owned();
     let program = file.rsplit_once('-').map_or(&*file, |(program, _hash)| program);
     Some(format!("{program}::{}", thread::current().name()?))

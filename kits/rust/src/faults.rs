@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use minikafka::steering::{LinkState, NodeState};
+use minikafka::{LinkState, NodeState};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;

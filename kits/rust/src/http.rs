@@ -123,5 +123,5 @@ pub(crate) fn escaped(name: &str) -> String {
 }
 
 pub(crate) fn span(duration: Duration) -> Value {
-    serde_json::json!(minikafka::steering::Span(duration))
+    serde_json::json!(minikafka::Span(duration))
 }

@@ -45,7 +45,7 @@ mod topics;
 mod views;
 
 pub use minikafka::SecurityProtocol;
-pub use minikafka::steering::{LinkState, NodeState};
+pub use minikafka::{LinkState, NodeState};
 pub use serde_json::{Value, json};
 
 pub use self::builder::Builder;

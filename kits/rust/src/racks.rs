@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use minikafka::steering::LinkState;
+use minikafka::LinkState;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use minikafka::steering::{LinkState, NodeState};
+use minikafka::{LinkState, NodeState};
 use serde::{Deserialize, Serialize};
 
 /// Structs that are read from JSON. Later versions may add fields.
@@ -328,7 +328,7 @@ views! {
 mod duration_as_text {
     use std::time::Duration;
 
-    use minikafka::steering::Span;
+    use minikafka::Span;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     pub(super) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {

@@ -192,10 +192,12 @@ impl DevCluster {
                 .map_err(NodeError::from)
         };
         let (runtime, ports) = (thread("minikafka-steering")?, thread("minikafka-ports")?);
-        let racks = racks::of_nodes(setup.nodes.iter().map(|(id, _)| *id), &plan.racks, &plan.properties);
-        let steering = steering::cluster_with_runtimes(setup, ports.handle(), runtime.handle());
-        steering.set_racks(racks, plan.rack_delay);
-        steering.set_client_mechanism(scram);
+        let setup = Setup {
+            racks: racks::of_nodes(setup.nodes.iter().map(|(id, _)| *id), &plan.racks, &plan.properties),
+            client_mechanism: scram,
+            ..setup
+        };
+        let steering = steering::cluster(setup, ports.handle(), runtime.handle());
         zookeeper.iter().for_each(|server| server.join(&steering));
 
         // Shut down cleanly only if some state outlives the process, on disk or in an external ZooKeeper.
@@ -377,6 +379,7 @@ fn setup(
         nodes: (1..=first.brokers).map(|number| (id_of(number), data_dir.of_node(number))).collect(),
         host: first.host.clone(),
         steer: plan.steer,
+        rack_delay: plan.rack_delay,
         apis: plan.apis,
         settings: SettingsChange {
             wait_for_auto_created_topics: plan.settings.wait_for_auto_created_topics.or(Some(waits)),
@@ -391,6 +394,7 @@ fn setup(
         has_zookeeper: plan.zookeeper.is_some(),
         is_throw_away,
         capacity: limits::capacity(limits::configured_memory(&config.properties)),
+        ..Setup::default()
     };
     Ok((setup, config))
 }

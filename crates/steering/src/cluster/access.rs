@@ -23,12 +23,8 @@ pub struct Login {
 }
 
 impl Login {
-    /// The value of `sasl.jaas.config` for SASL/PLAIN.
-    pub fn jaas(&self) -> String {
-        self.jaas_for(None)
-    }
-
-    fn jaas_for(&self, scram: Option<ScramMechanism>) -> String {
+    /// The value of `sasl.jaas.config` for a SCRAM mechanism, or else for SASL/PLAIN.
+    pub fn jaas(&self, scram: Option<ScramMechanism>) -> String {
         let Self { username, password } = self;
         let module = match scram {
             Some(_) => "org.apache.kafka.common.security.scram.ScramLoginModule",
@@ -115,7 +111,7 @@ impl Access {
             common.iter().cloned().chain(own).filter_map(|(key, value)| Some((key, value?))).collect()
         };
         let java = with([
-            ("sasl.jaas.config", login.map(|login| login.jaas_for(scram))),
+            ("sasl.jaas.config", login.map(|login| login.jaas(scram))),
             ("ssl.truststore.type", ca_pem.as_ref().map(|_| "PEM".to_owned())),
             ("ssl.truststore.certificates", ca_pem.clone()),
         ]);
@@ -132,8 +128,6 @@ impl Access {
 /// The SCRAM credentials of the generated users. They are not stored in the metadata, so that they never end up in a data directory or snapshot.
 #[derive(Default)]
 pub(super) struct ScramUsers {
-    /// The SCRAM mechanism that the client settings name. Unset if the client settings use SASL/PLAIN.
-    pub(super) mechanism: OnceLock<ScramMechanism>,
     /// Indexed by user (ordinary, super) and then by mechanism (SHA-256, SHA-512). Each credential is derived at the first login that needs it.
     credentials: [[OnceLock<Arc<UserScramCredentialRecord>>; 2]; 2],
 }

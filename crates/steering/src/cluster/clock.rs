@@ -148,7 +148,7 @@ pub(super) fn routes() -> Vec<Route> {
             (Method::POST, "/v1/clock/advance"),
             "Advance the clock, aging existing records, offsets and transactions",
             |cluster, _: NoParameters, advance: Advance| async move {
-                cluster.advance_with(advance.by.0, advance.producers).await
+                cluster.advance(advance.by.0, advance.producers).await
             },
         ),
         compact::route(),
@@ -172,12 +172,7 @@ impl Cluster {
     }
 
     /// Ages all existing data by `by`, and runs the jobs that depend on age. An advance by zero only runs the jobs.
-    pub async fn advance(&self, by: Duration) -> Result<Advanced, Problem> {
-        self.advance_with(by, IdleProducers::Keep).await
-    }
-
-    /// Like [`Cluster::advance`], with a choice of what happens to idle transactional producers.
-    pub async fn advance_with(&self, by: Duration, producers: IdleProducers) -> Result<Advanced, Problem> {
+    pub async fn advance(&self, by: Duration, producers: IdleProducers) -> Result<Advanced, Problem> {
         let by_ms =
             i64::try_from(by.as_millis()).ok().filter(|_| by.subsec_nanos().is_multiple_of(1_000_000));
         let by_ms = by_ms.ok_or_else(|| Problem::invalid("by", "must be a whole number of milliseconds"))?;
@@ -344,7 +339,7 @@ mod tests {
         let saved = format!(r#"{{"advances":[[100,5]],"logs":{{{log}}},"expired_ids":{{}},"tokens":{{}}}}"#);
         cluster.restore_clock(saved.as_bytes()).unwrap();
         assert_eq!(cluster.saved_clock(), saved.as_bytes());
-        cluster.advance(Duration::from_millis(2)).await.unwrap();
+        cluster.advance(Duration::from_millis(2), IdleProducers::Keep).await.unwrap();
         assert_eq!(cluster.restore_clock(b"{}").unwrap_err().status, 409);
         assert_eq!(cluster.set_sessions(Sessions::Held).advanced_ms, 7);
         cluster.restore_clock(&first).unwrap();

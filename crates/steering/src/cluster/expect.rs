@@ -5,7 +5,6 @@
 
 mod expectation;
 mod explain;
-mod released;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,9 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-pub use self::expectation::{Amount, Condition};
+pub use self::expectation::{Amount, Expectation};
 use self::expectation::{Found, Subject};
-pub use self::released::{Expect, Expectation};
 use super::Cluster;
 use super::changes::Changes;
 use super::groups::{GroupOffset, Reading};
@@ -37,12 +35,10 @@ const WITHIN_MAX: Duration = Duration::from_secs(600);
 /// An assertion about the cluster's state.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = Expect)]
-#[non_exhaustive]
-pub struct Assertion {
+pub struct Expect {
     /// 1 to 100 conditions that must be true at the same time.
     #[serde(deserialize_with = "super::route::at_most::<EXPECTATIONS_MAX, _, _>")]
-    pub that: Vec<Condition>,
+    pub that: Vec<Expectation>,
     /// How long to wait for the conditions, up to 10 minutes. If omitted, they are checked once.
     pub within: Option<Span>,
     /// How long the conditions must then remain true, up to 10 minutes. Use it to catch duplicates caused by retries.
@@ -70,13 +66,13 @@ pub(super) fn routes() -> Vec<Route> {
     vec![Route::with_body(
         (Method::POST, "/v1/expect"),
         "Assert a state, or wait for it",
-        |cluster, _: NoParameters, expect: Assertion| async move { cluster.assert(&expect).await },
+        |cluster, _: NoParameters, expect: Expect| async move { cluster.expect(&expect).await },
     )]
 }
 
 impl Cluster {
     /// Waits until all expectations hold. If they do not, the returned error has the actual values in its `context`.
-    pub async fn assert(&self, expect: &Assertion) -> Result<Met, Problem> {
+    pub async fn expect(&self, expect: &Expect) -> Result<Met, Problem> {
         let subjects = self.subjects_of(expect)?;
 
         // Check again after each change, until the conditions hold or `within` has passed.
@@ -117,7 +113,7 @@ impl Cluster {
     /// Checks all conditions, twice if there are several.
     ///
     /// The conditions are checked one after another, so a single pass can succeed although they were never all true at once. If two passes succeed, all conditions were true at the moment between the passes, unless a value changed and changed back.
-    async fn check(&self, subjects: &[Subject<'_>], expect: &Assertion) -> Check {
+    async fn check(&self, subjects: &[Subject<'_>], expect: &Expect) -> Check {
         let first = self.check_once(subjects, expect).await;
         if first.failed.is_empty() && subjects.len() > 1 {
             self.check_once(subjects, expect).await
@@ -126,7 +122,7 @@ impl Cluster {
         }
     }
 
-    async fn check_once(&self, subjects: &[Subject<'_>], expect: &Assertion) -> Check {
+    async fn check_once(&self, subjects: &[Subject<'_>], expect: &Expect) -> Check {
         let mut check = Check::default();
         for (at, (subject, expectation)) in subjects.iter().zip(&expect.that).enumerate() {
             let (values, misses) = match self.inspect(*subject, expectation).await {
@@ -152,7 +148,7 @@ impl Cluster {
     }
 
     /// Validates the request, and returns the subject of each expectation. Rejects conditions that can never hold, but accepts unknown topics, groups and transactional ids, which may be created later.
-    fn subjects_of<'a>(&self, expect: &'a Assertion) -> Result<Vec<Subject<'a>>, Problem> {
+    fn subjects_of<'a>(&self, expect: &'a Expect) -> Result<Vec<Subject<'a>>, Problem> {
         if !(1..=EXPECTATIONS_MAX).contains(&expect.that.len()) {
             return Err(Problem::invalid("that", format!("must contain 1 to {EXPECTATIONS_MAX} conditions")));
         }
@@ -162,7 +158,7 @@ impl Cluster {
             }
         }
 
-        let checked = |expectation: &'a Condition| {
+        let checked = |expectation: &'a Expectation| {
             let subject = expectation.subject()?;
             if expectation.is_about_racks() && !self.links.network.has_racks() {
                 return Err(Problem::new(400, NO_RACKS));
@@ -195,7 +191,7 @@ impl Cluster {
         subjects.collect()
     }
 
-    async fn inspect(&self, subject: Subject<'_>, expectation: &Condition) -> Result<Found, Problem> {
+    async fn inspect(&self, subject: Subject<'_>, expectation: &Expectation) -> Result<Found, Problem> {
         let in_state = |state: Option<&str>| Found { state: state.map(str::to_owned), ..Found::default() };
         Ok(match subject {
             Subject::Topic(topic) => self.inspect_topic(topic, expectation).await?,
@@ -216,7 +212,7 @@ impl Cluster {
         })
     }
 
-    async fn inspect_topic(&self, name: &str, expectation: &Condition) -> Result<Found, Problem> {
+    async fn inspect_topic(&self, name: &str, expectation: &Expectation) -> Result<Found, Problem> {
         self.record_check(name);
         let topic = topic_in(&*self.newest_metadata()?, name)?;
         expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
@@ -248,7 +244,7 @@ impl Cluster {
         Ok(Found { records, start, end, leaders, isrs, survives_rack_loss, ..Found::default() })
     }
 
-    async fn inspect_group(&self, id: &str, expectation: &Condition) -> Result<Found, Problem> {
+    async fn inspect_group(&self, id: &str, expectation: &Expectation) -> Result<Found, Problem> {
         let mut group = self.group(id).await?;
         let reads_topic =
             group.offsets.iter().any(|offset| expectation.topic.as_ref() == Some(&offset.topic));

@@ -106,18 +106,8 @@ fn rule_number(id: &str) -> Option<u64> {
 }
 
 /// The matching entries of the request log.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Requests {
-    /// The requests, in order of arrival.
-    pub requests: Vec<RequestView>,
-    /// Pass this value as `since` to get only newer entries.
-    pub next: u64,
-}
-
-/// The matching entries of the request log.
 #[derive(Serialize, ToSchema)]
-#[schema(as = Requests)]
-struct LazyRequests {
+struct Requests {
     /// The requests, in order of arrival.
     #[schema(value_type = Vec<RequestView>)]
     requests: Found,
@@ -221,24 +211,17 @@ pub(super) fn routes() -> Vec<Route> {
     vec![Route::new(
         (Method::GET, "/v1/requests"),
         "Query the request log, which keeps the latest 10,000 requests",
-        |cluster, filter: RequestFilter| async move { cluster.lazy_requests(&filter) },
+        |cluster, filter: RequestFilter| async move { cluster.requests(&filter) },
     )]
 }
 
 impl Cluster {
     /// Returns the matching entries of the request log, oldest first.
-    pub fn requests(&self, filter: &RequestFilter) -> Result<Requests, Problem> {
-        let LazyRequests { requests: Found { journal, query, entries }, next } =
-            self.lazy_requests(filter)?;
-        let requests = entries.iter().map(|entry| RequestView::new(&journal, entry, &query)).collect();
-        Ok(Requests { requests, next })
-    }
-
-    fn lazy_requests(&self, filter: &RequestFilter) -> Result<LazyRequests, Problem> {
+    fn requests(&self, filter: &RequestFilter) -> Result<Requests, Problem> {
         self.check_filter(filter)?;
         let query = filter.query()?;
         let (entries, next) = self.journal.find(&query);
-        Ok(LazyRequests { requests: Found { journal: self.journal.clone(), query, entries }, next })
+        Ok(Requests { requests: Found { journal: self.journal.clone(), query, entries }, next })
     }
 
     /// Returns two lists of up to `limit` requests. The first has the latest requests that match `filter`. The second has the near misses: the requests that do not match `filter`, but meet the most `conditions`.

@@ -82,23 +82,10 @@ impl MoveLocks {
     }
 }
 
-/// The argument of [`Cluster::set_partition`]. Callers build it with a struct literal, so it must not gain fields.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct PartitionWish {
-    /// See [`PartitionChange::leader`].
-    pub leader: Option<i32>,
-    /// See [`PartitionChange::isr`].
-    #[serde(default, deserialize_with = "given")]
-    pub isr: Option<Option<Vec<i32>>>,
-}
-
 /// The desired leader and ISR of a partition. Omitted fields are left unchanged.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = PartitionWish)]
-#[non_exhaustive]
-pub struct PartitionChange {
+pub struct PartitionWish {
     /// The new leader's node id. It must be in the ISR, unless `unclean` is set.
     pub leader: Option<i32>,
     /// Elects `leader` from outside the ISR, regardless of `unclean.leader.election.enable`. Records that the new leader does not have are lost.
@@ -162,8 +149,8 @@ pub(super) fn routes() -> Vec<Route> {
         Route::with_body(
             (Method::PUT, "/v1/topics/{topic}/partitions/{partition}"),
             "Move the leader, elect an unclean leader, or shrink the ISR",
-            |cluster, path: PartitionInPath, change: PartitionChange| async move {
-                cluster.change_partition(&path.topic, path.partition, change).await
+            |cluster, path: PartitionInPath, change: PartitionWish| async move {
+                cluster.set_partition(&path.topic, path.partition, change).await
             },
         ),
         Route::with_body(
@@ -177,6 +164,16 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
+    /// Moves the leadership to any other in-sync replica. Returns `None` if that is impossible.
+    pub(super) async fn move_leader_on(&self, topic: &str, index: i32) -> Option<()> {
+        let topic_id = self.image_now()?.topics.by_name(topic)?.id;
+        let _moving = self.leader_moves.begin(topic_id).await;
+        let image = self.image_now()?;
+        let state = image.topics.by_name(topic)?.partition(index)?;
+        let leader = Some(*state.isr.iter().find(|id| **id != state.leader)?);
+        self.set_partition(topic, index, PartitionWish { leader, ..PartitionWish::default() }).await.ok().map(drop)
+    }
+
     /// Moves the leader of a partition, shrinks its ISR, or lets the other replicas rejoin. If the leader is not in the new ISR, the first replica in that ISR becomes the leader.
     ///
     /// Returns once every unfenced broker has applied the change and the leader is serving.
@@ -185,27 +182,6 @@ impl Cluster {
         topic: &str,
         partition: i32,
         change: PartitionWish,
-    ) -> Result<PartitionRoles, Problem> {
-        let PartitionWish { leader, isr } = change;
-        self.change_partition(topic, partition, PartitionChange { leader, unclean: false, isr }).await
-    }
-
-    /// Moves the leadership to any other in-sync replica. Returns `None` if that is impossible.
-    pub(super) async fn move_leader_on(&self, topic: &str, index: i32) -> Option<()> {
-        let topic_id = self.image_now()?.topics.by_name(topic)?.id;
-        let _moving = self.leader_moves.begin(topic_id).await;
-        let image = self.image_now()?;
-        let state = image.topics.by_name(topic)?.partition(index)?;
-        let leader = Some(*state.isr.iter().find(|id| **id != state.leader)?);
-        self.set_partition(topic, index, PartitionWish { leader, isr: None }).await.ok().map(drop)
-    }
-
-    /// Like [`Self::set_partition`], but can also elect an unclean leader.
-    pub async fn change_partition(
-        &self,
-        topic: &str,
-        partition: i32,
-        change: PartitionChange,
     ) -> Result<PartitionRoles, Problem> {
         // The first lookup only finds the key to lock. Read the state again once the partition is locked,
         // because the call that held the lock may have changed it.
@@ -344,7 +320,7 @@ impl Cluster {
 
         // The leader of that partition is the coordinator, so all other groups in the partition move too.
         let (_, before) = self.find_partition(topic, partition).await?;
-        self.set_partition(topic, partition, PartitionWish { leader: Some(node), isr: None }).await?;
+        self.set_partition(topic, partition, PartitionWish { leader: Some(node), ..PartitionWish::default() }).await?;
 
         let loaded = self.retry(|| {
             let group = group.to_owned();
@@ -403,7 +379,7 @@ impl Cluster {
         &self,
         key: Key,
         state: &PartitionRegistration,
-        change: &PartitionChange,
+        change: &PartitionWish,
     ) -> Result<(), Problem> {
         let isr = change.isr.as_ref().and_then(Option::as_deref);
         if isr.is_some_and(<[i32]>::is_empty) {

@@ -111,7 +111,7 @@ impl Cluster {
     /// Returns the nodes, the active controller and the client settings.
     pub fn view(&self) -> ClusterView {
         let bootstrap = self.bootstrap();
-        let (client, admin) = self.setup.access.settings(&bootstrap, self.scram.mechanism.get().copied());
+        let (client, admin) = self.setup.access.settings(&bootstrap, self.setup.client_mechanism);
         ClusterView {
             version: protocol::VERSION_FOR_KITS,
             mode: if self.setup.has_zookeeper { "zookeeper" } else { "kraft" },

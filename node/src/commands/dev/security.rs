@@ -103,7 +103,7 @@ pub(super) fn protect(
             ("sasl.mechanism.inter.broker.protocol", "PLAIN".to_owned()),
             (
                 "listener.name.plaintext.plain.sasl.jaas.config",
-                admin.jaas().replace(';', &format!(" {users}")),
+                admin.jaas(None).replace(';', &format!(" {users}")),
             ),
         ]);
         if properties.contains_key("authorizer.class.name") {

@@ -58,9 +58,7 @@ impl Amount {
 /// A condition. It names one subject, such as a topic or a group, and at least one value to expect of it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-#[schema(as = Expectation)]
-#[non_exhaustive]
-pub struct Condition {
+pub struct Expectation {
     /// The topic to check with `records`, `start`, `end`, `leader`, `isr` or `survivesRackLoss`. If `group` or `client` is also set, the condition is about that, and covers only this topic.
     pub topic: Option<String>,
     /// Restricts the condition to one partition of `topic`. If omitted, numbers are summed over all partitions, and
@@ -169,7 +167,7 @@ impl Found {
     }
 }
 
-impl Condition {
+impl Expectation {
     /// Returns the subject of this expectation. Rejects invalid combinations of fields.
     pub(super) fn subject(&self) -> Result<Subject<'_>, Problem> {
         // For each kind of subject: the fields that identify it, the fields that can be checked, and its

@@ -144,11 +144,11 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// Sets the rack of each node, and the delay between different racks. Call this before the nodes start.
-    #[doc(hidden)]
-    pub fn set_racks(&self, nodes: BTreeMap<i32, String>, delay: Duration) {
-        if !nodes.is_empty() {
-            self.links.network.add_racks(Racks::new(nodes, delay), self.runtime.clone());
+    /// Tells the network of the racks in the setup.
+    pub(in crate::cluster) fn add_racks(&self) {
+        if !self.setup.racks.is_empty() {
+            let racks = Racks::new(self.setup.racks.clone(), self.setup.rack_delay);
+            self.links.network.add_racks(racks, self.runtime.clone());
         }
     }
 

@@ -116,7 +116,7 @@ impl Cluster {
                 let (_, seen) =
                     self.seen_transaction("transactionalId", &affected.transaction?).await.ok()?;
                 let timeout = Duration::from_millis(u64::try_from(seen.timeout_ms).ok()? + 1);
-                self.advance(timeout).await.ok().map(drop)
+                self.advance(timeout, crate::IdleProducers::Keep).await.ok().map(drop)
             }
             Cause::BrokerFreeze => {
                 self.set_state(node, NodeState::Frozen).await.ok()?;
