@@ -117,10 +117,6 @@ fn main() -> ExitCode {
         ["kubernetes-test", names @ ..] if are_names(names) => kubernetes::test(&shell, names),
         ["applications", names @ ..] => applications::run(&shell, names),
         ["compat", options @ ..] => compat::run(&shell, options),
-        ["kernel-tls"] => {
-            eprintln!("warning: kernel TLS was removed, so this runs the TLS tests on this machine");
-            test::run(&shell, test::Scope::Test, &["net/net protected::", "tests/security logins::"])
-        }
         ["cross"] => cross::run(&shell, &cross::CHECKS),
         ["fuzz", options @ ..] => match fuzz_options(options) {
             Some(options) => fuzz::run(&shell, &options),

@@ -51,8 +51,8 @@ sasl.jaas.config: {{ include "minikafka.login" . }};
   super.users has User:ANONYMOUS. Replace it with the subject of their certificate
 {{- else }}
   {{- /* Running nodes that are anonymous may have a certificate that the new ones would reject. */}}
-  {{- $running := lookup "v1" "ConfigMap" .Release.Namespace (include "minikafka.service" .) | dig "data" (print (include "minikafka.name" .) "-0.properties") "" }}
-  {{- if and $running (not (contains "listener.name.internal.ssl.client.auth=required" $running)) }}
+  {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "minikafka.name" .) | dig "spec" "template" "spec" "containers" list }}
+  {{- if and $running (not (contains "listener.name.internal.ssl.client.auth=required" (toJson $running))) }}
     {{- $chain := lookup "v1" "Secret" .Release.Namespace .Values.tls.secretName | dig "data" "tls.crt" "" | b64dec }}
     {{- $certificate := regexFind "CERTIFICATE-----[^-]*" $chain | trimPrefix "CERTIFICATE-----" | nospace | b64dec }}
     {{- /* The object identifiers of serverAuth and clientAuth, in DER. */}}

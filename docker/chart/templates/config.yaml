@@ -18,21 +18,6 @@ data:
   topics.json: {{ toJson $topics | toJson }}
   client.properties: |
     {{- include "minikafka.properties" (include "minikafka.client" . | fromYaml) | replace "\n" "\n    " }}
-  {{- /* Only the pods of chart 4f5e2ac2 read these files. While any may be left, Helm keeps the content that they started with. */}}
-  {{- range $set := $sets }}
-  {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace .name }}
-  {{- $isRolling := ne (dig "status" "currentRevision" "" $live) (dig "status" "updateRevision" "" $live) }}
-  {{- $kept := dict }}
-  {{- if or $isRolling (dig "spec" "template" "metadata" "annotations" "checksum/properties" "" $live) }}
-    {{- $kept = lookup "v1" "ConfigMap" $.Release.Namespace $service | dig "data" dict }}
-  {{- end }}
-  {{- range until (int .replicas) }}
-  {{- $own := include "minikafka.own" (dict "Values" $.Values "Release" $.Release "set" $set "isCombined" (lt . (int $set.combined))) }}
-  {{- $own = $own | replace "{index}" (print .) | replace "{id}" (add . $set.firstId | print) | replace "{port}" (add . $.Values.external.firstNodePort | print) }}
-  {{- $file := printf "%s-%d.properties" $set.name . }}
-  {{- dict $file (get $kept $file | default (print (trim $own) (include "minikafka.server" $))) | toYaml | nindent 2 }}
-  {{- end }}
-  {{- end }}
 
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-identity") }}
 {{- $identity := dict }}

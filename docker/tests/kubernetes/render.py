@@ -82,7 +82,6 @@ class Chart(unittest.TestCase):
         last = properties(items, "kafka-11")
         assert {"node.id=11", "process.roles=broker", r'text=$(POD) $$ `id` {id} %s "a\\b"\nnode.id=7 '} <= set(last)
         assert any(line.endswith("//kafka-11.default.svc:9092,EXTERNAL://k11.test:31101") for line in last)
-        assert last == items["ConfigMap/kafka"]["data"]["kafka-11.properties"].splitlines()
         dedicated = objects(render(controllers={"dedicated": True}))
         assert {"node.id=1001", "process.roles=controller"} <= set(properties(dedicated, "kafka-controller-1"))
         assert "process.roles=broker" in properties(dedicated, "kafka-0")

@@ -149,9 +149,6 @@ pub(crate) fn check(properties: BTreeMap<String, String>) -> Result<NodeConfig, 
     {
         tracing::warn!("{warning}");
     }
-    if std::env::var_os("MINIKAFKA_KERNEL_TLS").is_some() {
-        tracing::warn!("MINIKAFKA_KERNEL_TLS has no effect: responses are always encrypted in the process");
-    }
     Ok(config)
 }
 

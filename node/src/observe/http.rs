@@ -116,8 +116,6 @@ async fn respond(request: Request<Incoming>, observed: Arc<Observed>) -> Respons
     match request.uri().path() {
         "/metrics" => response(StatusCode::OK, TEXT, observed.metrics()),
         "/health/live" => health_response(&health::live(&observed).await),
-        // The stricter checks are query parameters instead of paths, so that the same probe also works with
-        // older releases, which ignore the query.
         "/health/ready" => {
             let mut ready = match has_parameter(&request, "caught-up") {
                 true => health::caught_up(&observed).await,

@@ -9,7 +9,6 @@
 //! cached byte, which is recomputed when the levels change.
 
 mod levels;
-mod old_targets;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

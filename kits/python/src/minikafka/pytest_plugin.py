@@ -77,17 +77,9 @@ def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cl
         del request.node.stash[_CLUSTER]
     remedy = 'Add @pytest.mark.usefixtures("kafka_session", "kafka").'
     if "kafka_session" in request.fixturenames and not is_shared:
-        _warn(f"This test got kafka_session after kafka, so they were two clusters. {remedy}")
+        warnings.warn(f"This test got kafka_session after kafka, so they were two clusters. {remedy}", stacklevel=1)
     if is_shared and not _uses_kafka_fixture(request.node):
-        _warn(f"Changes made before this test asked for kafka are not undone. {remedy}")
-
-
-def _warn(message: str) -> None:
-    """Released kits accepted these tests, so they must also pass in a suite that turns warnings into errors."""
-    try:
-        warnings.warn(message, stacklevel=2)
-    except UserWarning as warning:
-        warnings.showwarning(warning, UserWarning, __file__, 0)
+        warnings.warn(f"Changes made before this test asked for kafka are not undone. {remedy}", stacklevel=1)
 
 
 @pytest.hookimpl(hookwrapper=True)

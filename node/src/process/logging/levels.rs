@@ -9,8 +9,6 @@ use net::logging::levels::{LogLevels, ROOT};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::{Registry, reload};
 
-use super::old_targets::successors;
-
 /// The target for warnings about the log levels themselves, which no filter disables.
 pub(super) const TARGET: &str = "minikafka.log";
 /// The target of the ZooKeeper client's debug messages.
@@ -95,12 +93,7 @@ pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
         }
     }
 
-    // An entry may name a module by its old name. Apply such entries to the renamed modules first, so that an
-    // entry with a module's current name overrides them.
-    let mut levels = Targets::new().with_default(default);
-    for (target, level) in &own {
-        levels = levels.with_targets(successors(target).map(|successor| (successor, *level)));
-    }
+    let levels = Targets::new().with_default(default);
     (levels.with_targets(own).with_target(TARGET, LevelFilter::WARN), ignored)
 }
 
@@ -128,13 +121,6 @@ mod tests {
     use tracing::Level;
 
     use super::*;
-
-    #[test]
-    fn old_logger_name_of_a_moved_module_still_works() {
-        let (levels, _) = parse("minikafka_broker::follower=debug");
-        assert!(levels.would_enable("minikafka_broker::tasks::replica_fetcher::task", &Level::DEBUG));
-        assert!(!levels.would_enable("minikafka_broker::tasks::cleaner", &Level::DEBUG));
-    }
 
     #[test]
     fn errors_are_logged_at_every_configured_log_level() {

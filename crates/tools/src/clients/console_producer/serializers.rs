@@ -337,11 +337,8 @@ impl Settings<'_> {
             let message = format!(
                 "Schema {id} is not backward compatible with the supplied one: {why}. {check}=false turns this check off"
             );
-            match self.flag(check) {
-                Some(false) => {}
-                // Earlier releases wrote every line that fits the latest version.
-                None if is_latest => schema_properties::warn(message),
-                _ => return Err(message),
+            if self.flag(check) != Some(false) {
+                return Err(message);
             }
         }
         Ok((Source::Id(id), codec))
