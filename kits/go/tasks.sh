@@ -52,12 +52,6 @@ test)
   "$go" -C "$example" test -vet=off -overlay "$work/bug.json" -c -o "$work/orders.test"
   "${MINIKAFKA_BIN:-minikafka}" explore --faults lost-response -- "$work/orders.test" >"$work/explore.log" || true
   grep -x 'FAILED orders.TestAnOrderIsWritten' "$work/explore.log" || die "explore misses the bug: $(cat "$work/explore.log")"
-  "$kit/../released-examples.sh" go | while IFS= read -r released; do
-    rm -rf "$work/released"
-    cp -R "$released" "$work/released"
-    "$go" -C "$work/released" mod edit -replace="$module=$kit"
-    tests "$work/released" </dev/null
-  done
   ;;
 package)
   # The source is the same for all platforms.

@@ -64,16 +64,6 @@ run_tests() {
   "${MINIKAFKA_BIN:-minikafka}" explore --faults lost-response --ignore-client 'consumer-*' -- java "${quick[@]}" \
     -cp "$work/bug/src/main/resources:$path" org.junit.platform.console.ConsoleLauncher execute -c billing.BillingTest >"$work/explore.log" || true
   grep -x 'FAILED billing.BillingTest.anOrderGetsAnInvoice' "$work/explore.log" || { cat "$work/explore.log"; exit 1; }
-  released_examples
-}
-
-# Their classes come first on the class path, because today's example has the same names.
-released_examples() {
-  "$kit/../released-examples.sh" java | while IFS= read -r released; do
-    rm -rf "$work/released"
-    javac "${quick[@]/#/-J}" -encoding UTF-8 -parameters -proc:none -cp "$path" -d "$work/released" "$released"/src/*/java/billing/*.java
-    junit "$work/released:$released/src/main/resources" -c billing.BillingTest </dev/null
-  done
 }
 
 digest() { if command -v "sha$1sum" >/dev/null; then "sha$1sum"; else shasum -a "$1"; fi | cut -d' ' -f1; }

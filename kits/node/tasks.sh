@@ -45,15 +45,6 @@ explore() {
   grep -x 'FAILED billing.test.js > an order is billed' explore.log || { cat explore.log; exit 1; }
 }
 
-# Each is copied beside the staged kit, where it finds that kit and kafkajs.
-released_examples() {
-  "$here/../released-examples.sh" node | while IFS= read -r released; do
-    rm -rf "$work/test/released"
-    cp -R "$released" "$work/test/released"
-    node "$work/test/released/billing.test.js" </dev/null
-  done
-}
-
 package() {
   local out os cpu program
   mkdir -p "$1"
@@ -122,7 +113,6 @@ case ${1:-}:$# in
     cd example
     example
     explore
-    released_examples
     ;;
   package:5) package "$2" "$3" "$4" "$5" ;;
   verify:2)

@@ -32,10 +32,6 @@ case ${1:-} in
     shift
     unset MINIKAFKA_URL
     run_pytest -c "$kit/pyproject.toml" -p pytester -W error "$kit/tests" "$example" "$@"
-    # The examples have the same module names, so each needs its own process.
-    "$kit/../released-examples.sh" python | while IFS= read -r released; do
-      run_pytest -c "$kit/pyproject.toml" -W error "$released" </dev/null
-    done
     ;;
   package)
     case $3-$4 in

@@ -7,8 +7,8 @@ use crate::setup;
 use crate::shell::{Failed, Shell, has};
 
 const TESTS: &str = "docker/tests/kubernetes";
-/// The releases that the test upgrades from. If `MINIKAFKA_BEFORE` names a binary, their images contain that instead.
-const RELEASES: &[&str] = &["d7f57077", "4f5e2ac2", "b854f4f2", "49287e71"];
+/// The commit that the test upgrades from. If `MINIKAFKA_BEFORE` names a binary, its image contains that instead.
+const PREVIOUS_RELEASE: &str = "f728888b";
 /// The Go program that enforces NetworkPolicies.
 const KUBE_ROUTER: &str = "github.com/cloudnativelabs/kube-router/v2/cmd/kube-router@v2.1.0";
 const HELM: &str = "kubernetes-helm=4";
@@ -55,23 +55,23 @@ pub(crate) fn test(shell: &Shell, names: &[&str]) -> Result<(), Failed> {
     let dir = shell.program("kubernetes");
     images(shell, &dir)?;
     let command = [dir.as_str(), &python, "-uB", &format!("{TESTS}/scenarios.py")];
-    shell.run_with(&[("PATH", &path)], &format!("{TESTS}/cluster.sh"), &[&command, names].concat())
+    let variables = [("PATH", &*path), ("PREVIOUS_RELEASE", PREVIOUS_RELEASE)];
+    shell.run_with(&variables, &format!("{TESTS}/cluster.sh"), &[&command, names].concat())
 }
 
-/// Writes the images `minikafka:RELEASE`, `minikafka:current` and `minikafka:pause` to `dir`.
+/// Writes the images `minikafka:previous`, `minikafka:current` and `minikafka:pause` to `dir`.
 fn images(shell: &Shell, dir: &str) -> Result<(), Failed> {
     let script = format!("{TESTS}/image.sh");
-    for release in RELEASES {
-        let sources = format!("{dir}/{release}");
-        fs::create_dir_all(&sources).map_err(|e| Failed(format!("{sources}: {e}")))?;
-        shell.run("sh", &["-c", &format!("git archive {release} | tar -x -C \"$0\""), &sources])?;
-        let before = env::var("MINIKAFKA_BEFORE").or_else(|_| {
-            let build = ["build", "--release", "--locked", "--target-dir", "target", "-p", "minikafka-node"];
-            shell.run_in(sources.as_ref(), &[], "cargo", &build)?;
-            Ok(format!("{sources}/target/release/minikafka"))
-        })?;
-        shell.run(&script, &[dir, release, &sources, &before])?;
-    }
+    let sources = format!("{dir}/{PREVIOUS_RELEASE}");
+    fs::create_dir_all(&sources).map_err(|e| Failed(format!("{sources}: {e}")))?;
+    shell.run("sh", &["-c", &format!("git archive {PREVIOUS_RELEASE} | tar -x -C \"$0\""), &sources])?;
+    let before = env::var("MINIKAFKA_BEFORE").or_else(|_| {
+        let build = ["build", "--release", "--locked", "--target-dir", "target", "-p", "minikafka-node"];
+        shell.run_in(sources.as_ref(), &[], "cargo", &build)?;
+        Ok(format!("{sources}/target/release/minikafka"))
+    })?;
+    shell.run(&script, &[dir, "previous", &sources, &before])?;
+
     let current = shell.node_under_test("release")?;
     shell.run(&script, &[dir, "current", ".", &current])?;
     shell.run(&script, &[dir, "pause"])

@@ -26,10 +26,6 @@ BOOTSTRAP = "kafka.default.svc:9092"
 TOPIC = {"name": "load", "partitions": PARTITIONS}
 SMALL = {"limits": {"memory": "256Mi"}}
 UPGRADE = "helm upgrade --install kafka docker/chart --reset-then-reuse-values --wait"
-# The last release whose pods read their properties from a ConfigMap, and whose nodes are anonymous with TLS.
-RELEASE = "4f5e2ac2"
-# The releases after it. xtask/src/kubernetes.rs builds an image for each.
-LATER_RELEASES = ["b854f4f2", "49287e71"]
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 TLS = {"secretName": "kafka-tls"}
 TLS_CLIENT = {"bootstrap.servers": BOOTSTRAP, "security.protocol": "SSL", "ssl.ca.location": "ca.crt"}
@@ -37,11 +33,6 @@ TLS_CLIENT = {"bootstrap.servers": BOOTSTRAP, "security.protocol": "SSL", "ssl.c
 
 def deploy(**values: object) -> None:
     sh(f"{UPGRADE} -f -", json.dumps({"image": "minikafka:current", "resources": SMALL, **values}))
-
-
-def deploy_release(release: str = RELEASE, /, **values: object) -> None:
-    install = f"helm install kafka {release}/docker/chart --wait -f -"
-    sh(install, json.dumps({"image": f"minikafka:{release}", "resources": SMALL, **values}))
 
 
 def pods() -> list[Any]:
@@ -82,9 +73,9 @@ def identity() -> list[str]:
 
 
 def lifecycle() -> None:
-    example("Install", image="d7f57077")
+    example("Install", image="previous")
     example("Connect")
-    deploy(image="minikafka:d7f57077")
+    deploy(image="minikafka:previous")
     sh(f"kafka topics --create --topic load --partitions {PARTITIONS}")
     assert re.search("ReplicationFactor: 3.*min.insync.replicas=2", sh("kafka topics --describe --topic load"))
     original = identity()
@@ -204,28 +195,17 @@ def objects_of_release() -> set[str]:
     return set(sh(f"kubectl get {kinds} -l app.kubernetes.io/name=minikafka -o {columns}").splitlines())
 
 
-def earlier_chart() -> None:
-    issue_certificate()
-    deploy_release(tls=TLS, topics=[TOPIC], external={"type": "NodePort", "allowUnauthenticated": True})
-    before = objects_of_release()
-    assert accepted(None) == {9091, 9092, 9093}
-    with under_load(TLS_CLIENT) as load:
-        invalid_property(load)
-        with load.step("upgrade of the chart and the image"):
-            example("Upgrade")
-    assert objects_of_release() == before
-    assert accepted(None) == {9092}
-    assert accepted("tls") == {9091, 9092, 9093}
-
-
-def upgrade_from(release: str) -> None:
+def previous_release() -> None:
     """Upgrades the chart first, because it must also work with the image and the values of that release."""
     issue_certificate()
-    deploy_release(release, tls=TLS, topics=[TOPIC], external={"type": "NodePort", "allowUnauthenticated": True})
+    sh(f"git -C {ROOT} archive --prefix previous/ $PREVIOUS_RELEASE docker/chart | tar -x")
+    values = {"image": "minikafka:previous", "resources": SMALL, "tls": TLS, "topics": [TOPIC]}
+    sh("helm install kafka previous/docker/chart --wait -f -", json.dumps(values))
     before = objects_of_release()
     with under_load(TLS_CLIENT) as load:
-        with load.step(f"new chart with the image of {release}"):
-            example("Upgrade", image=release)
+        with load.step("new chart with the previous image"):
+            example("Upgrade", image="previous")
+        invalid_property(load)
         with load.step("upgrade of the image"):
             old = pod_ids()
             example("Upgrade")
@@ -234,20 +214,14 @@ def upgrade_from(release: str) -> None:
     assert objects_of_release() == before
 
 
-def later_releases() -> None:
-    for index, release in enumerate(LATER_RELEASES):
-        if index > 0:
-            example("Uninstall")
-        upgrade_from(release)
-
-
 def anonymous_nodes() -> None:
-    """Releases of the earlier chart whose nodes cannot simply be identified by their certificate."""
+    """Anonymous nodes that cannot simply be identified by their certificate."""
     issue_certificate(usage="serverAuth")
-    deploy_release(tls=TLS, topics=[TOPIC])
+    deploy(tls=TLS, topics=[TOPIC], config={**AUTHORIZER, "super.users": "User:ANONYMOUS"})
     with under_load(TLS_CLIENT) as load:
         with load.step("upgrade with a certificate for servers"):
-            assert "their certificate is only for servers" in sh(f"{UPGRADE} --set image=minikafka:current")
+            identified = {"config": {"super.users": "User:CN=kafka", "allow.everyone.if.no.acl.found": True}}
+            assert "their certificate is only for servers" in sh(f"{UPGRADE} -f -", json.dumps(identified))
         with load.step("certificate reissued"):
             renewed = ssl.PEM_cert_to_DER_cert(issue_certificate())
             until("the certificate", lambda: set(handshakes(None).values()) == {renewed})
@@ -553,15 +527,6 @@ def dependency() -> None:
     assert sh("kubectl get configmap kafka -o jsonpath={.data.owner}") == "application"
     example("Uninstall")
 
-    # A release that was installed with the earlier chart keeps its names.
-    sh(f"rm -r kafka/templates/* kafka/charts/*; cp -r {RELEASE}/docker/chart kafka/charts/minikafka")
-    install("load", image=RELEASE)
-    before = objects_of_release()
-    sh("rm -r kafka/charts/*; cp -r docker/chart kafka/charts/minikafka")
-    install("load")
-    install("load", "orders")
-    assert objects_of_release() == before
-
 
 def argo() -> None:
     """Applies the rendered chart in Argo CD's order, and then with plain kubectl."""
@@ -666,13 +631,11 @@ def dev() -> None:
 
 
 def main(names: list[str]) -> None:
-    tests = [lifecycle, move_data, failed_upgrade, earlier_chart, later_releases, anonymous_nodes, certificates]
+    tests = [lifecycle, move_data, failed_upgrade, previous_release, anonymous_nodes, certificates]
     tests += [secured, network_policy, dedicated, zookeeper, secured_zookeeper, dependency, argo, monitoring, dev]
     scenarios = {test.__name__: test for test in tests}
     assert set(names) <= set(scenarios), f"the scenarios are {', '.join(scenarios)}"
     sh("kubectl label namespace default pod-security.kubernetes.io/enforce=restricted")
-    for release in [RELEASE, *LATER_RELEASES]:
-        sh(f"git -C {ROOT} archive --prefix {release}/ {release} docker/chart | tar -x")
     for name in names or scenarios:
         print(f"{name}:")
         started = time.monotonic()

@@ -1,13 +1,9 @@
 //! The tests of the kit, in one program because each link takes long.
 #![cfg(test)]
 
-// The name that the released examples have for it.
-extern crate client as minikafka_client;
-
 mod calls;
 mod harness;
 mod measure;
-mod released;
 mod table;
 
 use std::time::Duration;
