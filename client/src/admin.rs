@@ -59,7 +59,7 @@ impl Client {
     /// # }
     /// ```
     pub fn admin(&self) -> Admin {
-        Admin { client: self.with_retries(self.config().later().retries) }
+        Admin { client: self.with_retries(self.config().retries) }
     }
 }
 

@@ -115,8 +115,7 @@ responses! {
     ConsumerGroupHeartbeatRequest, |a| once(a.error_code);
     ConsumerGroupDescribeRequest, |a| a.groups.iter().map(|g| g.error_code);
     StreamsGroupHeartbeatRequest, up to 0, |a| once(a.error_code);
-    StreamsGroupDescribeRequest, up to 0, |a| a.groups.iter().map(|g| g.error_code);
-    streams_group_describe_v1::StreamsGroupDescribeRequest, |a| a.groups.iter().map(|g| g.error_code);
+    StreamsGroupDescribeRequest, |a| a.groups.iter().map(|g| g.error_code);
     ShareGroupHeartbeatRequest, |a| once(a.error_code);
     ShareGroupDescribeRequest, |a| a.groups.iter().map(|g| g.error_code);
     GetTelemetrySubscriptionsRequest, |a| once(a.error_code);

@@ -233,7 +233,7 @@ impl Client {
     /// Returns a clone with unlimited retries for a new producer or consumer. Fails if [`Config::set_all`]
     /// deferred an error for a property in `scope`.
     pub(crate) fn for_scope(&self, scope: Scope) -> Result<Client> {
-        self.config().later().deferred_errors.check(scope)?;
+        self.config().deferred_errors.check(scope)?;
         Ok(self.with_retries(u32::MAX))
     }
 

@@ -7,7 +7,6 @@
 pub(crate) mod error;
 mod file;
 pub(crate) mod java_keys;
-pub(crate) mod later_keys;
 mod librdkafka_keys;
 pub(crate) mod security;
 pub(crate) mod token;
@@ -18,7 +17,7 @@ use protocol::compress::Codec;
 
 pub use self::error::ConfigError;
 use self::java_keys::Scope;
-use self::later_keys::LaterKeys;
+use self::java_keys::DeferredErrors;
 use self::security::SecurityConfig;
 use crate::assignor::{Assignor, Strategies};
 use crate::partitioner::{KeyHash, Partitioner};
@@ -51,7 +50,7 @@ impl ClientBuilder {
     /// Chooses how the default partitioner hashes keys. The default is the Java client's hash.
     #[must_use]
     pub fn key_hash(mut self, hash: KeyHash) -> Self {
-        self.config.security.later.key_hash = hash;
+        self.config.key_hash = hash;
         self
     }
 
@@ -255,10 +254,7 @@ fn read<T: FromText>(key: &'static str, value: &str) -> Result<T, ConfigError> {
 }
 
 macro_rules! keys {
-    (
-        $($scope:ident $key:literal, $name:ident: $type:ty = $default:expr, $about:literal;)+
-        => $($later_key:literal, $later:ident: $later_type:ty, $later_about:literal;)+
-    ) => {
+    ($($scope:ident $key:literal, $name:ident: $type:ty = $default:expr, $about:literal;)+) => {
         /// The configuration of a [`Client`](crate::Client).
         ///
         /// ```
@@ -271,21 +267,25 @@ macro_rules! keys {
         /// # Ok::<(), ConfigError>(())
         /// ```
         #[derive(Debug, Clone)]
+        #[non_exhaustive]
         pub struct Config {
             $(#[doc = concat!("`", $key, "`: ", $about)] pub $name: $type,)+
-            /// The `security.protocol`, `sasl.*` and `ssl.*` properties. Set them with [`Config::set`], or
-            /// copy them from another configuration with [`Config::set_security`].
-            ///
-            /// **Assigning to this field also replaces `retries`, `partitioner.ignore.keys`,
-            /// `allow.auto.create.topics` and `exclude.internal.topics`**, the [`KeyHash`], and the errors that
-            /// [`Config::set_all`] deferred, because they are stored here too. A producer that was configured
-            /// with `retries=0` could then retry, and write duplicates if it is not idempotent.
+            /// The `security.protocol`, `sasl.*` and `ssl.*` properties. Set them with [`Config::set`].
             pub security: SecurityConfig,
+            /// How the default partitioner hashes keys.
+            pub key_hash: KeyHash,
+            /// The errors that [`Config::set_all`] has deferred, except those about TLS.
+            pub(crate) deferred_errors: DeferredErrors,
         }
 
         impl Default for Config {
             fn default() -> Self {
-                Self { $($name: $default,)+ security: SecurityConfig::default() }
+                Self {
+                    $($name: $default,)+
+                    security: SecurityConfig::default(),
+                    key_hash: KeyHash::default(),
+                    deferred_errors: DeferredErrors::default(),
+                }
             }
         }
 
@@ -297,7 +297,7 @@ macro_rules! keys {
             ///     println!("{key}: {about}");
             /// }
             /// ```
-            pub const KEYS: &[(&str, &str)] = &[$(($key, $about),)+ $(($later_key, $later_about)),+];
+            pub const KEYS: &[(&str, &str)] = &[$(($key, $about)),+];
             /// The name and description of each TLS and SASL property.
             pub const SECURITY_KEYS: &[(&str, &str)] = security::KEYS;
 
@@ -313,7 +313,6 @@ macro_rules! keys {
             fn set_java(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
                 match key {
                     $($key => self.$name = read($key, value)?,)+
-                    $($later_key => self.security.later.$later = read($later_key, value)?,)+
                     _ if self.security.set(key, value) => {}
                     _ => return java_keys::check(key, value),
                 }
@@ -338,17 +337,12 @@ macro_rules! keys {
                     self
                 }
             )+
-            $(
-                #[doc = concat!("`", $later_key, "`: ", $later_about)]
-                #[must_use]
-                pub fn $later(mut self, value: impl Into<$later_type>) -> Self {
-                    self.config.security.later.$later = value.into();
-                    self
-                }
-            )+
         }
     };
 }
+
+/// The default of `retries`, as in Java.
+const UNLIMITED_RETRIES: u32 = i32::MAX as u32;
 
 const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
@@ -448,28 +442,18 @@ keys! {
         "the maximum number of records that one `poll` returns.";
     Consumer "check.crcs", check_crcs: bool = true,
         "whether a consumer verifies the checksums of batches.";
-
-    // The following properties have no field in `Config`: see `later_keys.rs`.
-    =>
-    "retries", retries: u32,
+    Consumer "allow.auto.create.topics", allow_auto_create_topics: bool = false,
+        "whether the brokers may create a topic that a consumer names. In Java, the default is true.";
+    Consumer "exclude.internal.topics", exclude_internal_topics: bool = true,
+        "whether pattern subscriptions exclude internal topics. Only with `group.protocol=classic`.";
+    Producer "retries", retries: u32 = UNLIMITED_RETRIES,
         "how many times to retry a batch, or an admin request that got no response. By default, only the timeout limits this.";
-    "partitioner.ignore.keys", partitioner_ignore_keys: bool,
-        "whether the default partitioner ignores record keys. The default is false.";
-    "allow.auto.create.topics", allow_auto_create_topics: bool,
-        "whether the brokers may create a topic that a consumer names. The default is false, but true in Java.";
-    "exclude.internal.topics", exclude_internal_topics: bool,
-        "whether pattern subscriptions exclude internal topics, as they do by default. Only with `group.protocol=classic`.";
+    Producer "partitioner.ignore.keys", partitioner_ignore_keys: bool = false,
+        "whether the default partitioner ignores record keys.";
 }
 
 impl Config {
-    pub(crate) fn later(&self) -> &LaterKeys {
-        &self.security.later
-    }
-
     /// Replaces the TLS and SASL properties, and leaves all others unchanged.
-    ///
-    /// Use this instead of assigning to [`Config::security`], which also replaces `retries` and three other
-    /// properties.
     ///
     /// ```
     /// use minikafka_client::Config;
@@ -482,11 +466,7 @@ impl Config {
     /// config.set_security(shared.security.clone()); // `retries` is still 0.
     /// # Ok::<(), minikafka_client::ConfigError>(())
     /// ```
-    pub fn set_security(&mut self, mut security: SecurityConfig) {
-        let mut later = std::mem::take(&mut self.security.later);
-        // A deferred error about an `ssl.*` property must stay with the properties that caused it.
-        later.deferred_errors.replace_scope(Scope::Tls, &security.later.deferred_errors);
-        security.later = later;
+    pub fn set_security(&mut self, security: SecurityConfig) {
         self.security = security;
     }
 
@@ -496,9 +476,7 @@ impl Config {
     /// The error for an invalid value is deferred until the value is needed.
     /// [`Client::producer`](crate::Client::producer) reports producer properties,
     /// [`Client::consumer`](crate::Client::consumer) consumer properties, and
-    /// [`Client::new`](crate::Client::new) all others. An invalid value for `retries`,
-    /// `partitioner.ignore.keys`, `allow.auto.create.topics` or `exclude.internal.topics` is not deferred,
-    /// but ignored with a warning.
+    /// [`Client::new`](crate::Client::new) all others.
     ///
     /// ```
     /// let mut config = minikafka_client::Config::default();
@@ -511,10 +489,12 @@ impl Config {
         for (key, value) in &pairs {
             let Err(error) = self.set_java(key, value) else { continue };
             match Self::scope_of(key) {
-                Some(scope) => self.security.later.deferred_errors.add(scope, error),
-                None => left_out.extend(self.security.later.deferred_errors.sort_out(key, value, error)),
+                Some(scope) => self.deferred_errors.add(scope, error),
+                None => left_out.extend(self.deferred_errors.sort_out(key, value, error)),
             }
         }
+        // An error about an `ssl.*` property must be copied along with the properties that caused it.
+        self.deferred_errors.move_scope(Scope::Tls, &mut self.security.deferred_errors);
 
         let own = || Self::KEYS.iter().chain(Self::SECURITY_KEYS);
         left_out.extend(java_keys::placeholders(&pairs, |key| own().any(|(own, _)| *own == key)));
@@ -526,8 +506,8 @@ impl Config {
         if self.enable_idempotence && self.acks != Acks::All && pairs.iter().any(|(name, _)| *name == key) {
             ignore(key, "true", "requires acks=all, so a retry can write a record twice");
         }
-        if self.later().retries == 0 && !self.transactional_id.is_empty() {
-            self.security.later.retries = LaterKeys::default().retries;
+        if self.retries == 0 && !self.transactional_id.is_empty() {
+            self.retries = UNLIMITED_RETRIES;
             ignore("retries", "0", "a transactional producer requires retries");
         }
 
@@ -546,8 +526,8 @@ impl Config {
     /// Returns the first deferred error that affects every connection.
     pub(crate) fn check_connections(&self) -> Result<(), ConfigError> {
         let protocol = self.security.protocol();
-        self.security.later.deferred_errors.check(Scope::Client)?;
-        if protocol.ends_with("SSL") { self.security.later.deferred_errors.check(Scope::Tls) } else { Ok(()) }
+        self.deferred_errors.check(Scope::Client)?;
+        if protocol.ends_with("SSL") { self.security.deferred_errors.check(Scope::Tls) } else { Ok(()) }
     }
 
     /// Rejects properties that have no effect with the chosen `group.protocol`.
@@ -652,7 +632,7 @@ mod tests {
         ] {
             let (config, left_out) = of_file(pairs);
             assert_eq!(
-                scopes.map(|scope| config.later().deferred_errors.check(scope).is_err()),
+                scopes.map(|scope| config.deferred_errors.check(scope).is_err()),
                 rejected,
                 "{pairs:?}"
             );
@@ -670,7 +650,7 @@ mod tests {
     }
 
     #[test]
-    fn set_security_changes_only_the_security_properties() {
+    fn assigning_the_security_properties_changes_no_other() {
         let (mut config, _) = of_file(&[
             ("retries", "0"),
             ("partitioner.ignore.keys", "true"),
@@ -680,16 +660,15 @@ mod tests {
         ]);
         let (other, _) = of_file(&[("security.protocol", "SSL"), ("retries", "7"), ("check.crcs", "maybe")]);
 
-        config.set_security(other.security);
+        config.security = other.security;
 
         assert_eq!(config.security.protocol(), "SSL");
-        let later = config.later();
-        assert_eq!(later.retries, 0);
-        assert!(later.partitioner_ignore_keys);
-        assert!(later.allow_auto_create_topics);
-        assert!(!later.exclude_internal_topics);
-        assert!(later.deferred_errors.check(Scope::Producer).is_err());
-        assert_eq!(later.deferred_errors.check(Scope::Consumer), Ok(()));
+        assert_eq!(config.retries, 0);
+        assert!(config.partitioner_ignore_keys);
+        assert!(config.allow_auto_create_topics);
+        assert!(!config.exclude_internal_topics);
+        assert!(config.deferred_errors.check(Scope::Producer).is_err());
+        assert_eq!(config.deferred_errors.check(Scope::Consumer), Ok(()));
     }
 
     #[test]
@@ -709,7 +688,6 @@ mod tests {
         for pairs in [
             &[("interceptor.classes", "a.Mine")][..],
             &[("send.buffer.bytes", "1"), ("metrics.num.samples", "2")],
-            &[("retries", "-1")],
             &[("retries", "0"), ("transactional.id", "a")],
             &[("enable.idempotence", "true"), ("acks", "1")],
             &[("config.providers", "env, file"), ("group.id", "${file:a:b}")],
@@ -718,7 +696,7 @@ mod tests {
             let (config, warnings) = of_file(pairs);
             assert!(warnings.len() == 1 && warnings[0].starts_with(pairs[0].0), "{warnings:?}");
             assert_eq!(
-                config.check_connections().and(config.later().deferred_errors.check(Scope::Producer)),
+                config.check_connections().and(config.deferred_errors.check(Scope::Producer)),
                 Ok(())
             );
         }

@@ -195,8 +195,7 @@
 //! `build` loads the files but does not connect, so [`Error::Tls`] and [`Error::Authentication`] appear on
 //! first use.
 //!
-//! To copy these properties between configurations, use [`Config::set_security`]. Assigning to
-//! [`Config::security`] also replaces `retries` and three other properties.
+//! To copy these properties between configurations, assign [`Config::security`].
 
 #![warn(unnameable_types)]
 

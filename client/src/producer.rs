@@ -180,7 +180,7 @@ impl Client {
 
 /// Validates the producer settings, and extracts those that the accumulator needs.
 fn rules(config: &Config) -> Result<Rules> {
-    let is_idempotent = config.enable_idempotence && config.acks == Acks::All && config.later().retries > 0;
+    let is_idempotent = config.enable_idempotence && config.acks == Acks::All && config.retries > 0;
     let max_in_flight = config.max_in_flight_requests_per_connection;
     if max_in_flight == 0 || (is_idempotent && max_in_flight > MAX_IDEMPOTENT_IN_FLIGHT) {
         let reason =
@@ -218,7 +218,7 @@ fn rules(config: &Config) -> Result<Rules> {
             in_flight: if is_idempotent { max_in_flight } else { 1 },
             backoff: config.retry_backoff,
             backoff_max: config.retry_backoff_max,
-            retries: config.later().retries,
+            retries: config.retries,
         },
         delivery_timeout: config.delivery_timeout,
         max_request_size: config.max_request_size,
@@ -226,8 +226,8 @@ fn rules(config: &Config) -> Result<Rules> {
         max_in_flight: max_in_flight.min(net::client::MAX_QUEUED_REQUESTS),
         is_idempotent,
         partitioner: config.partitioner.clone(),
-        key_hash: config.later().key_hash,
-        ignores_keys: config.later().partitioner_ignore_keys,
+        key_hash: config.key_hash,
+        ignores_keys: config.partitioner_ignore_keys,
     })
 }
 

@@ -16,6 +16,7 @@ use crate::target::Target;
 
 /// The nodes of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ClusterDescription {
     /// The id of the cluster.
     pub cluster_id: String,
@@ -29,6 +30,7 @@ pub struct ClusterDescription {
 
 /// The API versions and features that a node supports.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct NodeVersions {
     /// The node.
     pub node: Arc<Node>,

@@ -79,6 +79,7 @@ impl Resource {
 
 /// A configuration property and its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConfigEntry {
     /// The key.
     pub name: String,

@@ -27,6 +27,7 @@ pub(super) const CONCURRENT_GROUPS: usize = 32;
 
 /// A group, as listed by [`Admin::list_groups`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub struct GroupListing {
     /// The id.
     pub id: String,
@@ -40,6 +41,7 @@ pub struct GroupListing {
 
 /// A group with its members.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct GroupDescription {
     /// The id.
     pub id: String,
@@ -61,6 +63,7 @@ pub struct GroupDescription {
 
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct GroupMember {
     /// The member id, which either the coordinator or the member generated.
     pub id: String,

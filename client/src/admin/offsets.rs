@@ -58,6 +58,7 @@ impl OffsetAt {
 
 /// The result of [`Admin::list_offsets`] for one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct FoundOffset {
     /// The offset; `None` if no record matches.
     pub offset: Option<i64>,

@@ -25,6 +25,7 @@ const METADATA: &str = "__cluster_metadata";
 
 /// The state of the KRaft quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Quorum {
     /// The active controller.
     pub leader: i32,
@@ -40,6 +41,7 @@ pub struct Quorum {
 
 /// A replica of the metadata log.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct QuorumReplica {
     /// The id of the node.
     pub id: i32,
@@ -57,6 +59,7 @@ pub struct QuorumReplica {
 
 /// A feature, such as `metadata.version`.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Feature {
     /// The levels that the responding node supports.
     pub supported: RangeInclusive<i16>,

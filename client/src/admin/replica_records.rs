@@ -19,6 +19,7 @@ const WITH_NAMES: i16 = 12;
 
 /// The record batches fetched from one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ReplicaRecords {
     /// This replica's high watermark.
     pub high_watermark: i64,

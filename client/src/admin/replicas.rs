@@ -23,6 +23,7 @@ use crate::text::{text, topic_name};
 
 /// A log directory of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct LogDir {
     /// The path on the broker.
     pub path: String,
@@ -36,6 +37,7 @@ pub struct LogDir {
 
 /// A replica in a log directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ReplicaInDir {
     /// The partition.
     pub partition: TopicPartition,
@@ -58,6 +60,7 @@ pub enum Election {
 
 /// A partition reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Reassignment {
     /// All current replicas, including those being added or removed.
     pub replicas: Vec<i32>,
@@ -69,6 +72,7 @@ pub struct Reassignment {
 
 /// Replicas outside the ISR that can become the leader (KIP-966).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct EligibleLeaders {
     /// The eligible leader replicas (ELR), which have all committed records.
     pub eligible: Vec<i32>,

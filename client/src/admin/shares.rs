@@ -24,6 +24,7 @@ use crate::text::{text, topic_name};
 
 /// A share group's start offset and lag in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ShareStart {
     /// The group has finished all records before this offset.
     pub offset: i64,

@@ -14,6 +14,7 @@ use crate::text::text;
 
 /// A streams group with its members.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StreamsGroupDescription {
     /// The id, which is the `application.id`.
     pub id: String,
@@ -35,6 +36,7 @@ pub struct StreamsGroupDescription {
 
 /// A subtopology of a Kafka Streams topology.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StreamsSubtopology {
     /// The subtopology id.
     pub id: String,
@@ -48,6 +50,7 @@ pub struct StreamsSubtopology {
 
 /// A member of a streams group.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StreamsGroupMember {
     /// The id that the member chose.
     pub id: String,
@@ -67,6 +70,7 @@ pub struct StreamsGroupMember {
 
 /// A task assignment. Each entry is a subtopology id with its partitions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StreamsTasks {
     /// The tasks that the member runs.
     pub active: Vec<(String, Vec<i32>)>,

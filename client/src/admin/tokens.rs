@@ -17,6 +17,7 @@ use crate::text::text;
 
 /// A delegation token. Times are milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct DelegationToken {
     /// The token id, which is the username when authenticating with the token.
     pub id: String,

@@ -20,6 +20,7 @@ use crate::text::{text, topic_name};
 
 /// A transactional id, as listed by [`Admin::list_transactions`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TransactionListing {
     /// The transactional id.
     pub id: String,
@@ -33,6 +34,7 @@ pub struct TransactionListing {
 
 /// The last transaction of a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TransactionDescription {
     /// The ids, state and coordinator.
     pub listing: TransactionListing,
@@ -48,6 +50,7 @@ pub struct TransactionDescription {
 
 /// The state that a partition leader keeps for a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ActiveProducer {
     /// Its id.
     pub id: i64,

@@ -7,6 +7,7 @@
 /// assert_eq!(error.to_string(), "linger.ms=soon: a number of milliseconds is expected");
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum ConfigError {
     /// The property is unknown or unsupported.
     #[error("unknown configuration key {0}")]
@@ -19,6 +20,14 @@ pub enum ConfigError {
         /// The value that was given.
         value: String,
         /// Why the value is invalid.
+        reason: String,
+    },
+    /// A properties file cannot be read.
+    #[error("{}: {reason}", path.display())]
+    File {
+        /// The path of the file.
+        path: std::path::PathBuf,
+        /// Why it cannot be read.
         reason: String,
     },
     /// A subscription pattern is not a valid regular expression.

@@ -22,7 +22,7 @@ impl ClientBuilder {
     pub fn properties_file(self, path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let path = path.as_ref();
         let unreadable =
-            |reason| ConfigError::Value { key: "file", value: path.display().to_string(), reason };
+            |reason| ConfigError::File { path: path.to_owned(), reason };
         let file =
             std::fs::File::open(path).and_then(text::Text::read).map_err(|e| unreadable(e.to_string()))?;
         let (pairs, warnings) = text::properties::parse(&file).map_err(|e| unreadable(e.to_string()))?;

@@ -212,10 +212,9 @@ impl DeferredErrors {
         self.0.push((scope, error));
     }
 
-    /// Replaces the errors of one scope with those in `other`.
-    pub(crate) fn replace_scope(&mut self, scope: Scope, other: &DeferredErrors) {
-        self.0.retain(|(of, _)| *of != scope);
-        self.0.extend(other.0.iter().filter(|(of, _)| *of == scope).cloned());
+    /// Moves the errors of one scope to `other`.
+    pub(crate) fn move_scope(&mut self, scope: Scope, other: &mut DeferredErrors) {
+        other.0.extend(self.0.extract_if(.., |(of, _)| *of == scope));
     }
 
     /// Defers, ignores or warns about the error for a property that has no field in `Config`. Returns the

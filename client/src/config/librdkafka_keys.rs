@@ -92,7 +92,7 @@ pub(super) fn set(config: &mut Config, key: &str, value: &str) -> Option<Result<
             Ok(())
         }
         Rule::Partitioner => {
-            key_hash(value.trim()).map(|hash| config.security.later.key_hash = hash).map_err(invalid)
+            key_hash(value.trim()).map(|hash| config.key_hash = hash).map_err(invalid)
         }
         Rule::Ignored(reason) => {
             tracing::warn!("{key} is ignored: {reason}");
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(config.delivery_timeout.as_millis(), i32::MAX as u128);
         assert_eq!((config.linger, config.buffer_memory), (Duration::from_millis(1), 2048));
         assert_eq!(
-            (config.auto_offset_reset, config.later().key_hash),
+            (config.auto_offset_reset, config.key_hash),
             (OffsetReset::Earliest, KeyHash::Crc32)
         );
     }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use net::client::{ClientSecurity, Supplied};
 
-use crate::config::later_keys::LaterKeys;
+use crate::config::java_keys::DeferredErrors;
 
 /// The name and description of each property.
 pub(crate) const KEYS: &[(&str, &str)] = &[
@@ -84,7 +84,7 @@ pub(crate) const KEYS: &[(&str, &str)] = &[
 pub struct SecurityConfig {
     values: BTreeMap<&'static str, String>,
     pub(crate) supplied: Supplied,
-    pub(crate) later: LaterKeys,
+    pub(crate) deferred_errors: DeferredErrors,
 }
 
 impl fmt::Debug for SecurityConfig {

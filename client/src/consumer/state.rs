@@ -365,7 +365,7 @@ impl State {
     /// Whether metadata requests should auto-create missing topics.
     fn absent(&self) -> Absent {
         let has_pattern = matches!(self.subscription, Some(Subscription::Pattern(_)));
-        if self.client.config().later().allow_auto_create_topics && !has_pattern {
+        if self.client.config().allow_auto_create_topics && !has_pattern {
             Absent::IsCreated
         } else {
             Absent::Stays

@@ -68,7 +68,7 @@ export class Cluster implements AsyncDisposable {
     return this.#discreet({
       brokers: this.bootstrap.split(','),
       ...(securityProtocol.endsWith('SSL') && caPem ? { ssl: { ca: [caPem] } } : {}),
-      ...(username && password ? { sasl: { mechanism: (saslMechanism ?? 'plain').toLowerCase() as 'plain', username, password } } : {}),
+      ...(username && password ? { sasl: { mechanism: (saslMechanism ?? 'plain').toLowerCase(), username, password } as T.KafkaJsLogin } : {}),
     })
   }
 

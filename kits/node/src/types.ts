@@ -51,8 +51,9 @@ export interface Settings {
   java: Record<string, string>
   librdkafka: Record<string, string>
 }
-/** With the option `saslMechanism`, `mechanism` is that one in lower case. Its type stays narrow, so that existing code compiles. */
-export interface KafkaJsConfig { brokers: string[]; ssl?: { ca: string[] }; sasl?: { mechanism: 'plain'; username: string; password: string } }
+/** A union of logins, like the type that kafkajs has for them. */
+export type KafkaJsLogin<M = 'plain' | 'scram-sha-256' | 'scram-sha-512'> = M extends string ? { mechanism: M; username: string; password: string } : never
+export interface KafkaJsConfig { brokers: string[]; ssl?: { ca: string[] }; sasl?: KafkaJsLogin }
 
 /** Selects requests. Every field that is set must match, and a trailing `*` matches a prefix. */
 export interface When { topic?: string; partition?: number; group?: string; client?: string; node?: number; transactionalId?: string }

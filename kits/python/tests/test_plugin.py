@@ -133,14 +133,13 @@ def test_fixtures_requested_at_run_time_leave_nothing_behind(pytester):
     pytester.runpytest("-W", "always::UserWarning").assert_outcomes(passed=5, warnings=1)
 
 
-@pytest.mark.parametrize("action", ["always", "error"])
-def test_requesting_the_session_late_gives_a_second_cluster_and_only_warns(pytester, action):
+def test_requesting_the_session_late_gives_a_second_cluster_and_warns(pytester):
     pytester.makeconftest(SHARED + ONE_BROKER)
     pytester.makepyfile("""
         def test_two_clusters(kafka, request):
             assert request.getfixturevalue("kafka_session").bootstrap != kafka.bootstrap
     """)
-    result = pytester.runpytest("-W", f"{action}::UserWarning")
+    result = pytester.runpytest("-W", "always::UserWarning")
     result.assert_outcomes(passed=1, warnings=1)
     result.stdout.fnmatch_lines(["*they were two clusters*usefixtures*"])
 

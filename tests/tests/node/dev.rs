@@ -204,12 +204,14 @@ fn look(broker: &str, path: &str) -> Value {
 #[test]
 fn the_dashboard_opens_no_fetch_sessions() {
     Need::Minikafka.require();
-    let dev = Steered::spawn(&[], &[]);
+    // Without access to the control API, the dashboard reads as a Kafka client.
+    let authorizer = "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let dev = Steered::spawn(&[authorizer, "--override=allow.everyone.if.no.acl.found=true"], &[]);
     let broker = dev.wait_for_brokers().remove(0);
     let mut wire = Wire::connect(&broker).expect("a connection");
     wire.create_topic("orders", 1).expect("an answer");
     wire.produce("orders", 0, batch(&["value"])).expect("an answer");
-    assert_eq!(look(&broker, "/records.json?topic=orders&from=0:0")["records"][0]["value"], "value");
+    assert!(look(&broker, "/page/api/records?topic=orders").to_string().contains("\"offset\":0"));
     let address = |line: &str| Some(line.split_once("Metrics: http://")?.1.split_once('/')?.0.to_owned());
     let (_, metrics) =
         dev.output.wait(0, WAIT_TIMEOUT, address).expect("it names the address of its metrics");

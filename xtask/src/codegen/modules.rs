@@ -1,7 +1,4 @@
 //! Which schemas become Rust structs, in which modules, and where the structs deviate from the schemas.
-//!
-//! The client library exports all requests and responses. Programs can name every field of a plain struct, so a released
-//! struct must keep its name and cannot gain fields.
 
 /// A generated module.
 #[derive(Clone, Copy)]
@@ -241,22 +238,7 @@ pub(super) const APIS: &[Module<'_>] = &[
             ("Subtopology", Rename("DescribedSubtopology")),
             ("TopicInfo", Rename("StreamsTopicInfo")),
             ("Endpoint", Rename("UserEndpoint")),
-            ("*.IncludeTopologyDescription", Omit),
-            ("*.TopologyDescription", Omit),
-            ("*.TopologyDescriptionStatus", Omit),
-            ("*.AssignorName", Omit),
         ],
         ..module("streams_group_describe", &["StreamsGroupDescribeRequest", "StreamsGroupDescribeResponse"])
-    },
-    Module {
-        imports: &[
-            ("streams_group_describe", &["DescribedTopology", "Member"]),
-            ("streams_group_topology_description_update", &["TopologyDescription"]),
-        ],
-        changes: &[("Topology", Rename("DescribedTopology"))],
-        ..module(
-            "streams_group_describe_v1",
-            &["StreamsGroupDescribeRequest", "StreamsGroupDescribeResponse"],
-        )
     },
 ];

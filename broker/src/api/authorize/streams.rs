@@ -3,7 +3,7 @@
 
 use metadata::authorizer::{Access, Checked, Resource};
 use protocol::acl::Operation;
-use protocol::messages::streams_group_describe_v1::{
+use protocol::messages::streams_group_describe::{
     DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
 };
 use protocol::messages::streams_group_heartbeat::Topology;

@@ -2,7 +2,7 @@
 //! description. This broker never stores such a description.
 
 use metadata::config::alter::STREAMS_ASSIGNOR;
-use protocol::messages::streams_group_describe_v1::{
+use protocol::messages::streams_group_describe::{
     DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
 };
 

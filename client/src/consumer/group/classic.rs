@@ -124,7 +124,7 @@ impl Task {
     /// Lists the topics that a pattern may match, honoring `exclude.internal.topics`.
     async fn list(&self) -> Result<Vec<String>> {
         let topics = self.client.admin().list_topics().await?;
-        let excludes = self.client.config().later().exclude_internal_topics;
+        let excludes = self.client.config().exclude_internal_topics;
         Ok(topics
             .into_iter()
             .filter(|topic| !(excludes && topic.is_internal))

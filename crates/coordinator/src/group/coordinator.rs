@@ -15,7 +15,7 @@ use net::tasks::blocking;
 use protocol::ErrorCode;
 use protocol::acl::Operation;
 use protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
-use protocol::messages::streams_group_describe_v1::DescribedGroup as DescribedStreamsGroup;
+use protocol::messages::streams_group_describe::DescribedGroup as DescribedStreamsGroup;
 use protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, StreamsGroupHeartbeatRequest,
 };

@@ -3,7 +3,7 @@
 use minikafka_tests::wait::wait_for;
 use protocol::ErrorCode;
 use protocol::internal_topics::offsets::{KeyValue, StreamsTopicInfo, Subtopology, TaskIds, UserEndpoint};
-use protocol::messages::streams_group_describe_v1::{DescribedGroup, StreamsGroupDescribeRequest};
+use protocol::messages::streams_group_describe::{DescribedGroup, StreamsGroupDescribeRequest};
 use protocol::messages::streams_group_heartbeat::{TaskOffset, Topology};
 use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 

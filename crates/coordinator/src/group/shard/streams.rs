@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use protocol::internal_topics::offsets::{GroupMetadataKey, OffsetsRecord};
 use protocol::messages::StreamsGroupHeartbeatRequest;
-use protocol::messages::streams_group_describe_v1::DescribedGroup;
+use protocol::messages::streams_group_describe::DescribedGroup;
 
 use crate::runtime::Token;
 

@@ -5,7 +5,7 @@ use protocol::internal_topics::offsets::{StreamsGroupTopologyValue, StreamsTopic
 use protocol::messages::streams_group_describe::{
     Assignment, DescribedSubtopology, DescribedTopology, Member as DescribedMember,
 };
-use protocol::messages::streams_group_describe_v1::DescribedGroup;
+use protocol::messages::streams_group_describe::DescribedGroup;
 use protocol::messages::streams_group_heartbeat::{EndpointToPartitions, NamedPartitions};
 
 use super::task_offsets::to_list;

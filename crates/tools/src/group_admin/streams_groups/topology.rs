@@ -1,7 +1,7 @@
 //! `kafka-streams-groups --describe --topology`: the graph of an application, in the form in which Kafka
 //! Streams prints it.
 
-use client::messages::streams_group_describe_v1::StreamsGroupDescribeRequest;
+use client::messages::streams_group_describe::StreamsGroupDescribeRequest;
 use client::messages::streams_group_topology_description_update::{Node, TopologyDescription};
 use client::{Client, ErrorCode, Target};
 use serde_json::json;
