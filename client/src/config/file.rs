@@ -24,7 +24,7 @@ impl ClientBuilder {
         let unreadable =
             |reason| ConfigError::File { path: path.to_owned(), reason };
         let file =
-            std::fs::File::open(path).and_then(text::Text::read).map_err(|e| unreadable(e.to_string()))?;
+            text::read_bytes(path).map_err(|e| unreadable(e.to_string()))?;
         let (pairs, warnings) = text::properties::parse(&file).map_err(|e| unreadable(e.to_string()))?;
 
         // Such a value's lines are read as keys, and the error for an unknown key would print a part of it.

@@ -186,9 +186,8 @@ impl PemProperty {
                 return Err(format!("{} takes a path. Put PEM text into {}", self.location, self.inline));
             }
             (Some(path), _) => {
-                let file = std::fs::File::open(path).and_then(::text::Text::read);
+                let file = ::text::read(path);
                 file.map_err(|error| format!("{}: cannot read the PEM file {path}: {error}", self.location))?
-                    .content
             }
             (None, Some(pem)) => pem.to_owned(),
             (None, None) => return Ok(()),

@@ -139,7 +139,7 @@ fn read_users(directory: &Path) -> Outcome<BTreeMap<String, String>> {
         if name.starts_with("..") {
             continue;
         }
-        let password = fs::read_to_string(directory.join(&name)).map_err(|e| format!("{name}: {e}"))?;
+        let password = text::read(directory.join(&name)).map_err(|e| format!("{name}: {e}"))?;
         if password.is_empty() || password.ends_with(['\n', '\r']) {
             return Err(format!("the password of {name} is empty or ends with a line break").into());
         }

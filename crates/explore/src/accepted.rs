@@ -92,7 +92,7 @@ fn stands_for(listed: &str, found: &str) -> bool {
 
 impl Accepted {
     pub(crate) fn parse(text: &str) -> serde_json::Result<Self> {
-        serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        serde_json::from_str(text)
     }
 
     pub(crate) fn covers(&self, found: &Entry) -> bool {

@@ -95,7 +95,7 @@ fn read_accepted(options: &Options) -> io::Result<Accepted> {
     let Some(path) = options.accepted_file() else {
         return Ok(Accepted::default());
     };
-    fs::read_to_string(path).and_then(|text| Ok(Accepted::parse(&text)?)).map_err(|error| {
+    text::read(path).and_then(|text| Ok(Accepted::parse(&text)?)).map_err(|error| {
         io::Error::other(format!("cannot read the accepted findings in {}: {error}", path.display()))
     })
 }

@@ -151,7 +151,7 @@ impl Config {
             }
         }
 
-        let read = |path: &str| Ok(text::Text::read(File::open(path)?)?.content);
+        let read = |path: &str| text::read(path);
         let jaas = || jaas::named_file(java_options, read).map_err(|error| error.to_string());
         if properties[PROTOCOL].to_uppercase().starts_with("SASL_") && !properties.contains_key(LOGIN) {
             properties.extend(kafka_login(&jaas()?).map(|login| (LOGIN.to_owned(), login)));

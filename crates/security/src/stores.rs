@@ -18,7 +18,6 @@ mod pkcs12;
 
 use rustls_pki_types::pem::Error as PemError;
 pub use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use text::Text;
 
 use crate::der::{SEQUENCE, inside};
 
@@ -105,7 +104,7 @@ fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
         #[cfg(not(feature = "keystores"))]
         Kind::Jks | Kind::Pkcs12 => Err(needs_keystores("JKS and PKCS12")),
         Kind::Der => Err(single_der()),
-        Kind::Other if Text::decode(bytes).is_ok_and(|text| text.content.contains("-----BEGIN")) => {
+        Kind::Other if text::decode_lossy(bytes).0.contains("-----BEGIN") => {
             Err(StoreError::IsPem)
         }
         Kind::Other if bytes.is_empty() => Err(StoreError::Malformed("it is empty".to_owned())),

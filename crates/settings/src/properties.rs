@@ -16,7 +16,7 @@ use figment::value::{Dict, Map, Value};
 use figment::{Error, Figment, Metadata, Profile, Provider};
 use security::jaas;
 use text::properties::{self, Pairs};
-use text::{Text, latin1};
+use text::latin1;
 use tracing::subscriber::NoSubscriber;
 
 /// Where the properties of a node come from.
@@ -87,7 +87,7 @@ fn warn(message: String) {
 
 /// The text of a file, such as one with a secret.
 pub fn text_of(path: &str) -> io::Result<String> {
-    Ok(Text::read(File::open(path)?)?.content)
+    text::read(path)
 }
 
 /// The text of a JAAS file. Warns of what is probably a mistake.
@@ -103,7 +103,7 @@ pub fn jaas_text(path: &str) -> io::Result<String> {
 ///
 /// The file cannot be read. The text does not name it.
 pub fn read_file(path: &Path) -> io::Result<Pairs> {
-    let text = File::open(path).and_then(Text::read)?;
+    let text = text::read_bytes(path)?;
     let (mut pairs, warnings) = properties::parse(&text).map_err(io::Error::other)?;
     warnings.iter().for_each(|warning| warn(warning.in_file(path.display())));
     for key in DIR_KEYS {

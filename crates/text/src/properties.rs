@@ -8,7 +8,7 @@ mod mistakes;
 
 use std::collections::BTreeMap;
 
-use super::{Text, TextError, Warning, lines};
+use super::{TextError, Warning, decode_lossy, is_unreadable, lines};
 
 /// What Java skips around keys.
 const SPACES: [char; 3] = [' ', '\t', '\u{c}'];
@@ -30,25 +30,27 @@ struct Entry<'a> {
 ///
 /// The bytes are no text, or have an invalid escape sequence. The error names the line.
 pub fn read(bytes: &[u8]) -> Result<Pairs, TextError> {
-    Ok(parse(&Text::decode(bytes)?)?.0)
+    Ok(parse(bytes)?.0)
 }
 
 /// Reads the keys and their values. If a key occurs twice, the last value counts.
 ///
 /// # Errors
 ///
-/// An invalid escape sequence. The error names the line.
-pub fn parse(text: &Text) -> Result<(Pairs, Vec<Warning>), TextError> {
+/// A key or a value is not UTF-8, or has an invalid escape sequence. The error names the line.
+pub fn parse(bytes: &[u8]) -> Result<(Pairs, Vec<Warning>), TextError> {
+    let (text, is_damaged) = decode_lossy(bytes);
     let (mut pairs, mut warnings, mut seen) = (Pairs::new(), Vec::new(), BTreeMap::new());
     let mut lines =
-        lines(&text.content).map(|(number, line)| (number, line.trim_start_matches(SPACES))).peekable();
+        lines(&text).map(|(number, line)| (number, line.trim_start_matches(SPACES))).peekable();
     while let Some((line, first)) = lines.next() {
         // After a backslash alone, Java is still at the start of an entry. At the end of the text, that is an
         // empty key.
-        let is_before_entry = first == "\\" && (lines.peek().is_some() || text.content.ends_with("\r\n"));
+        let is_before_entry = first == "\\" && (lines.peek().is_some() || text.ends_with("\r\n"));
         if first.is_empty() || first.starts_with(['#', '!']) || is_before_entry {
             continue;
         }
+
         let (mut whole, mut has_comment_line) = (first.to_owned(), false);
         let mut last = first;
         while is_continued(last) {
@@ -57,12 +59,17 @@ pub fn parse(text: &Text) -> Result<(Pairs, Vec<Warning>), TextError> {
             has_comment_line |= last.starts_with('#');
             whole.push_str(last);
         }
+        if is_unreadable(&whole, is_damaged) {
+            return Err(TextError::NotUtf8(line));
+        }
+
         let (key, value) = split(&whole);
         let entry = Entry { key, value, has_comment_line };
         let (Some(key), Some(value)) = (unescaped(key), unescaped(value)) else {
             return Err(TextError::MalformedEscape(line));
         };
-        let mut causes = mistakes::of(&entry, text.encoding);
+
+        let mut causes = mistakes::of(&entry);
         if let Some(earlier) = seen.insert(key.clone(), line).filter(|_| pairs.get(&key) != Some(&value)) {
             let name = mistakes::name(entry.key);
             causes.push(format!("{name} is set twice. This value overrides the one on line {earlier}"));
@@ -176,6 +183,13 @@ mod tests {
     }
 
     #[test]
+    fn only_comments_may_be_in_another_encoding() {
+        assert_eq!(read(b"# gr\xfcn\na=1").unwrap()["a"], "1");
+        assert_eq!(read(b"a=1\nb=gr\xfcn"), Err(TextError::NotUtf8(2)));
+        assert_eq!(read(b"a=1\nb\0=\x002\0"), Err(TextError::NotUtf8(2)));
+    }
+
+    #[test]
     fn malformed_escape_reports_its_line() {
         assert!(
             read(b"a=1\r\nlog.dirs=C:\\users")
@@ -186,12 +200,12 @@ mod tests {
     }
 
     fn warnings(bytes: &[u8]) -> Vec<Warning> {
-        parse(&Text::decode(bytes).unwrap()).unwrap().1
+        parse(bytes).unwrap().1
     }
 
     #[test]
     fn probable_mistake_causes_a_warning_that_hides_the_value() {
-        let cases: [(&[u8], &str); 16] = [
+        let cases: [(&[u8], &str); 13] = [
             (b"a=swordfish # the big disk", "comment"),
             (b"a=swordfish // the big disk", "comment"),
             (b"a= # swordfish", "comment"),
@@ -199,15 +213,12 @@ mod tests {
             (b"a=\"swordfish\" ", "quotes"),
             (b"a='swordfish'", "quotes"),
             ("a=M required p=“swordfish”;".as_bytes(), "curly quotes"),
-            (b"a=M required p=\x93swordfish\x94;", "curly quotes"),
             (b"a=/x, ~/swordfish", "~"),
             (b"a=C:\\temp\\swordfish", "backslash"),
             (b"a=swordfish \\ ", "space after"),
             (b"first=swordfish", "first is set twice. This value overrides the one on line 1"),
             ("a\u{a0}=swordfish".as_bytes(), "U+00A0"),
-            (b"a\0=\0swordfish", "UTF-16"),
             ("ssl.key.password=swordfishü".as_bytes(), "UTF-8"),
-            (b"a=swordfish\xc3\xbc\n# \xfc", "ISO 8859-1"),
         ];
         for (text, cause) in cases {
             let found = warnings(&[b"first=1\n\n", text].concat());

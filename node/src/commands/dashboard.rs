@@ -75,7 +75,7 @@ fn read_properties(path: impl AsRef<Path>) -> Outcome<Pairs> {
 }
 
 fn read_password(path: &Path) -> Outcome<String> {
-    match text::Text::read(File::open(path)?)?.content.trim_end_matches(['\r', '\n']) {
+    match text::read(path)?.trim_end_matches(['\r', '\n']) {
         password if password.is_empty() || password.contains(char::is_control) => {
             Err("the password must be one line that is not empty".into())
         }

@@ -74,7 +74,7 @@ pub(super) struct Tls {
 
 impl Tls {
     fn client(&self) -> Result<TlsClient, String> {
-        let read = |path: &String| std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"));
+        let read = |path: &String| text::read(path).map_err(|error| format!("{path}: {error}"));
         let chain = self.cert.as_ref().map(read).transpose()?;
         let key = self.key.as_ref().or(self.cert.as_ref()).map(read).transpose()?;
 

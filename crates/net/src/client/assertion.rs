@@ -83,6 +83,6 @@ impl AssertionSource {
 
 /// Reads a small text file in any common encoding, and trims the surrounding whitespace.
 pub(super) fn read_text(path: &str) -> Result<String, String> {
-    let text = read_small_file(path).and_then(|bytes| text::Text::read(&*bytes));
-    text.map(|text| text.content.trim().to_owned()).map_err(|error| format!("{path}: {error}"))
+    let text = read_small_file(path).and_then(|bytes| text::decode(&bytes).map_err(std::io::Error::other));
+    text.map(|text| text.trim().to_owned()).map_err(|error| format!("{path}: {error}"))
 }

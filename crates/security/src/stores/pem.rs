@@ -2,7 +2,6 @@
 
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use text::Text;
 
 use super::{Kind, StoreError, kind_of, single_der};
 use crate::der::DerReader;
@@ -61,10 +60,7 @@ fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
     let text = match kind_of(bytes) {
         Kind::Jks | Kind::Pkcs12 => return Err(StoreError::IsNotPem),
         Kind::Der => return Err(single_der()),
-        Kind::Other => Text::decode(bytes)
-            .map_err(|e| StoreError::Malformed(e.to_string()))?
-            .content
-            .replace("\\n", "\n"),
+        Kind::Other => text::decode_lossy(bytes).0.replace("\\n", "\n"),
     };
 
     // Drop comment lines, and remove all whitespace except within the markers.

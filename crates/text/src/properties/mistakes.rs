@@ -2,7 +2,7 @@
 //!
 //! These rules look at the text as it was written. So a backslash before a sign says that the sign is meant.
 
-use super::super::{CURLY_QUOTES, Encoding};
+use super::super::CURLY_QUOTES;
 use super::{Entry, SPACES, is_continued};
 
 /// A key for a message. What does not look like a key may be a piece of a secret.
@@ -12,17 +12,11 @@ pub(super) fn name(key: &str) -> &str {
 }
 
 /// The causes of all warnings about an entry.
-pub(super) fn of(entry: &Entry<'_>, encoding: Encoding) -> Vec<String> {
-    // `>>` of Windows PowerShell appends UTF-16 to any file.
-    if entry.key.contains('\0') {
-        return vec![
-            "the line contains NUL bytes, as if it were UTF-16. Save the whole file as UTF-8".to_owned(),
-        ];
-    }
+pub(super) fn of(entry: &Entry<'_>) -> Vec<String> {
     if let Some(odd) = entry.key.chars().find(|c| !c.is_ascii()) {
         return vec![format!("the property name contains the unexpected character U+{:04X}", u32::from(odd))];
     }
-    let causes = [comment(entry), quotes(entry), tilde(entry), backslash(entry), accents(entry, encoding)];
+    let causes = [comment(entry), quotes(entry), tilde(entry), backslash(entry), accents(entry)];
     // A password on a line of its own, with a comment behind it, looks like a key whose value is that
     // comment.
     let is_alone = entry.value.starts_with("# ") && !entry.key.contains('.');
@@ -75,32 +69,28 @@ fn backslash(entry: &Entry<'_>) -> Option<&'static str> {
     .then_some("loses a backslash, because it starts an escape sequence. Write \\\\ instead, or / in a path")
 }
 
-fn accents(entry: &Entry<'_>, encoding: Encoding) -> Option<&'static str> {
+fn accents(entry: &Entry<'_>) -> Option<&'static str> {
     let value = entry.value;
     if value.is_ascii() || quotes(entry).is_some() {
         return None;
     }
     let is_secret = ["password", "secret", "jaas"].iter().any(|word| entry.key.contains(word));
     let is_name = entry.key.ends_with(".id") || ["zookeeper.connect", "super.users"].contains(&entry.key);
-    match encoding {
-        _ if value.contains(['\u{a0}', '\u{200b}', '\u{feff}']) && encoding != Encoding::Latin1 => {
-            Some("contains an invisible character, such as a no-break space from a web page")
-        }
-        Encoding::Latin1 if String::from_utf8(value.chars().map(|c| c as u8).collect()).is_ok() => Some(
-            "looks like UTF-8, but is read with ISO 8859-1 encoding, because another line is not valid \
-             UTF-8. Save the whole file as UTF-8",
-        ),
+
+    if value.contains(['\u{a0}', '\u{200b}', '\u{feff}']) {
+        Some("contains an invisible character, such as a no-break space from a web page")
+    } else if is_secret {
         // Both sides of a login must agree, and a refused login does not tell why.
-        Encoding::Utf8 if is_secret => Some(
+        Some(
             "is read as UTF-8. Java uses the encoding ISO 8859-1, so its password will not match. An escape \
              such as \\u00fc means the same to both",
-        ),
+        )
+    } else {
         // A group under another name begins without its offsets, and nothing else tells of that.
-        Encoding::Utf8 if is_name => Some(
+        is_name.then_some(
             "is read as UTF-8. Java uses the encoding ISO 8859-1, which gives a \
              different name with its own offsets, permissions or data. Escapes are read the same \
              everywhere: write \\u00fc for ü, or \\u00c3\\u00bc to keep the name that Java reads",
-        ),
-        _ => None,
+        )
     }
 }

@@ -85,7 +85,7 @@ impl KeySet {
     ///
     /// The text is not a JWKS.
     pub fn parse(text: &[u8]) -> Result<Self, KeySetError> {
-        let text = text::Text::decode(text)?.content;
+        let text = text::decode(text)?;
         let set: Value = serde_json::from_str(&text)?;
         let keys = set["keys"].as_array().ok_or(KeySetError::NoKeys)?;
         Ok(Self(keys.iter().filter_map(Key::parse).collect()))

@@ -9,6 +9,7 @@
 use std::io::{ErrorKind, IsTerminal, Read, stdin, stdout};
 use std::mem::take;
 
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use tokio::sync::mpsc;
 
 use crate::output::screen;
@@ -52,32 +53,18 @@ pub(super) fn read(longest: usize) -> mpsc::Receiver<Vec<Piece>> {
     receiver
 }
 
-#[derive(Clone, Copy)]
-enum Encoding {
-    /// UTF-8, or anything else without a mark.
-    Bytes,
-    /// With the function that reads a code unit.
-    Utf16(fn([u8; 2]) -> u16),
-    Utf32,
-}
-
-/// The byte-order marks. One of UTF-32 begins like one of UTF-16, and so comes before it.
-const MARKS: [(&[u8], Encoding); 5] = [
-    (b"\xef\xbb\xbf", Encoding::Bytes),
-    (b"\xff\xfe\0\0", Encoding::Utf32),
-    (b"\0\0\xfe\xff", Encoding::Utf32),
-    (b"\xff\xfe", Encoding::Utf16(u16::from_le_bytes)),
-    (b"\xfe\xff", Encoding::Utf16(u16::from_be_bytes)),
-];
+/// The size of the longest byte-order mark.
+const MARK_BYTES: usize = 3;
 
 /// Makes pieces of the bytes, however the reads divide them.
 #[derive(Default)]
 struct Cutter {
     longest: usize,
-    /// `None` until enough bytes have come to tell.
-    encoding: Option<Encoding>,
-    /// The beginning of a mark or of a character of UTF-16.
-    undecoded: Vec<u8>,
+    /// The first bytes, while they may still become a byte-order mark.
+    start: Vec<u8>,
+    is_past_start: bool,
+    /// For input that has the mark of UTF-16.
+    decoder: Option<Decoder>,
     line: Vec<u8>,
     /// The size of the present line, also if it is not kept.
     size: usize,
@@ -97,21 +84,13 @@ impl Cutter {
     /// Takes the bytes of one read. None at all are the end.
     fn push(&mut self, bytes: &[u8]) -> Vec<Piece> {
         let is_end = bytes.is_empty();
-        self.undecoded.extend_from_slice(bytes);
-        if self.encoding.is_none() {
+        if self.is_past_start {
+            self.decode(bytes, is_end);
+        } else {
+            self.start.extend_from_slice(bytes);
             self.find_mark(is_end);
         }
-        match self.encoding {
-            None => {}
-            Some(Encoding::Bytes) => {
-                let bytes = take(&mut self.undecoded);
-                self.cut(&bytes);
-            }
-            Some(Encoding::Utf16(unit)) => self.decode(unit, is_end),
-            Some(Encoding::Utf32) => {
-                self.pieces.push(Piece::Unreadable("The input is UTF-32. Save it as UTF-8".to_owned()));
-            }
-        }
+
         if is_end && self.size > 0 {
             self.end_line();
         }
@@ -119,28 +98,33 @@ impl Cutter {
     }
 
     fn find_mark(&mut self, is_end: bool) {
-        let start = &self.undecoded;
-        if !is_end && MARKS.iter().any(|(mark, _)| mark.len() > start.len() && mark.starts_with(start)) {
+        // No mark starts with ASCII, so a typed line is never held back.
+        if !is_end && self.start.len() < MARK_BYTES && !self.start.is_ascii() && !self.start.ends_with(b"\n") {
             return;
         }
-        let found = MARKS.into_iter().find(|(mark, _)| start.starts_with(mark));
-        let (mark, encoding) = found.unwrap_or((b"", Encoding::Bytes));
-        self.undecoded.drain(..mark.len());
-        self.encoding = Some(encoding);
-        if matches!(encoding, Encoding::Utf16(_)) {
+
+        let start = take(&mut self.start);
+        let (encoding, mark_bytes) = Encoding::for_bom(&start).unwrap_or((UTF_8, 0));
+        if encoding != UTF_8 {
+            self.decoder = Some(encoding.new_decoder_without_bom_handling());
             self.pieces.push(Piece::Warning("The input is UTF-16. Its lines are sent as UTF-8".to_owned()));
         }
+        self.is_past_start = true;
+        self.decode(&start[mark_bytes..], is_end);
     }
 
-    fn decode(&mut self, unit: fn([u8; 2]) -> u16, is_end: bool) {
-        let mut units: Vec<u16> = self.undecoded.as_chunks().0.iter().copied().map(unit).collect();
-        // The other half of a surrogate pair comes with the next read.
-        units.pop_if(|last| (0xd800..0xdc00).contains(last));
-        self.undecoded.drain(..2 * units.len());
-        let text: String = char::decode_utf16(units.iter().copied()).map_while(Result::ok).collect();
-        self.cut(text.as_bytes());
-        if text.encode_utf16().count() < units.len() || is_end && !self.undecoded.is_empty() {
-            let message = format!("The input begins as UTF-16, but line {} is not UTF-16", self.count + 1);
+    fn decode(&mut self, bytes: &[u8], is_end: bool) {
+        let Some(decoder) = &mut self.decoder else { return self.cut(bytes) };
+        let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+        let mut text = String::with_capacity(capacity.unwrap_or_default());
+        let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, is_end);
+
+        // UTF-32 starts with the same mark, and decodes to NULs.
+        let readable = text.split('\0').next().unwrap_or_default();
+        self.cut(readable.as_bytes());
+        if result != DecoderResult::InputEmpty || readable.len() < text.len() {
+            let line = self.count + 1;
+            let message = format!("The input begins as UTF-16, but line {line} is not UTF-16. Save it as UTF-8");
             self.pieces.push(Piece::Unreadable(message));
         }
     }
@@ -247,7 +231,7 @@ mod tests {
             }
         }
         assert!(says(&pieces(b"\xff\xfe\0\xdca\0\n\0")[1], "line 1 is not UTF-16"));
-        assert!(says(&pieces(b"\xff\xfe\0\0a\0\0\0")[0], "UTF-32"));
+        assert!(says(&pieces(b"\xff\xfe\0\0a\0\0\0")[1], "line 1 is not UTF-16"));
     }
 
     #[test]

@@ -348,10 +348,8 @@ impl Settings<'_> {
         let schema = match (self.get("schema"), self.get("schema.file")) {
             (Some(text), _) => text.to_owned(),
             (None, Some(path)) => {
-                File::open(path)
-                    .and_then(text::Text::read)
+                text::read(path)
                     .map_err(|error| format!("{path}: {error}"))?
-                    .content
             }
             (None, None) => return Ok(None),
         };
