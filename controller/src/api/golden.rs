@@ -44,7 +44,7 @@ fn frames() -> Vec<Frame> {
 }
 
 fn hex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    hex::decode(text).unwrap()
 }
 
 fn encoded(message: &impl Encodable, version: i16) -> Bytes {

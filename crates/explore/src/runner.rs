@@ -6,9 +6,9 @@ mod platform;
 mod process;
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, BufRead, BufReader, Read};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -81,13 +81,13 @@ impl<'a> Runner<'a> {
         let mut command = Command::new(&self.options.command[0]);
         // A cluster that is already running would not know the plan.
         command.args(&self.options.command[1..]).stdin(Stdio::null()).env_remove("MINIKAFKA_URL");
-        command.env(VARIABLE, &dir.0);
+        command.env(VARIABLE, dir.0.path());
         command.env(
             "MINIKAFKA_BIN",
             env::var_os("MINIKAFKA_BIN").unwrap_or_else(|| self.program.clone().into()),
         );
         let cluster =
-            self.options.cluster.as_ref().map(|options| self.start_cluster(options, &dir.0)).transpose()?;
+            self.options.cluster.as_ref().map(|options| self.start_cluster(options, dir.0.path())).transpose()?;
         if let Some((_, Ready { bootstrap, url })) = &cluster {
             command.env("KAFKA_BOOTSTRAP_SERVERS", bootstrap).env(URL_VARIABLE, url);
         }
@@ -167,19 +167,15 @@ impl<'a> Runner<'a> {
 }
 
 /// The directory of one run. Its name is new each time, which also keeps `go test` from using cached results.
-struct RunDir(PathBuf);
+struct RunDir(tempfile::TempDir);
 
 impl RunDir {
     fn create(plan: &Plan, is_whole_command: bool) -> io::Result<Self> {
-        let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let path = std::path::absolute(
-            env::temp_dir().join(format!("minikafka-explore-{}-{nanos}", std::process::id())),
-        )?;
-        DirBuilder::new().mode(0o700).create(&path)?;
-        let dir = Self(path);
-        fs::write(dir.0.join(PLAN_FILE), serde_json::to_vec(plan)?)?;
+        let mut builder = tempfile::Builder::new();
+        let dir = Self(builder.prefix("minikafka-explore-").permissions(Permissions::from_mode(0o700)).tempdir()?);
+        fs::write(dir.0.path().join(PLAN_FILE), serde_json::to_vec(plan)?)?;
         if is_whole_command {
-            File::create(dir.0.join(WHOLE_COMMAND_FILE))?;
+            File::create(dir.0.path().join(WHOLE_COMMAND_FILE))?;
         }
         Ok(dir)
     }
@@ -191,12 +187,6 @@ impl RunDir {
     fn logs(&self) -> impl Iterator<Item = PathBuf> {
         let paths = fs::read_dir(&self.0).into_iter().flatten().flatten().map(|entry| entry.path());
         paths.filter(|path| path.extension().is_some_and(|extension| extension == LOG_EXTENSION))
-    }
-}
-
-impl Drop for RunDir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 

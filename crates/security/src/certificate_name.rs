@@ -90,7 +90,7 @@ fn attribute_text(kind: &[u8], value: Element<'_>) -> String {
         (Some((_, keyword)), Some(text)) => format!("{keyword}={}", escaped(&text)),
         (keyword, _) => {
             let name = keyword.map_or_else(|| der::dotted(kind), |(_, keyword)| (*keyword).to_owned());
-            let hex: String = value.whole.iter().map(|byte| format!("{byte:02x}")).collect();
+            let hex = hex::encode(value.whole);
             format!("{name}=#{hex}")
         }
     }

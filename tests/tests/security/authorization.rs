@@ -154,7 +154,7 @@ fn retry(ask: impl FnMut() -> i16) {
 }
 
 fn hex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex")).collect()
+    hex::decode(text).expect("hex")
 }
 
 /// Sends each API without ACLs, with the minimal ACLs, and with one of those denied.

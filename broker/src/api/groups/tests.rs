@@ -84,7 +84,7 @@ fn golden(coordinator: &GroupCoordinator) {
 fn wire() -> Vec<(i16, i16, Bytes, Bytes)> {
     let text = include_str!("../../../testdata/group-requests.txt");
     let bytes = |hex: &str| -> Bytes {
-        (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+        hex::decode(hex).unwrap()
     };
     let line = |line: &str| {
         let fields: Vec<&str> = line.split(' ').collect();

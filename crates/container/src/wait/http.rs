@@ -29,28 +29,20 @@ pub(super) struct Url {
 
 impl Url {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
-        let (is_https, default_port) = match scheme {
-            "http" => (false, "80"),
-            "https" => (true, "443"),
-            _ => return Err(format!("{scheme} is not supported in this image; use http or https")),
+        let with_scheme = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
+        let url = url::Url::parse(&with_scheme).map_err(|error| format!("the URL is not valid: {error}"))?;
+        let (scheme @ ("http" | "https"), Some(port)) = (url.scheme(), url.port_or_known_default()) else {
+            return Err(format!("{} is not supported in this image; use http or https", url.scheme()));
         };
 
-        let (address, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        let (login, address) =
-            address.rsplit_once('@').map_or((None, address), |(login, rest)| (Some(login), rest));
-        let login =
-            login.map(|login| percent_encoding::percent_decode_str(login).decode_utf8_lossy().into_owned());
-
-        let (host, port) =
-            address.rsplit_once(':').filter(|_| !address.ends_with(']')).unwrap_or((address, default_port));
-        let port = port.parse().map_err(|_| format!("{port} is not a port"))?;
+        let login = &url[url::Position::BeforeUsername..url::Position::AfterPassword];
+        let login = percent_encoding::percent_decode_str(login).decode_utf8_lossy().into_owned();
         Ok(Self {
-            is_https,
-            login,
-            host: host.to_owned(),
+            is_https: scheme == "https",
+            login: Some(login).filter(|login| !login.is_empty()),
+            host: url.host_str().unwrap_or_default().to_owned(),
             port,
-            path: format!("/{}", path.strip_prefix('/').unwrap_or(path)),
+            path: url[url::Position::BeforePath..url::Position::AfterQuery].to_owned(),
         })
     }
 }

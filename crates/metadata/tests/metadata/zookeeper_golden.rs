@@ -168,7 +168,7 @@ fn requests(step: &str) -> Vec<ControlRequest> {
     let request = |line: Value| {
         let body = line["body"].as_str().unwrap();
         let body: Bytes =
-            (0..body.len()).step_by(2).map(|at| u8::from_str_radix(&body[at..at + 2], 16).unwrap()).collect();
+            hex::decode(body).unwrap();
         match line["key"].as_i64().unwrap() as i16 {
             ApiKey::LEADER_AND_ISR => {
                 ControlRequest::LeaderAndIsr(guard::decode::<LeaderAndIsrRequest>(7, body).unwrap())

@@ -162,12 +162,7 @@ async fn blocking(work: impl FnOnce() -> Result<String, String> + Send + 'static
 
 /// Encodes `text` as `application/x-www-form-urlencoded`.
 fn encoded(text: &str) -> String {
-    let one = |byte: u8| match byte {
-        b' ' => "+".to_owned(),
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(one).collect()
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
 #[cfg(test)]

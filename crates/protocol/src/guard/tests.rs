@@ -306,7 +306,7 @@ fn requests_with_default_values_are_accepted() {
 fn recorded_requests_are_accepted_and_round_trip() {
     for line in include_str!("../../testdata/requests.txt").lines() {
         let frame: Bytes =
-            (0..line.len()).step_by(2).map(|at| u8::from_str_radix(&line[at..at + 2], 16).unwrap()).collect();
+            hex::decode(line).unwrap();
         let header = RequestHeader::parse(&frame).unwrap();
         let (key, version) = (header.api_key, header.api_version);
         let body = frame.slice(header.body_start..);

@@ -22,7 +22,7 @@ fn lines(text: &'static str) -> impl Iterator<Item = Value> {
 
 fn unhex(text: &Value) -> Vec<u8> {
     let text = text.as_str().unwrap();
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    hex::decode(text).unwrap()
 }
 
 fn snake_case(name: &str) -> String {

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 fn unhex(text: &Value) -> Bytes {
     let text = text.as_str().unwrap();
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    hex::decode(text).unwrap()
 }
 
 /// Our response to the request, with the finalized features of that Kafka.

@@ -69,10 +69,7 @@ impl Style {
 }
 
 pub(super) fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().fold("0x".to_owned(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    format!("0x{}", hex::encode(bytes))
 }
 
 pub(super) fn parse_hexadecimal(text: &str) -> Option<Vec<u8>> {

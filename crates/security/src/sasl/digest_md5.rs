@@ -36,7 +36,7 @@ impl Credentials {
     pub fn respond(&self, challenge: &[u8], uri: &str, client_nonce: &[u8]) -> Option<Response> {
         let directives = directives(str::from_utf8(challenge).ok()?)?;
         let (realm, nonce) = (directives.get("realm").map_or("", String::as_str), directives.get("nonce")?);
-        let client_nonce = hex(client_nonce);
+        let client_nonce = hex::encode(client_nonce);
 
         // Both sides derive their proofs from the same session key. The client's proof includes the method
         // `AUTHENTICATE`, and the server's has an empty method.
@@ -109,14 +109,7 @@ fn hashed_form(text: &str) -> Vec<u8> {
 }
 
 fn hex_md5(bytes: &[u8]) -> String {
-    hex(&Md5::digest(bytes))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    hex::encode(&Md5::digest(bytes))
 }
 
 #[cfg(test)]

@@ -44,32 +44,13 @@ pub(crate) fn print() {
 
 /// The known word that needs the fewest changes, or that begins with the wrong one. `None`: all are far away.
 pub(crate) fn nearest<'a>(wrong: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let wrong: Vec<char> = wrong.chars().collect();
-    let limit = wrong.len().div_ceil(3);
+    let length = wrong.chars().count();
+    let limit = length.div_ceil(3);
     let distances = known.into_iter().filter(|word| !word.is_empty()).map(|word| {
-        let word_chars: Vec<char> = word.chars().collect();
-        let is_begun = (3..word_chars.len()).contains(&wrong.len()) && word_chars.starts_with(&wrong);
-        (if is_begun { 1 } else { distance(&wrong, &word_chars) }, word)
+        let is_begun = length >= 3 && word != wrong && word.starts_with(wrong);
+        (if is_begun { 1 } else { strsim::osa_distance(wrong, word) }, word)
     });
     distances.filter(|(distance, _)| (1..=limit).contains(distance)).min().map(|(_, word)| word)
-}
-
-/// How many letters must be added, removed, replaced, or swapped with their neighbour.
-fn distance(a: &[char], b: &[char]) -> usize {
-    let mut rows: Vec<Vec<usize>> = vec![(0..=b.len()).collect()];
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let replaced = rows[i - 1][j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut least = replaced.min(rows[i - 1][j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                least = least.min(rows[i - 2][j - 2] + 1);
-            }
-            row.push(least);
-        }
-        rows.push(row);
-    }
-    rows[a.len()][b.len()]
 }
 
 #[cfg(test)]

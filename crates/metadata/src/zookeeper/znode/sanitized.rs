@@ -1,5 +1,7 @@
 //! URL-encodes user names and client ids (as UTF-8) for use in znode paths, like Kafka's `Sanitizer`.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
 /// The znode name of the default entity.
 const DEFAULT: &str = "<default>";
 
@@ -16,14 +18,8 @@ pub(super) fn parse_entity(text: &str) -> Option<Option<String>> {
 
 /// Encodes every byte except letters, digits, `.`, `-` and `_`.
 pub(super) fn sanitize(name: &str) -> String {
-    let mut out = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' => out.push(byte.into()),
-            _ => out.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    out
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
+    utf8_percent_encode(name, ENCODED).to_string()
 }
 
 /// Decodes URL-encoded text. Returns `None` if the encoding is invalid.

@@ -52,7 +52,7 @@ fn rules() -> Arc<SaslRules> {
 }
 
 fn bytes(hex: &str) -> Vec<u8> {
-    (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+    hex::decode(hex).unwrap()
 }
 
 /// The nonce and the salt that a recorded answer has added, and the rest of a token's life.

@@ -262,7 +262,7 @@ fn config_resource(resource: &ConfigResource) -> String {
 }
 
 fn credential(found: &UserScramCredentialRecord) -> String {
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let hex = |bytes: &[u8]| hex::encode(bytes);
     format!(
         "ScramCredentialData(salt={}, storedKey={}, serverKey={}, iterations={})",
         hex(&found.salt),
