@@ -4,7 +4,7 @@
 #
 #   publish.sh variants                      print the image's variants, which are its tags other than `latest`
 #   publish.sh collect VERSION JOBS ASSETS   check the packages in JOBS/minikafka-PLATFORM, and write the release's files to ASSETS
-#   publish.sh upload NAME VERSION ASSETS    publish them; needs REGISTRY, GH_TOKEN and the GITHUB_* variables of a workflow
+#   publish.sh upload VERSION ASSETS         publish them; needs REGISTRY, GH_TOKEN and the GITHUB_* variables of a workflow
 set -euo pipefail
 shopt -s nullglob inherit_errexit
 export LC_ALL=C
@@ -147,7 +147,7 @@ collect() {
   mv "$assets" "$3"
 }
 
-# reference PREFIX VARIANT: such as IMAGE:0.1.1 for `latest`, and IMAGE:0.1.1-bare for `bare`.
+# reference PREFIX VARIANT: such as IMAGE:0.2.0 for `latest`, and IMAGE:0.2.0-bare for `bare`.
 reference() {
   if [ "$2" = latest ]; then echo "$image:$1"; else echo "$image:$1-$2"; fi
 }
@@ -179,7 +179,6 @@ push_images() {
   for variant in latest $(variants); do
     for processor in "${processors[@]}"; do retry docker push "$(reference "$version" "$variant")-$processor"; done
     push_list "$(reference "$version" "$variant")" "$variant"
-    push_list "$(reference "$name" "$variant")" "$variant"
   done
 }
 
@@ -209,7 +208,7 @@ fill_draft() {
   else
     notes >"$work/notes.md"
     # This is not retried: if only the response was lost, GitHub would create a second draft.
-    gh release create "$tag" --draft --verify-tag --title "minikafka $name ($version)" --notes-file "$work/notes.md"
+    gh release create "$tag" --draft --verify-tag --title "minikafka $version" --notes-file "$work/notes.md"
   fi
   retry gh release upload "$tag" "$assets"/* --clobber
 
@@ -228,20 +227,14 @@ is_same_build() {
 
 # Sets `state` to absent, draft or published, and `is_newest`. Unlike `gh release view`, the list fails only if GitHub does.
 read_releases() {
-  local releases other is_draft title files newest=$tag
-  releases=$(retry gh release list --limit 1000 --json tagName,isDraft,name --jq '.[] | [.tagName, .isDraft, .name] | @tsv')
+  local releases other is_draft newest=$tag
+  releases=$(retry gh release list --limit 1000 --json tagName,isDraft --jq '.[] | [.tagName, .isDraft] | @tsv')
   state=absent
-  while IFS=$'\t' read -r other is_draft title; do
+  while IFS=$'\t' read -r other is_draft; do
     if [ "$other" = "$tag" ]; then
       if [ "$is_draft" = false ]; then state=published; elif [ "$state" = absent ]; then state=draft; fi
-      if [[ $is_draft = true && $title == "minikafka $name ("*")" && $title != *"($version)" ]]; then
-        die "the draft '$title' describes another version than $version; delete it"
-      fi
-    elif [ "$is_draft" = false ]; then
-      # The files tell a release's version, because its title can be edited.
-      files=$(files_of "$other")
-      [[ $files != *"minikafka-$version-"* ]] || die "release $other has version $version too, and its images would be overwritten"
-      if [[ $other =~ ^v[0-9]{4}\.[0-9]+$ ]]; then newest=$(printf '%s\n' "$newest" "$other" | sort -V | tail -n 1); fi
+    elif [[ $is_draft = false && $other =~ ^v[0-9]+\.[0-9]+\.[0-9]+$ ]]; then
+      newest=$(printf '%s\n' "$newest" "$other" | sort -V | tail -n 1)
     fi
   done <<<"$releases"
   if [ "$newest" = "$tag" ]; then is_newest=true; else is_newest=false; fi
@@ -250,10 +243,10 @@ read_releases() {
 log_in() { docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"; }
 
 upload() {
-  local name=$1 version=$2 assets=$3 tag=v$1 image state is_newest variant
+  local version=$1 assets=$2 tag=v$1 image state is_newest variant
   : "${REGISTRY:?}" "${GH_TOKEN:?}" "${GITHUB_ACTOR:?}" "${GITHUB_REPOSITORY:?}" "${GITHUB_SERVER_URL:?}"
   [ "${GITHUB_EVENT_NAME:-}" = workflow_dispatch ] || die "only a workflow that was started by hand may publish"
-  [ "${GITHUB_REF:-}" = "refs/tags/$tag" ] || die "release $name must be published from the tag $tag, not from ${GITHUB_REF:-}"
+  [ "${GITHUB_REF:-}" = "refs/tags/$tag" ] || die "release $version must be published from the tag $tag, not from ${GITHUB_REF:-}"
 
   # Docker's names are stricter than GitHub's.
   local component='[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*'
@@ -266,7 +259,7 @@ upload() {
   # With its own configuration, docker leaves no token behind, and finds no manifest lists of an earlier attempt.
   export GH_REPO=$GITHUB_REPOSITORY DOCKER_CONFIG=$work/docker
   read_releases
-  if [ "$state" = published ] && ! is_same_build; then die "release $name is already published, and is never overwritten"; fi
+  if [ "$state" = published ] && ! is_same_build; then die "release $version is already published, and is never overwritten"; fi
   retry log_in
 
   # Publishing cannot be undone, so it follows the steps that are likely to fail.
@@ -285,6 +278,6 @@ upload() {
 }
 
 case ${1:-}:$# in
-  variants:1 | collect:4 | upload:4) "$@" ;;
-  *) echo "usage: $0 variants | collect VERSION JOBS ASSETS | upload NAME VERSION ASSETS" >&2; exit 2 ;;
+  variants:1 | collect:4 | upload:3) "$@" ;;
+  *) echo "usage: $0 variants | collect VERSION JOBS ASSETS | upload VERSION ASSETS" >&2; exit 2 ;;
 esac

@@ -25,7 +25,6 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     outputs:
-      name: ${{ steps.read.outputs.name }}
       version: ${{ steps.read.outputs.version }}
     steps:
       - uses: actions/checkout@v6
@@ -36,8 +35,8 @@ jobs:
       - id: read
         run: |
           cargo xtask version >"$RUNNER_TEMP/version"
-          read -r name version <"$RUNNER_TEMP/version"
-          printf 'name=%s\nversion=%s\n' "$name" "$version" >>"$GITHUB_OUTPUT"
+          read -r version <"$RUNNER_TEMP/version"
+          echo "version=$version" >>"$GITHUB_OUTPUT"
 
   package:
     needs: version
@@ -81,7 +80,6 @@ jobs:
         if: matrix.system == 'linux'
         env:
           ARCH: ${{ matrix.processor }}
-          NAME: ${{ needs.version.outputs.name }}
         run: |
           tar -C "$RUNNER_TEMP" -c minikafka | docker import - minikafka-program
           # The labels link the images to this repository, and to the release that has their sources.
@@ -89,7 +87,7 @@ jobs:
           build() {
             docker build -f docker/Dockerfile --build-arg PROGRAM=minikafka-program --provenance=false \
               --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
-              --label "org.opencontainers.image.url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/tag/v$NAME" "$@" .
+              --label "org.opencontainers.image.url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/tag/v$VERSION" "$@" .
           }
           build -t minikafka
           for variant in $(xtask/publish.sh variants); do
@@ -146,9 +144,8 @@ jobs:
         with: { persist-credentials: false }
       - uses: actions/download-artifact@v8
         with: { name: release, path: target/assets }
-      - run: xtask/publish.sh upload "$NAME" "$VERSION" target/assets
+      - run: xtask/publish.sh upload "$VERSION" target/assets
         env:
-          NAME: ${{ needs.version.outputs.name }}
           VERSION: ${{ needs.version.outputs.version }}
           REGISTRY: ghcr.io
           GH_TOKEN: ${{ github.token }}

@@ -27,16 +27,10 @@ const SCHEMA_REGISTRY_HELP: &str = "Properties can also be set in the environmen
                                     --help lists all properties.\n\nExample: minikafka schema-registry \
                                     --override kafkastore.bootstrap.servers=localhost:9092";
 
-/// What `--version` prints after the program's name.
-static VERSION: LazyLock<String> = LazyLock::new(|| {
-    let package = env!("CARGO_PKG_VERSION");
-    format!("{} (release {}, package {package})", protocol::VERSION_FOR_KITS, protocol::RELEASE)
-});
-
 /// A small Kafka cluster that works with the clients and tools of Apache Kafka
 #[derive(Debug, Parser)]
-#[command(name = "minikafka", version = VERSION.as_str(), args_conflicts_with_subcommands = true)]
-#[command(before_help = format!("minikafka release {}", protocol::RELEASE), after_help = help::overview())]
+#[command(name = "minikafka", version = protocol::VERSION, args_conflicts_with_subcommands = true)]
+#[command(before_help = format!("minikafka release {}", protocol::VERSION), after_help = help::overview())]
 pub(crate) struct Cli {
     /// The command; `dev` if there is none.
     #[command(subcommand)]

@@ -4,9 +4,9 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 script=$here/../../xtask/publish.sh
 export PATH=$here/bin:$PATH REGISTRY=registry.invalid GH_TOKEN=the-token GITHUB_ACTOR=Owner GITHUB_REPOSITORY=Owner/MiniKafka \
-  GITHUB_SERVER_URL=https://forge.invalid GITHUB_EVENT_NAME=workflow_dispatch GITHUB_REF=refs/tags/v2027.2 RETRY_PAUSES="0 0"
+  GITHUB_SERVER_URL=https://forge.invalid GITHUB_EVENT_NAME=workflow_dispatch GITHUB_REF=refs/tags/v0.1.1 RETRY_PAUSES="0 0"
 images=state/registry/registry.invalid/owner/minikafka
-release=state/releases/v2027.2
+release=state/releases/v0.1.1
 variants=(apache confluent bitnami wurstmeister zookeeper schema-registry dashboard bare)
 
 fail() { echo "$*" >&2; exit 1; }
@@ -29,15 +29,14 @@ seal() {
 
 build() { rm -rf jobs assets && "$here/jobs.sh" 0.1.1 jobs "${1:-first}" && seal; }
 collect() { "$script" collect 0.1.1 jobs assets; }
-upload() { rm -rf state/engine && "$script" upload 2027.2 0.1.1 assets; }
+upload() { rm -rf state/engine && "$script" upload 0.1.1 assets; }
 public_state() { find state/releases state/registry -type f -exec sha256sum {} + | sort; }
 
-# other_release TAG TITLE VERSION
+# other_release TAG
 other_release() {
   mkdir -p "state/releases/$1/assets"
-  touch "state/releases/$1/assets/minikafka-$3-source.tar.gz"
   echo false >"state/releases/$1/draft"
-  echo "$2" >"state/releases/$1/title"
+  echo "$1" >"state/releases/$1/title"
 }
 
 # has_images TAG VARIANT BUILD
@@ -48,9 +47,9 @@ is_published() {
   local tag variant
   equal "$(cat "$release/draft" "$release/latest")" $'false\ntrue'
   diff -r assets "$release/assets"
-  for tag in 0.1.1 2027.2 latest; do has_images "$tag" latest "$1"; done
+  for tag in 0.1.1 latest; do has_images "$tag" latest "$1"; done
   for variant in "${variants[@]}"; do
-    for tag in {0.1.1-,2027.2-,}"$variant"; do has_images "$tag" "$variant" "$1"; done
+    for tag in {0.1.1-,}"$variant"; do has_images "$tag" "$variant" "$1"; done
   done
 }
 
@@ -76,7 +75,7 @@ test_an_upper_case_repository_gets_the_release_and_all_images_for_both_processor
   collect
   upload
   is_published first
-  equal "$(cat "$release/title")" "minikafka 2027.2 (0.1.1)"
+  equal "$(cat "$release/title")" "minikafka 0.1.1"
   grep -qF 'registry.invalid/owner/minikafka:0.1.1' "$release/notes"
   equal "$(grep -c "$GH_TOKEN" state/commands)" 0
   equal "$("$script" variants)" "$(printf '%s\n' "${variants[@]}")"
@@ -170,8 +169,8 @@ test_only_a_manual_run_on_the_tag_publishes() {
   build
   collect
   GITHUB_EVENT_NAME=push rejects "started by hand" upload
-  GITHUB_REF=refs/heads/v2027.2 rejects "from the tag v2027.2" upload
-  GITHUB_REF=refs/tags/v2027.3 rejects "from the tag v2027.2" upload
+  GITHUB_REF=refs/heads/v0.1.1 rejects "from the tag v0.1.1" upload
+  GITHUB_REF=refs/tags/v0.1.2 rejects "from the tag v0.1.1" upload
   GITHUB_REPOSITORY=Owner/kafka- rejects "cannot be the name of an image" upload
   [ ! -e state/commands ] || fail "it ran $(cat state/commands)"
 }
@@ -184,7 +183,7 @@ test_a_rerun_finishes_after_a_failure_at_any_step() {
     FAIL=$step rejects 502 upload
     nothing_is_public
   done
-  for step in 'docker push *-bitnami-arm64' 'docker manifest push *:2027.2-bare' 'gh release edit*'; do
+  for step in 'docker push *-bitnami-arm64' 'docker manifest push *:0.1.1-bare' 'gh release edit*'; do
     FAIL=$step rejects 502 upload
     equal "$(cat "$release/draft")" true
     [ ! -e "$images:latest" ] || fail "latest points to a draft"
@@ -205,25 +204,21 @@ test_a_draft_that_github_is_slow_to_find_is_published() {
 test_one_run_outlasts_a_passing_failure_of_each_repeatable_step() {
   build
   collect
-  other_release v2027.1 "minikafka 2027.1 (0.1.0)" 0.1.0
+  other_release v0.1.0
   FAIL_ONCE=1 FAIL='@(gh release @(list|view|upload|download|edit)|docker @(login|push|manifest)) *' upload
   is_published first
 }
 
-test_a_draft_of_another_version_is_not_published() {
-  "$here/jobs.sh" 0.1.0 jobs first
-  seal
-  "$script" collect 0.1.0 jobs assets
-  FAIL='docker push*' rejects 502 "$script" upload 2027.2 0.1.0 assets
-
+test_a_draft_with_other_files_is_not_published() {
   build
   collect
-  rejects "describes another version" upload
+  FAIL='docker push*' rejects 502 upload
   echo "The owner's title" >"$release/title"
-  rejects "the draft has minikafka-0.1.0-" upload
+  touch "$release/assets/other"
+  rejects "the draft has other" upload
   nothing_is_public
 
-  rm "$release"/assets/*0.1.0*
+  rm "$release/assets/other"
   upload
   is_published first
   equal "$(cat "$release/title")" "The owner's title"
@@ -258,22 +253,13 @@ test_a_published_release_is_never_overwritten() {
   equal "$(public_state)" "$before"
 }
 
-test_the_version_of_another_release_is_rejected_whatever_its_title() {
-  build
-  collect
-  other_release v2027.1 "The first release" 0.1.1
-  rejects "release v2027.1 has version 0.1.1 too" upload
-  FAIL='gh release view*' rejects 502 upload
-  nothing_is_public
-}
-
 test_an_older_release_leaves_the_moving_tags_alone() {
   build
   collect
-  other_release v2027.10 "minikafka 2027.10 (0.1.11)" 0.1.11
+  other_release v0.1.11
   upload
   equal "$(cat "$release/draft" "$release/latest")" $'false\nfalse'
-  has_images 2027.2 latest first
+  has_images 0.1.1 latest first
   equal "$(find state/registry -name '*:[a-z]*')" ""
 }
 

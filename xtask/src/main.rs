@@ -43,8 +43,8 @@ cargo xtask package [--profile P] [amd64] [arm64]
                                       write the static program and the test kits to target/packages; default: dist, both
 cargo xtask package --program FILE    the same with an existing binary for this machine
 cargo xtask package --check           check that the license notices match Cargo.lock, and that the packages include them
-cargo xtask version [NAME VERSION]    print the name of the release and the package version, or set them everywhere
-cargo xtask version --check [TAG]     check that all files agree on them, and that TAG is the tag of this release
+cargo xtask version [VERSION]         print the version, or set it everywhere
+cargo xtask version --check [TAG]     check that all files agree on it, and that TAG is the tag of this release
 cargo xtask notices                   regenerate the license notices after a change of dependencies (needs cargo-deny)
 cargo xtask kits test|verify|measure [KIT...]
                                       test the kits; install their packages into new projects; time 200 tests
@@ -100,7 +100,7 @@ fn main() -> ExitCode {
         ["version", "--check", tag @ ..] if tag.len() <= 1 => {
             version::check(shell.root(), tag.first().copied())
         }
-        ["version", name, number] => version::set(shell.root(), name, number),
+        ["version", number] => version::set(shell.root(), number),
         ["notices"] => notices::generate(&shell),
         ["package", "--check"] => package::check(&shell),
         ["package", "--program", program] => package::existing(&shell, program),

@@ -1,7 +1,6 @@
-//! `cargo xtask version`: prints, sets and checks the name of the release and its package version.
+//! `cargo xtask version`: prints, sets and checks the version.
 //!
-//! Package versions stay within 0.1.x, so that a dependency on `0.1` resolves to every release. A file that can read the
-//! version from another file does so. Every other file is in [`PLACES`].
+//! A file that can read the version from another file does so. Every other file is in [`PLACES`].
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -73,15 +72,12 @@ const PLACES: &[Place] = &[
     Place { paths: &["docs/kits/go.md"], before: "@v" },
 ];
 
-/// The file that has the name of the release, and the text before the name.
-const RELEASE: (&str, &str) = ("crates/protocol/src/lib.rs", "pub const RELEASE: &str = \"");
-const CHANGELOG: (&str, &str) = ("CHANGELOG.md", "\n## ");
-/// The suffix of a name between releases.
-const UNRELEASED: &str = "-dev";
+/// Ends the changelog's first heading until the release is made.
+const UNRELEASED: &str = " (unreleased)";
 
-/// Prints the name of the release and the package version.
+/// Prints the version.
 pub(crate) fn print(root: &Path) -> Result<(), Failed> {
-    println!("{} {}", name_in(root, RELEASE)?, package_version(root)?);
+    println!("{}", package_version(root)?);
     Ok(())
 }
 
@@ -89,7 +85,7 @@ pub(crate) fn print(root: &Path) -> Result<(), Failed> {
 pub(crate) fn check(root: &Path, tag: Option<&str>) -> Result<(), Failed> {
     let mut complaints = complaints(root)?;
     if let Some(tag) = tag {
-        complaints.extend(check_tag(tag, &name_in(root, RELEASE)?).err());
+        complaints.extend(check_tag(tag, &first_heading(root)?).err());
     }
     match complaints.is_empty() {
         true => Ok(()),
@@ -97,9 +93,9 @@ pub(crate) fn check(root: &Path, tag: Option<&str>) -> Result<(), Failed> {
     }
 }
 
-/// Sets the name of the release and the package version everywhere.
-pub(crate) fn set(root: &Path, name: &str, version: &str) -> Result<(), Failed> {
-    check_name(name).and(check_version(version)).map_err(Failed)?;
+/// Sets the version everywhere, except in the changelog.
+pub(crate) fn set(root: &Path, version: &str) -> Result<(), Failed> {
+    check_version(version).map_err(Failed)?;
 
     // Nothing is written until every file has been read, so that a missing file leaves all unchanged.
     let mut edited = BTreeMap::new();
@@ -108,13 +104,6 @@ pub(crate) fn set(root: &Path, name: &str, version: &str) -> Result<(), Failed> 
             let text = edited.remove(&path).map_or_else(|| read(root, &path), Ok)?;
             edited.insert(path, with_version(&text, place.before, version));
         }
-    }
-    // The section of a finished release keeps its heading.
-    let is_unreleased = name_in(root, CHANGELOG)?.ends_with(UNRELEASED);
-    for (path, before) in [RELEASE].into_iter().chain(is_unreleased.then_some(CHANGELOG)) {
-        let mut text = read(root, path)?;
-        text.replace_range(find_name(&text, (path, before))?, name);
-        edited.insert(path.to_owned(), text);
     }
 
     // Cargo would recompile a file that was written with the same text.
@@ -127,15 +116,14 @@ pub(crate) fn set(root: &Path, name: &str, version: &str) -> Result<(), Failed> 
     check(root, None)
 }
 
-/// Describes each place that disagrees with the workspace's version or with the name of the release.
+/// Describes each place that disagrees with the workspace's version.
 pub(crate) fn complaints(root: &Path) -> Result<Vec<String>, Failed> {
-    let (name, version) = (name_in(root, RELEASE)?, package_version(root)?);
-    let mut complaints: Vec<String> =
-        [check_name(&name), check_version(&version)].into_iter().filter_map(Result::err).collect();
+    let version = package_version(root)?;
+    let mut complaints = Vec::from_iter(check_version(&version).err());
 
-    let heading = name_in(root, CHANGELOG)?;
-    if heading != name {
-        complaints.push(format!("CHANGELOG.md must start with a section for {name}, not for {heading}"));
+    let heading = first_heading(root)?;
+    if heading.trim_end_matches(UNRELEASED) != version {
+        complaints.push(format!("CHANGELOG.md must start with a section for {version}, not for {heading}"));
     }
 
     for place in PLACES {
@@ -181,25 +169,19 @@ fn package_version(root: &Path) -> Result<String, Failed> {
     version.map(str::to_owned).ok_or_else(|| Failed("Cargo.toml has no version of the workspace".to_owned()))
 }
 
-fn name_in(root: &Path, place: (&str, &str)) -> Result<String, Failed> {
-    let text = read(root, place.0)?;
-    Ok(text[find_name(&text, place)?].to_owned())
+fn first_heading(root: &Path) -> Result<String, Failed> {
+    let changelog = read(root, "CHANGELOG.md")?;
+    Ok(changelog.lines().find_map(|line| line.strip_prefix("## ")).unwrap_or_default().to_owned())
 }
 
-/// The first word after `before`. In the changelog, a date may follow it.
-fn find_name(text: &str, (path, before): (&str, &str)) -> Result<Range<usize>, Failed> {
-    let missing = || Failed(format!("{path} has no name of a release after {before:?}"));
-    let start = text.find(before).ok_or_else(missing)? + before.len();
-    Ok(start..text.len() - text[start..].trim_start_matches(is_in_name).len())
-}
-
-/// Finds each version of the form 0.x.y that directly follows `before`.
+/// Finds each version of the form x.y.z that directly follows `before`.
 fn find_versions(text: &str, before: &str) -> Vec<Range<usize>> {
     let version_at = |start: usize| {
-        let rest = without_number(&text[start + "0.".len()..])?.strip_prefix('.')?;
-        Some(start..text.len() - without_number(rest)?.len())
+        let minor = without_number(&text[start..])?.strip_prefix('.')?;
+        let patch = without_number(minor)?.strip_prefix('.')?;
+        Some(start..text.len() - without_number(patch)?.len())
     };
-    let starts = text.match_indices("0.").map(|(start, _)| start);
+    let starts = text.match_indices(|c: char| c.is_ascii_digit()).map(|(start, _)| start);
     starts.filter(|start| ends_with(&text[..*start], before)).filter_map(version_at).collect()
 }
 
@@ -234,29 +216,21 @@ fn is_number(text: &str) -> bool {
     text.parse::<u32>().is_ok_and(|number| number.to_string() == text)
 }
 
-fn check_name(name: &str) -> Result<(), String> {
-    match name.strip_suffix(UNRELEASED).unwrap_or(name).split_once('.') {
-        Some((year, counter)) if year.len() == 4 && is_number(year) && is_number(counter) => Ok(()),
-        _ => Err(format!("the name of a release is like 2027.1 or 2027.1{UNRELEASED}, not {name:?}")),
-    }
-}
-
 fn check_version(version: &str) -> Result<(), String> {
-    match version.strip_prefix("0.1.").is_some_and(is_number) {
+    match version.split('.').count() == 3 && version.split('.').all(is_number) {
         true => Ok(()),
-        false => {
-            Err(format!("the version must be 0.1.x, so that dependencies on 0.1 resolve, not {version:?}"))
-        }
+        false => Err(format!("a version is like 0.2.0, not {version:?}")),
     }
 }
 
-fn check_tag(tag: &str, name: &str) -> Result<(), String> {
-    if name.ends_with(UNRELEASED) {
-        return Err(format!("{name} cannot be tagged; first run `cargo xtask version NAME VERSION`"));
+/// `heading` is the first one in the changelog.
+fn check_tag(tag: &str, heading: &str) -> Result<(), String> {
+    if heading.ends_with(UNRELEASED) {
+        return Err(format!("{heading} cannot be tagged; first finish its section in CHANGELOG.md"));
     }
-    match tag.strip_prefix('v') == Some(name) {
+    match tag.strip_prefix('v') == Some(heading) {
         true => Ok(()),
-        false => Err(format!("the tag of release {name} is v{name}, not {tag:?}")),
+        false => Err(format!("the tag of release {heading} is v{heading}, not {tag:?}")),
     }
 }
 
@@ -267,40 +241,25 @@ mod tests {
     #[test]
     fn only_versions_after_the_given_text_change() {
         let text =
-            "é minikafka-0.1.9.tgz minikafka-linux-x64-0.1.9.tgz log-0.1.9 minikafka 0.1.9 minikafka-10.1.9";
-        let expected = "é minikafka-0.1.10.tgz minikafka-linux-x64-0.1.10.tgz log-0.1.9 minikafka 0.1.9 minikafka-10.1.9";
+            "é minikafka-0.1.9.tgz minikafka-linux-x64-0.1.9.tgz log-0.1.9 minikafka 0.1.9";
+        let expected = "é minikafka-0.1.10.tgz minikafka-linux-x64-0.1.10.tgz log-0.1.9 minikafka 0.1.9";
         assert_eq!(with_version(text, "minikafka*-", "0.1.10"), expected);
     }
 
     #[test]
-    fn package_versions_stay_within_0_1() {
-        assert_eq!(check_version("0.1.12"), Ok(()));
-        for version in ["0.2.0", "1.1.0", "0.1", "0.1.", "0.1.01", "0.1.+1", "0.1.1-rc1"] {
+    fn a_version_has_three_numbers() {
+        assert_eq!(check_version("0.2.0").and(check_version("1.10.12")), Ok(()));
+        for version in ["0.1", "0.1.", "0.1.01", "0.1.+1", "0.1.1-rc1", "v0.2.0"] {
             assert!(check_version(version).is_err(), "{version}");
         }
     }
 
     #[test]
-    fn a_name_is_a_year_and_a_counter() {
-        assert_eq!(check_name("2027.2").and(check_name("2027.10-dev")), Ok(()));
-        for name in ["", "v2027.2", "2027", "0.1", "2027.2.1", "2027.2-rc"] {
-            assert!(check_name(name).is_err(), "{name}");
-        }
-    }
-
-    #[test]
     fn only_a_finished_release_has_a_tag() {
-        assert_eq!(check_tag("v2027.2", "2027.2"), Ok(()));
-        for tag in ["", "2027.2", "v2027.1", "v0.1.1"] {
-            assert!(check_tag(tag, "2027.2").is_err(), "{tag}");
+        assert_eq!(check_tag("v0.2.0", "0.2.0"), Ok(()));
+        for tag in ["", "0.2.0", "v0.2.1"] {
+            assert!(check_tag(tag, "0.2.0").is_err(), "{tag}");
         }
-        assert!(check_tag("v2027.2", "2027.2-dev").is_err());
-        assert!(check_tag("v2027.2-dev", "2027.2-dev").is_err());
-    }
-
-    #[test]
-    fn a_date_in_a_heading_is_not_part_of_the_name() {
-        let text = "# Changelog\n\n## 2027.2 (2027-01-04)\n\n## 2027.1\n";
-        assert_eq!(find_name(text, CHANGELOG).ok().map(|range| &text[range]), Some("2027.2"));
+        assert!(check_tag("v0.2.0", "0.2.0 (unreleased)").is_err());
     }
 }

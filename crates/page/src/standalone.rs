@@ -78,7 +78,7 @@ impl Standalone {
 
         let about = About {
             name: self.name.clone(),
-            release: protocol::RELEASE,
+            release: protocol::VERSION,
             read_only: self.is_read_only.then(|| "this dashboard is read-only".to_owned()),
             has_registry: self.remote.has_registry(),
             ..About::default()

@@ -50,12 +50,5 @@ pub use kafka_protocol::protocol::buf::ByteBuf;
 /// The traits of [`messages`], and their string type. It is UTF-8 that shares the memory of the frame.
 pub use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes};
 
-/// The name of this release of minikafka, which is also the first heading in `CHANGELOG.md`.
-///
-/// `cargo xtask version` sets it, together with the package version.
-pub const RELEASE: &str = "2027.3-dev";
-
-/// The version that test kits see, which never changes. The kits up to release b854f4f2 accept no other in the
-/// ready line and in `GET /v1/cluster`. Up to 2027.1, the Python kit's installer also requires it as the second
-/// word of `--version`.
-pub const VERSION_FOR_KITS: &str = "0.1.0";
+/// The version of minikafka, which is also the first heading in `CHANGELOG.md`.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -274,7 +274,7 @@ async fn handle_dashboard_api(
 
     let about = page::api::About {
         name: cluster.bootstrap(),
-        release: protocol::RELEASE,
+        release: protocol::VERSION,
         is_dev: true,
         has_registry: read_denial.is_none(),
         refusal: read_denial,

@@ -97,7 +97,7 @@ pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
 
 /// Logs the release name. Servers call this first, so that it also appears in the log of a failed startup.
 pub(crate) fn log_release() {
-    tracing::info!(target: "minikafka", "minikafka release {}", protocol::RELEASE);
+    tracing::info!(target: "minikafka", "minikafka release {}", protocol::VERSION);
 }
 
 /// Adds the node id to every line that a node logs from now on.

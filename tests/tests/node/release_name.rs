@@ -12,7 +12,7 @@ use minikafka_tests::steered::Steered;
 fn newest_release() -> String {
     let changelog = fs::read_to_string(setup::root().join("CHANGELOG.md")).expect("it exists");
     let heading = changelog.lines().find_map(|line| line.strip_prefix("## ")).expect("it has a release");
-    // A date may follow the name.
+    // A remark may follow the version.
     heading.split([' ', ',', ':']).next().unwrap_or_default().to_owned()
 }
 
@@ -28,10 +28,10 @@ fn help_names_the_release() {
 }
 
 #[test]
-fn version_starts_with_what_released_kits_compare_and_names_the_package() {
+fn version_is_that_of_the_package_and_the_changelog() {
     Need::Minikafka.require();
-    let (release, package) = (newest_release(), env!("CARGO_PKG_VERSION"));
-    assert_eq!(first_line("--version"), format!("minikafka 0.1.0 (release {release}, package {package})"));
+    assert_eq!(first_line("--version"), format!("minikafka {}", newest_release()));
+    assert_eq!(env!("CARGO_PKG_VERSION"), newest_release());
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn ready_json_and_first_log_line_name_the_release() {
     Need::Minikafka.require();
     let dev = Steered::start(&[]);
     assert_eq!(dev.ready["release"], newest_release());
-    assert_eq!(dev.ready["version"], "0.1.0", "released kits accept no other version");
+    assert_eq!(dev.ready["version"], newest_release());
 
     let node = Node::fresh(Target::from_env(), &[]);
     for log in [&dev.output, node.output()] {

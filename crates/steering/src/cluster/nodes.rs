@@ -113,7 +113,7 @@ impl Cluster {
         let bootstrap = self.bootstrap();
         let (client, admin) = self.setup.access.settings(&bootstrap, self.setup.client_mechanism);
         ClusterView {
-            version: protocol::VERSION_FOR_KITS,
+            version: protocol::VERSION,
             mode: if self.setup.has_zookeeper { "zookeeper" } else { "kraft" },
             bootstrap,
             client,

@@ -134,7 +134,7 @@ fn announce(cluster: &DevCluster, as_json: bool, has_dashboard: bool) {
         let line = json!({
             "bootstrap": view.bootstrap, "url": url, "brokers": view.nodes,
             "version": view.version, "client": view.client, "admin": view.admin, "zookeeper": zookeeper,
-            "schemaRegistryUrl": registry, "release": protocol::RELEASE,
+            "schemaRegistryUrl": registry, "release": protocol::VERSION,
         });
         // Ignore a write error: the parent process may have exited.
         let _ = writeln!(io::stdout(), "{line}");
