@@ -16,8 +16,8 @@ use std::time::Duration;
 use protocol::compress::Codec;
 
 pub use self::error::ConfigError;
-use self::java_keys::Scope;
 use self::java_keys::DeferredErrors;
+use self::java_keys::Scope;
 use self::security::SecurityConfig;
 use crate::assignor::{Assignor, Strategies};
 use crate::partitioner::{KeyHash, Partitioner};
@@ -695,10 +695,7 @@ mod tests {
         ] {
             let (config, warnings) = of_file(pairs);
             assert!(warnings.len() == 1 && warnings[0].starts_with(pairs[0].0), "{warnings:?}");
-            assert_eq!(
-                config.check_connections().and(config.deferred_errors.check(Scope::Producer)),
-                Ok(())
-            );
+            assert_eq!(config.check_connections().and(config.deferred_errors.check(Scope::Producer)), Ok(()));
         }
     }
 

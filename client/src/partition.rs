@@ -11,7 +11,7 @@ use std::fmt;
 /// // Most calls also take the pair.
 /// assert_eq!(TopicPartition::from(("orders", 0)), TopicPartition::new("orders", 0));
 /// ```
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TopicPartition {
     /// The name of the topic.
     pub topic: String,

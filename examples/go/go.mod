@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/twmb/franz-go v1.22.2
-	minikafka.invalid/minikafka.git/kits/go v0.1.1
+	minikafka.invalid/minikafka.git/kits/go v0.2.0
 )
 
 require (

@@ -3,7 +3,6 @@
 pub(crate) mod help;
 
 use std::path::PathBuf;
-use std::sync::LazyLock;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use metadata::config::listeners::SecurityProtocol;

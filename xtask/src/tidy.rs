@@ -82,7 +82,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "settings",
         ],
     ),
-    ("explore", &["steering"]),
+    ("explore", &["text", "steering"]),
     (
         "node",
         &[

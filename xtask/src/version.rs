@@ -240,8 +240,7 @@ mod tests {
 
     #[test]
     fn only_versions_after_the_given_text_change() {
-        let text =
-            "é minikafka-0.1.9.tgz minikafka-linux-x64-0.1.9.tgz log-0.1.9 minikafka 0.1.9";
+        let text = "é minikafka-0.1.9.tgz minikafka-linux-x64-0.1.9.tgz log-0.1.9 minikafka 0.1.9";
         let expected = "é minikafka-0.1.10.tgz minikafka-linux-x64-0.1.10.tgz log-0.1.9 minikafka 0.1.9";
         assert_eq!(with_version(text, "minikafka*-", "0.1.10"), expected);
     }

@@ -78,7 +78,7 @@ impl Resource {
 }
 
 /// A configuration property and its value.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConfigEntry {
     /// The key.

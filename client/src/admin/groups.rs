@@ -26,7 +26,7 @@ use crate::text::text;
 pub(super) const CONCURRENT_GROUPS: usize = 32;
 
 /// A group, as listed by [`Admin::list_groups`].
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct GroupListing {
     /// The id.

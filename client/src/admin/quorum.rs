@@ -40,7 +40,7 @@ pub struct Quorum {
 }
 
 /// A replica of the metadata log.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QuorumReplica {
     /// The id of the node.

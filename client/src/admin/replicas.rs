@@ -22,7 +22,7 @@ use crate::target::Target;
 use crate::text::{text, topic_name};
 
 /// A log directory of a broker.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogDir {
     /// The path on the broker.
@@ -36,7 +36,7 @@ pub struct LogDir {
 }
 
 /// A replica in a log directory.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicaInDir {
     /// The partition.
@@ -68,6 +68,13 @@ pub struct Reassignment {
     pub adding: Vec<i32>,
     /// The replicas being removed.
     pub removing: Vec<i32>,
+}
+
+impl Reassignment {
+    /// A move of a partition that has `replicas` meanwhile.
+    pub fn new(replicas: Vec<i32>, adding: Vec<i32>, removing: Vec<i32>) -> Self {
+        Self { replicas, adding, removing }
+    }
 }
 
 /// Replicas outside the ISR that can become the leader (KIP-966).

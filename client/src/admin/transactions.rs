@@ -19,7 +19,7 @@ use crate::target::Target;
 use crate::text::{text, topic_name};
 
 /// A transactional id, as listed by [`Admin::list_transactions`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TransactionListing {
     /// The transactional id.

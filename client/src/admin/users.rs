@@ -27,7 +27,6 @@ pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 /// The parameters of a SCRAM credential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ScramCredential {
     /// The SCRAM mechanism.
     pub mechanism: ScramMechanism,

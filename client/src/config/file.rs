@@ -21,10 +21,8 @@ impl ClientBuilder {
     /// The file cannot be read, a property is unknown, a value is invalid, or two properties contradict each other.
     pub fn properties_file(self, path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let path = path.as_ref();
-        let unreadable =
-            |reason| ConfigError::File { path: path.to_owned(), reason };
-        let file =
-            text::read_bytes(path).map_err(|e| unreadable(e.to_string()))?;
+        let unreadable = |reason| ConfigError::File { path: path.to_owned(), reason };
+        let file = text::read_bytes(path).map_err(|e| unreadable(e.to_string()))?;
         let (pairs, warnings) = text::properties::parse(&file).map_err(|e| unreadable(e.to_string()))?;
 
         // Such a value's lines are read as keys, and the error for an unknown key would print a part of it.

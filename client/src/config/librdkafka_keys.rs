@@ -91,9 +91,7 @@ pub(super) fn set(config: &mut Config, key: &str, value: &str) -> Option<Result<
             config.security.insert(key, value);
             Ok(())
         }
-        Rule::Partitioner => {
-            key_hash(value.trim()).map(|hash| config.key_hash = hash).map_err(invalid)
-        }
+        Rule::Partitioner => key_hash(value.trim()).map(|hash| config.key_hash = hash).map_err(invalid),
         Rule::Ignored(reason) => {
             tracing::warn!("{key} is ignored: {reason}");
             Ok(())
@@ -162,10 +160,7 @@ mod tests {
         assert_eq!(config.bootstrap_servers, "kafka:9092");
         assert_eq!(config.delivery_timeout.as_millis(), i32::MAX as u128);
         assert_eq!((config.linger, config.buffer_memory), (Duration::from_millis(1), 2048));
-        assert_eq!(
-            (config.auto_offset_reset, config.key_hash),
-            (OffsetReset::Earliest, KeyHash::Crc32)
-        );
+        assert_eq!((config.auto_offset_reset, config.key_hash), (OffsetReset::Earliest, KeyHash::Crc32));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use serde::Deserialize;
@@ -86,8 +86,12 @@ impl<'a> Runner<'a> {
             "MINIKAFKA_BIN",
             env::var_os("MINIKAFKA_BIN").unwrap_or_else(|| self.program.clone().into()),
         );
-        let cluster =
-            self.options.cluster.as_ref().map(|options| self.start_cluster(options, dir.0.path())).transpose()?;
+        let cluster = self
+            .options
+            .cluster
+            .as_ref()
+            .map(|options| self.start_cluster(options, dir.0.path()))
+            .transpose()?;
         if let Some((_, Ready { bootstrap, url })) = &cluster {
             command.env("KAFKA_BOOTSTRAP_SERVERS", bootstrap).env(URL_VARIABLE, url);
         }
@@ -172,7 +176,8 @@ struct RunDir(tempfile::TempDir);
 impl RunDir {
     fn create(plan: &Plan, is_whole_command: bool) -> io::Result<Self> {
         let mut builder = tempfile::Builder::new();
-        let dir = Self(builder.prefix("minikafka-explore-").permissions(Permissions::from_mode(0o700)).tempdir()?);
+        let dir =
+            Self(builder.prefix("minikafka-explore-").permissions(Permissions::from_mode(0o700)).tempdir()?);
         fs::write(dir.0.path().join(PLAN_FILE), serde_json::to_vec(plan)?)?;
         if is_whole_command {
             File::create(dir.0.path().join(WHOLE_COMMAND_FILE))?;

@@ -44,10 +44,7 @@ pub struct Page {
 impl Page {
     /// A page that nobody has looked at. Browsers may call it `host`, even if that name has dots.
     pub fn new(host: &str) -> Arc<Self> {
-        Arc::new(Self {
-            remote: OnceLock::new(),
-            host: host.to_owned(),
-        })
+        Arc::new(Self { remote: OnceLock::new(), host: host.to_owned() })
     }
 
     /// Whether a request with this header `Host` may be answered.

@@ -62,7 +62,6 @@ pub mod streams_groups {
         StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
     };
     pub use crate::generated::apis::{
-        streams_group_describe, streams_group_heartbeat,
-        streams_group_topology_description_update,
+        streams_group_describe, streams_group_heartbeat, streams_group_topology_description_update,
     };
 }

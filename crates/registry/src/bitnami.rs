@@ -86,8 +86,7 @@ fn read_files(properties: &mut BTreeMap<String, String>) -> Result<(), String> {
     ];
     for key in RENAMED.map(|(old, _)| old).into_iter().chain(others) {
         let Some(path) = properties.remove(&format!("{key}.file")) else { continue };
-        let read = text::read(&path)
-            .map_err(|error| format!("{key}.file: {path}: {error}"))?;
+        let read = text::read(&path).map_err(|error| format!("{key}.file: {path}: {error}"))?;
         properties.insert(key.to_owned(), read.trim_end_matches(['\r', '\n']).to_owned());
     }
     Ok(())

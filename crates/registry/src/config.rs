@@ -1,7 +1,6 @@
 //! The properties of `minikafka schema-registry`, which have the names of Confluent's server.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::sync::Arc;
 
 use client::Client;

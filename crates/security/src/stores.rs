@@ -104,9 +104,7 @@ fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
         #[cfg(not(feature = "keystores"))]
         Kind::Jks | Kind::Pkcs12 => Err(needs_keystores("JKS and PKCS12")),
         Kind::Der => Err(single_der()),
-        Kind::Other if text::decode_lossy(bytes).0.contains("-----BEGIN") => {
-            Err(StoreError::IsPem)
-        }
+        Kind::Other if text::decode_lossy(bytes).0.contains("-----BEGIN") => Err(StoreError::IsPem),
         Kind::Other if bytes.is_empty() => Err(StoreError::Malformed("it is empty".to_owned())),
         Kind::Other => Err(StoreError::Malformed("it is in neither JKS nor PKCS12 format".to_owned())),
     }

@@ -6,7 +6,6 @@
 //! the type of their key is known, so a rack named `1` stays text.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -15,8 +14,8 @@ use clap::ValueEnum;
 use figment::value::{Dict, Map, Value};
 use figment::{Error, Figment, Metadata, Profile, Provider};
 use security::jaas;
-use text::properties::{self, Pairs};
 use text::latin1;
+use text::properties::{self, Pairs};
 use tracing::subscriber::NoSubscriber;
 
 /// Where the properties of a node come from.

@@ -126,12 +126,9 @@ mod tests {
 
     #[test]
     fn text_in_another_encoding_is_refused_with_its_line() {
-        for (bytes, line) in [
-            (&b"a\ngr\xfcn"[..], 2),
-            (b"a\0b\0", 1),
-            (b"\xff\xfe\0\0a\0\0\0", 1),
-            (b"\xff\xfea\0\n\0b", 2),
-        ] {
+        for (bytes, line) in
+            [(&b"a\ngr\xfcn"[..], 2), (b"a\0b\0", 1), (b"\xff\xfe\0\0a\0\0\0", 1), (b"\xff\xfea\0\n\0b", 2)]
+        {
             assert_eq!(decode(bytes), Err(TextError::NotUtf8(line)));
         }
     }

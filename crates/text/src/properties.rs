@@ -41,8 +41,7 @@ pub fn read(bytes: &[u8]) -> Result<Pairs, TextError> {
 pub fn parse(bytes: &[u8]) -> Result<(Pairs, Vec<Warning>), TextError> {
     let (text, is_damaged) = decode_lossy(bytes);
     let (mut pairs, mut warnings, mut seen) = (Pairs::new(), Vec::new(), BTreeMap::new());
-    let mut lines =
-        lines(&text).map(|(number, line)| (number, line.trim_start_matches(SPACES))).peekable();
+    let mut lines = lines(&text).map(|(number, line)| (number, line.trim_start_matches(SPACES))).peekable();
     while let Some((line, first)) = lines.next() {
         // After a backslash alone, Java is still at the start of an entry. At the end of the text, that is an
         // empty key.

@@ -7,8 +7,8 @@ use std::fs;
 use std::io::{self, Write};
 
 use security::jaas;
-use text::properties::Pairs;
 use text::latin1;
+use text::properties::Pairs;
 
 use crate::java::exception::{Exception, Thrown};
 

@@ -42,7 +42,8 @@ fn clusters_dropped_with_active_faults_leak_nothing() {
     run(async { drop(Cluster::builder().zookeeper().start().await.unwrap()) });
     let before = held();
     run(async {
-        let clusters = tokio::join!(with_faults(Cluster::builder()), with_faults(Cluster::builder().zookeeper()));
+        let clusters =
+            tokio::join!(with_faults(Cluster::builder()), with_faults(Cluster::builder().zookeeper()));
         drop(clusters);
     });
 

@@ -1,7 +1,6 @@
 //! `minikafka dashboard`: serves the dashboard as a client of any Kafka cluster.
 
 use std::error::Error;
-use std::fs::File;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;

@@ -186,8 +186,7 @@ fn the_dashboard_rejects_foreign_host_headers_and_post_requests() {
     let brokers = dev.wait_for_brokers();
     let own = exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     assert!(own.expect("an answer").body.contains("<title>minikafka</title>"));
-    let foreign =
-        exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n");
+    let foreign = exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n");
     assert_eq!(foreign.expect("an answer").status, 403, "another site gets nothing");
     let post = exchange(&brokers[0], b"POST / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     assert_eq!(post.expect("an answer").status, 405, "only /v1 changes something");
@@ -205,7 +204,8 @@ fn look(broker: &str, path: &str) -> Value {
 fn the_dashboard_opens_no_fetch_sessions() {
     Need::Minikafka.require();
     // Without access to the control API, the dashboard reads as a Kafka client.
-    let authorizer = "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let authorizer =
+        "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let dev = Steered::spawn(&[authorizer, "--override=allow.everyone.if.no.acl.found=true"], &[]);
     let broker = dev.wait_for_brokers().remove(0);
     let mut wire = Wire::connect(&broker).expect("a connection");

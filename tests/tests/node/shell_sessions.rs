@@ -62,4 +62,3 @@ fn mistyped_properties_are_logged() {
     let log = output_of("KAFKA_NUM_PARTITONS=2 serve dev --port 0; grep WARN server.log");
     assert!(log.contains("Did you mean num.partitions?"), "{log}");
 }
-

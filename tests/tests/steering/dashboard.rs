@@ -11,7 +11,6 @@ use minikafka_tests::browser::Browser;
 use minikafka_tests::schema_registry;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::Wire;
-use minikafka_tests::wire::http::exchange;
 use protocol::StrBytes;
 use protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use protocol::messages::leave_group_request::MemberIdentity;

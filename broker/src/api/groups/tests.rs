@@ -83,9 +83,7 @@ fn golden(coordinator: &GroupCoordinator) {
 /// Requests of a Java client 4.1.2, and the responses of Apache Kafka: key, version, and both frames in hex.
 fn wire() -> Vec<(i16, i16, Bytes, Bytes)> {
     let text = include_str!("../../../testdata/group-requests.txt");
-    let bytes = |hex: &str| -> Bytes {
-        hex::decode(hex).unwrap()
-    };
+    let bytes = |hex: &str| -> Bytes { hex::decode(hex).unwrap().into() };
     let line = |line: &str| {
         let fields: Vec<&str> = line.split(' ').collect();
         (fields[0].parse().unwrap(), fields[1].parse().unwrap(), bytes(fields[2]), bytes(fields[3]))

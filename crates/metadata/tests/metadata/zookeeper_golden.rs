@@ -167,8 +167,7 @@ fn requests(step: &str) -> Vec<ControlRequest> {
     let lines = lines.map(|line| serde_json::from_str::<Value>(line).unwrap());
     let request = |line: Value| {
         let body = line["body"].as_str().unwrap();
-        let body: Bytes =
-            hex::decode(body).unwrap();
+        let body: Bytes = hex::decode(body).unwrap().into();
         match line["key"].as_i64().unwrap() as i16 {
             ApiKey::LEADER_AND_ISR => {
                 ControlRequest::LeaderAndIsr(guard::decode::<LeaderAndIsrRequest>(7, body).unwrap())

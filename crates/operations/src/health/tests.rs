@@ -41,7 +41,7 @@ fn throttled_reassignment_is_healthy_and_its_throttle_is_a_leftover_afterwards()
 
     let replicas = vec![4, 2, 3, 1];
     snapshot.partition_mut("t", 0).replicas = replicas.clone();
-    snapshot.moving.insert(("t", 0).into(), Reassignment { replicas, adding: vec![4], removing: vec![1] });
+    snapshot.moving.insert(("t", 0).into(), Reassignment::new(replicas, vec![4], vec![1]));
     assert_eq!(checked(&snapshot), (Some(true), vec![]));
 }
 

@@ -165,7 +165,7 @@ fn small_replicas_move_instead_of_large_ones() {
 #[test]
 fn running_reassignment_does_not_raise_the_replication_factor() {
     let mut snapshot = Snapshot::with_racks("---").with_topic("t", &[[3, 2, 1]]);
-    let moving = client::Reassignment { replicas: vec![3, 2, 1], adding: vec![3], removing: vec![1] };
+    let moving = client::Reassignment::new(vec![3, 2, 1], vec![3], vec![1]);
     snapshot.moving.insert(("t", 0).into(), moving);
     assert_eq!(plan(&snapshot, &draining(&[2])).unwrap().moves[0].to, [3, 1]);
 }

@@ -33,7 +33,7 @@ async fn list(admin: &Admin) -> Result<Vec<GroupListing>> {
 }
 
 /// What cannot be read stays unknown. A user may be allowed to list a group, but not to describe it.
-async fn read(admin: &Admin, GroupListing { id, protocol, state, kind }: GroupListing) -> GroupState {
+async fn read(admin: &Admin, GroupListing { id, protocol, state, kind, .. }: GroupListing) -> GroupState {
     let mut group = GroupState { id, state, kind, is_simple: protocol.is_empty(), ..GroupState::default() };
     if read_members(admin, &mut group).await.is_some() {
         read_offsets(admin, &mut group).await;

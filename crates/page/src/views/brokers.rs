@@ -88,7 +88,7 @@ fn disk(path: String, dir: Result<LogDir, String>) -> DiskView {
 }
 
 fn config(entry: ConfigEntry) -> ConfigView {
-    let ConfigEntry { name, value, source, is_read_only, is_sensitive, synonyms } = entry;
+    let ConfigEntry { name, value, source, is_read_only, is_sensitive, synonyms, .. } = entry;
     let layers = synonyms.into_iter().map(|(name, value, source)| Layer {
         name,
         value: value.filter(|_| !is_sensitive),
@@ -126,13 +126,14 @@ mod tests {
     #[test]
     fn sensitive_value_is_dropped_even_if_the_broker_sends_it() {
         let secret = || Some("hunter2".to_owned());
-        let view = config(ConfigEntry {
-            name: "ssl.key.password".to_owned(),
-            value: secret(),
-            source: 2,
-            is_read_only: false,
-            is_sensitive: true,
-            synonyms: [2, 4].map(|source| ("ssl.key.password".to_owned(), secret(), source)).into(),
+        let view = config({
+            let mut entry = ConfigEntry::default();
+            entry.name = "ssl.key.password".to_owned();
+            entry.value = secret();
+            entry.source = 2;
+            entry.is_sensitive = true;
+            entry.synonyms = [2, 4].map(|source| ("ssl.key.password".to_owned(), secret(), source)).into();
+            entry
         });
         assert_eq!(view.overrides.len(), 1);
         assert!(!serde_json::to_string(&view).unwrap().contains("hunter2"));
@@ -141,13 +142,14 @@ mod tests {
     #[test]
     fn value_is_the_one_that_its_source_has_set() {
         let layer = |value: &str, source| ("log.retention.hours".to_owned(), Some(value.to_owned()), source);
-        let view = config(ConfigEntry {
-            name: "log.retention.hours".to_owned(),
-            value: Some("168".to_owned()),
-            source: 4,
-            is_read_only: true,
-            is_sensitive: false,
-            synonyms: vec![layer("24", 4), layer("168", 5)],
+        let view = config({
+            let mut entry = ConfigEntry::default();
+            entry.name = "log.retention.hours".to_owned();
+            entry.value = Some("168".to_owned());
+            entry.source = 4;
+            entry.is_read_only = true;
+            entry.synonyms = vec![layer("24", 4), layer("168", 5)];
+            entry
         });
         assert_eq!((view.value.as_deref(), view.source), (Some("24"), "static"));
     }

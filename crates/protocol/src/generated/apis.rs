@@ -710,7 +710,6 @@ pub mod streams_group_topology_description_update {
     response!(STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, StreamsGroupTopologyDescriptionUpdateResponse);
 }
 
-/// StreamsGroupDescribe without the fields of version 1, which are in `streams_group_describe_v1`.
 pub mod streams_group_describe {
     use super::*;
     use super::offsets::{KeyValue, StreamsTopicInfo, TaskIds, UserEndpoint};
@@ -721,7 +720,7 @@ pub mod streams_group_describe {
         pub struct StreamsGroupDescribeRequest(0..=1, flexible 0..) {
             group_ids: Vec<String>;
             include_authorized_operations: bool;
-            _: bool = false, in 1..;
+            include_topology_description: bool, in 1..;
         }
 
         pub struct StreamsGroupDescribeResponse(0..=1, flexible 0..) {
@@ -740,9 +739,10 @@ pub mod streams_group_describe {
             members: Vec<Member>;
             /// A bit for each permitted operation; `i32::MIN` if not requested.
             authorized_operations: i32 = -2147483648;
-            _: Option<TopologyDescription> = None, in 1..;
-            _: i8 = 0, in 1..;
-            _: Option<String> = None, in 1..;
+            topology_description: Option<TopologyDescription>, in 1..;
+            /// 0 not requested, 1 not stored, 2 error, 3 available.
+            topology_description_status: i8, in 1..;
+            assignor_name: Option<String>, ignorable 1..;
         }
 
         pub struct DescribedTopology {
@@ -785,43 +785,5 @@ pub mod streams_group_describe {
     request!(STREAMS_GROUP_DESCRIBE, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse);
     nullable_struct!(DescribedTopology);
     nullable_struct!(TopologyDescription);
-    response!(STREAMS_GROUP_DESCRIBE, StreamsGroupDescribeResponse);
-}
-
-pub mod streams_group_describe_v1 {
-    use super::*;
-    use super::streams_group_describe::{DescribedTopology, Member};
-    use super::streams_group_topology_description_update::{TopologyDescription};
-
-    message! {
-        pub struct StreamsGroupDescribeRequest(0..=1, flexible 0..) {
-            group_ids: Vec<String>;
-            include_authorized_operations: bool;
-            include_topology_description: bool, in 1..;
-        }
-
-        pub struct StreamsGroupDescribeResponse(0..=1, flexible 0..) {
-            throttle_time_ms: i32;
-            groups: Vec<DescribedGroup>;
-        }
-
-        pub struct DescribedGroup {
-            error_code: i16;
-            error_message: Option<String>;
-            group_id: String;
-            group_state: String;
-            group_epoch: i32;
-            assignment_epoch: i32;
-            topology: Option<DescribedTopology>;
-            members: Vec<Member>;
-            /// A bit for each permitted operation; `i32::MIN` if not requested.
-            authorized_operations: i32 = -2147483648;
-            topology_description: Option<TopologyDescription>, in 1..;
-            /// 0 not requested, 1 not stored, 2 error, 3 available.
-            topology_description_status: i8, in 1..;
-            assignor_name: Option<String>, ignorable 1..;
-        }
-    }
-    request!(STREAMS_GROUP_DESCRIBE, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse);
     response!(STREAMS_GROUP_DESCRIBE, StreamsGroupDescribeResponse);
 }

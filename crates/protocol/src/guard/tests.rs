@@ -305,8 +305,7 @@ fn requests_with_default_values_are_accepted() {
 #[test]
 fn recorded_requests_are_accepted_and_round_trip() {
     for line in include_str!("../../testdata/requests.txt").lines() {
-        let frame: Bytes =
-            hex::decode(line).unwrap();
+        let frame: Bytes = hex::decode(line).unwrap().into();
         let header = RequestHeader::parse(&frame).unwrap();
         let (key, version) = (header.api_key, header.api_version);
         let body = frame.slice(header.body_start..);

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 fn unhex(text: &Value) -> Bytes {
     let text = text.as_str().unwrap();
-    hex::decode(text).unwrap()
+    hex::decode(text).unwrap().into()
 }
 
 fn encoded(message: &impl Encodable, version: i16) -> BytesMut {

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 fn unhex(text: &Value) -> Bytes {
     let text = text.as_str().unwrap();
-    hex::decode(text).unwrap()
+    hex::decode(text).unwrap().into()
 }
 
 /// Our response to the request, with the finalized features of that Kafka.

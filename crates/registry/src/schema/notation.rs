@@ -1,6 +1,6 @@
 //! How values are written in JSON, for all formats.
 
-use std::fmt::{Debug, Write};
+use std::fmt::Debug;
 
 use num_bigint::BigInt;
 

@@ -326,7 +326,7 @@ impl Cluster {
 }
 
 impl RequestView {
-    fn new(journal: &Journal, entry: &Entry, query: &Query) -> Self {
+    pub(super) fn new(journal: &Journal, entry: &Entry, query: &Query) -> Self {
         let selector = &query.selector;
         // Show all topics of the request, even those that the filter does not select. Omit only the parts for
         // other groups or transactional ids.

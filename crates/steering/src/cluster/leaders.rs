@@ -171,7 +171,10 @@ impl Cluster {
         let image = self.image_now()?;
         let state = image.topics.by_name(topic)?.partition(index)?;
         let leader = Some(*state.isr.iter().find(|id| **id != state.leader)?);
-        self.set_partition(topic, index, PartitionWish { leader, ..PartitionWish::default() }).await.ok().map(drop)
+        self.set_partition(topic, index, PartitionWish { leader, ..PartitionWish::default() })
+            .await
+            .ok()
+            .map(drop)
     }
 
     /// Moves the leader of a partition, shrinks its ISR, or lets the other replicas rejoin. If the leader is not in the new ISR, the first replica in that ISR becomes the leader.
@@ -320,7 +323,12 @@ impl Cluster {
 
         // The leader of that partition is the coordinator, so all other groups in the partition move too.
         let (_, before) = self.find_partition(topic, partition).await?;
-        self.set_partition(topic, partition, PartitionWish { leader: Some(node), ..PartitionWish::default() }).await?;
+        self.set_partition(
+            topic,
+            partition,
+            PartitionWish { leader: Some(node), ..PartitionWish::default() },
+        )
+        .await?;
 
         let loaded = self.retry(|| {
             let group = group.to_owned();

@@ -73,15 +73,7 @@ impl Route {
             Ok(respond(Box::pin(handle(cluster, parse_query(query)?))))
         });
         let response = (JSON, Some(describe::<A> as Describe));
-        Self {
-            method,
-            path,
-            summary,
-            parameters: parameters::<P>,
-            body: None,
-            response,
-            call,
-        }
+        Self { method, path, summary, parameters: parameters::<P>, body: None, response, call }
     }
 
     /// Creates a route with a JSON body.
@@ -100,15 +92,7 @@ impl Route {
             Ok(respond(Box::pin(handle(cluster, parse_query(query)?, parse_body(body)?))))
         });
         let response = (JSON, Some(describe::<A> as Describe));
-        Self {
-            method,
-            path,
-            summary,
-            parameters: parameters::<P>,
-            body: Some(describe::<B>),
-            response,
-            call,
-        }
+        Self { method, path, summary, parameters: parameters::<P>, body: Some(describe::<B>), response, call }
     }
 
     /// Returns the parameters in `path`, encoded as a query, or `None` if the path does not match this route.

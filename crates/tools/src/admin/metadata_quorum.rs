@@ -260,13 +260,12 @@ mod tests {
 
     #[test]
     fn max_lag_is_that_of_the_slowest_voter() {
-        let voter = |id, log_end_offset, caught_up: i64| QuorumReplica {
-            id,
-            directory: uuid::Uuid::nil(),
-            log_end_offset,
-            last_fetch: None,
-            last_caught_up: (caught_up >= 0).then_some(caught_up),
-            listeners: Vec::new(),
+        let voter = |id, log_end_offset, caught_up: i64| {
+            let mut replica = QuorumReplica::default();
+            replica.id = id;
+            replica.log_end_offset = log_end_offset;
+            replica.last_caught_up = (caught_up >= 0).then_some(caught_up);
+            replica
         };
         let lag = |voters: Vec<QuorumReplica>| max_lag(&voters[0], &voters);
         assert_eq!(lag(vec![voter(1, 100, 5000)]), (0, 0));

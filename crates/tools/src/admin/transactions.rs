@@ -185,11 +185,13 @@ async fn listed(admin: &Admin, request: &ListTransactionsRequest) -> Thrown<Vec<
     for node in admin.describe_cluster().await?.nodes {
         let response = admin.call(Target::Node(node.id), request).await?;
         Exception::check(response.error_code, None)?;
-        all.extend(response.transaction_states.into_iter().map(|listed| TransactionListing {
-            coordinator: node.id,
-            id: listed.transactional_id.to_string(),
-            producer_id: listed.producer_id.0,
-            state: listed.transaction_state.to_string(),
+        all.extend(response.transaction_states.into_iter().map(|listed| {
+            let mut listing = TransactionListing::default();
+            listing.coordinator = node.id;
+            listing.id = listed.transactional_id.to_string();
+            listing.producer_id = listed.producer_id.0;
+            listing.state = listed.transaction_state.to_string();
+            listing
         }));
     }
     Ok(all)

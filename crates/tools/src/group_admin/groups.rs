@@ -98,11 +98,13 @@ mod tests {
 
     #[test]
     fn consumer_filter_matches_classic_and_consumer_groups() {
-        let group = |kind: &str, protocol: &str| GroupListing {
-            id: "readers".to_owned(),
-            protocol: protocol.to_owned(),
-            state: "Stable".to_owned(),
-            kind: kind.to_owned(),
+        let group = |kind: &str, protocol: &str| {
+            let mut listing = GroupListing::default();
+            listing.id = "readers".to_owned();
+            listing.protocol = protocol.to_owned();
+            listing.state = "Stable".to_owned();
+            listing.kind = kind.to_owned();
+            listing
         };
         let consumers = GroupFilter { is_for_consumers: true, ..GroupFilter::default() };
         assert!(

@@ -203,10 +203,10 @@ impl From<Error> for Exception {
             Error::TimedOut { .. } | Error::Full(_) => remote("TimeoutException"),
             Error::TooLarge { .. } => remote("RecordTooLargeException"),
             Error::Unreadable { .. } => remote("CorruptRecordException"),
-            Error::MustAbort(_) => Self::new("org.apache.kafka.common.KafkaException", error.to_string()),
             Error::NotAssigned(_) | Error::Closed | Error::Transaction(_) => {
                 Self::new("java.lang.IllegalStateException", error.to_string())
             }
+            _ => Self::new("org.apache.kafka.common.KafkaException", error.to_string()),
         };
         Self { remedy: remedy::of(&error), ..exception }
     }

@@ -2,10 +2,10 @@
 
 use protocol::ErrorCode;
 use protocol::internal_topics::offsets::{StreamsGroupTopologyValue, StreamsTopicInfo, Subtopology};
+use protocol::messages::streams_group_describe::DescribedGroup;
 use protocol::messages::streams_group_describe::{
     Assignment, DescribedSubtopology, DescribedTopology, Member as DescribedMember,
 };
-use protocol::messages::streams_group_describe::DescribedGroup;
 use protocol::messages::streams_group_heartbeat::{EndpointToPartitions, NamedPartitions};
 
 use super::task_offsets::to_list;

@@ -8,7 +8,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::cluster::Cluster;
-use crate::cluster::route::{Route};
+use crate::cluster::route::Route;
 use crate::cluster::topics::TopicInPath;
 use crate::cluster::topics::asking::{WRITE_TIMEOUT, topic_in};
 use crate::problem::Problem;

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::exchange::{Consumed, Observation, Request, Written};
 use crate::cluster::Cluster;
 use crate::cluster::groups::GroupView;
-use crate::cluster::journal::{RequestFilter, RequestView};
+use crate::cluster::journal::RequestView;
 use crate::cluster::rules::RegistryApi;
 use crate::cluster::topics::asking::Logs;
 
@@ -120,17 +120,16 @@ impl Cluster {
             sum.is_replicated &= written.is_replicated;
         }
 
-        let filter = RequestFilter { since: Some(origin.next_request), ..RequestFilter::default() };
-        let views = self.requests(&filter).into_iter().flat_map(|log| log.requests);
-        let (entries, _) = self.journal.find(&Query { since: origin.next_request, ..Query::default() });
-        let entries: BTreeMap<u64, &Entry> = entries.iter().map(|entry| (entry.seq, entry)).collect();
+        let query = Query { since: origin.next_request, ..Query::default() };
+        let (entries, _) = self.journal.find(&query);
 
         // The request log has only Kafka requests. Add one entry that stands for all schema reads from the
         // Schema Registry.
         let has_read_schema = self.schemas.reads.load(Ordering::Relaxed) > origin.schema_reads;
         let read = has_read_schema
             .then(|| Request { api: RegistryApi::GetSchema.name().to_owned(), ..Request::default() });
-        let requests = views.filter_map(|view| Some(request(entries.get(&view.seq)?, view)));
+        let requests =
+            entries.iter().map(|entry| request(entry, RequestView::new(&self.journal, entry, &query)));
         Observation {
             nodes: self.slots.iter().map(|slot| slot.id()).collect(),
             topics,

@@ -1,6 +1,6 @@
 //! The racks of a cluster: the distance between them, the clients that are in them, and cutting one off.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -26,18 +26,22 @@ fn log_dir(dir: &DescribeLogDirsResult) -> Result<LogDir, String> {
     }
 
     let replicas = dir.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|log| ReplicaInDir {
-            partition: TopicPartition::new(topic.name.as_str(), log.partition_index),
-            size: log.partition_size,
-            offset_lag: log.offset_lag,
-            is_future: log.is_future_key,
+        topic.partitions.iter().map(|log| {
+            let mut replica = ReplicaInDir::default();
+            replica.partition = TopicPartition::new(topic.name.as_str(), log.partition_index);
+            replica.size = log.partition_size;
+            replica.offset_lag = log.offset_lag;
+            replica.is_future = log.is_future_key;
+            replica
         })
     });
-    Ok(LogDir {
-        path: dir.log_dir.to_string(),
-        total_bytes: Some(dir.total_bytes).filter(|bytes| *bytes >= 0),
-        usable_bytes: Some(dir.usable_bytes).filter(|bytes| *bytes >= 0),
-        replicas: replicas.collect(),
+    Ok({
+        let mut described = LogDir::default();
+        described.path = dir.log_dir.to_string();
+        described.total_bytes = Some(dir.total_bytes).filter(|bytes| *bytes >= 0);
+        described.usable_bytes = Some(dir.usable_bytes).filter(|bytes| *bytes >= 0);
+        described.replicas = replicas.collect();
+        described
     })
 }
 
@@ -61,12 +65,14 @@ pub(super) fn entry(config: DescribeConfigsResourceResult) -> ConfigEntry {
     let synonyms = config.synonyms.into_iter().map(|synonym| {
         (synonym.name.to_string(), synonym.value.map(|value| value.to_string()), synonym.source)
     });
-    ConfigEntry {
-        name: config.name.to_string(),
-        value: config.value.map(|value| value.to_string()),
-        source: config.config_source,
-        is_read_only: config.read_only,
-        is_sensitive: config.is_sensitive,
-        synonyms: synonyms.collect(),
+    {
+        let mut entry = ConfigEntry::default();
+        entry.name = config.name.to_string();
+        entry.value = config.value.map(|value| value.to_string());
+        entry.source = config.config_source;
+        entry.is_read_only = config.read_only;
+        entry.is_sensitive = config.is_sensitive;
+        entry.synonyms = synonyms.collect();
+        entry
     }
 }

@@ -62,7 +62,7 @@ fn add_topic(snapshot: &mut Snapshot, image: &TopicImage, min_isr: usize) {
         if !adding.is_empty() || !removing.is_empty() {
             snapshot.moving.insert(
                 TopicPartition::new(image.name.as_str(), *index),
-                Reassignment { replicas: replicas.clone(), adding, removing },
+                Reassignment::new(replicas.clone(), adding, removing),
             );
         }
         topic.partitions.insert(*index, Partition { leader: state.leader(), replicas, isr, bytes: 0 });

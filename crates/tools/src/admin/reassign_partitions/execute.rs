@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn replicas_being_removed_are_excluded_from_the_final_assignment() {
         let partition = TopicPartition::new("orders", 0);
-        let change = Reassignment { replicas: vec![2, 1], adding: vec![2], removing: vec![1] };
+        let change = Reassignment::new(vec![2, 1], vec![2], vec![1]);
         let current = BTreeMap::from([(partition.clone(), vec![2, 1])]);
         assert_eq!(after_moves(&current, &BTreeMap::from([(partition.clone(), change)]))[&partition], [2]);
     }

@@ -139,7 +139,7 @@ mod tests {
             Some(Traffic { from: from.iter().copied().collect(), to: to.iter().copied().collect() })
         };
         assert_eq!(traffic(BTreeMap::new()), expected(&[1, 2, 3], &[4]));
-        let change = Reassignment { replicas: vec![1, 2, 3], adding: vec![3], removing: vec![1] };
+        let change = Reassignment::new(vec![1, 2, 3], vec![3], vec![1]);
         assert_eq!(traffic(BTreeMap::from([(partition.clone(), change)])), expected(&[1, 2], &[4]));
     }
 }

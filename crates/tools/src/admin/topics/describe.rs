@@ -172,25 +172,19 @@ pub(super) async fn print_stored(options: &Options, znodes: &Znodes, names: &[St
             let leader = state.as_ref().map(|state| state.leader).filter(|leader| *leader >= 0);
             let (replicas, isr) = (assigned.replicas, state.map(|state| state.isr).unwrap_or_default());
             if !assigned.adding.is_empty() || !assigned.removing.is_empty() {
-                let moved = Reassignment {
-                    replicas: replicas.clone(),
-                    adding: assigned.adding,
-                    removing: assigned.removing,
-                };
+                let moved = Reassignment::new(replicas.clone(), assigned.adding, assigned.removing);
                 shown.moves.insert(TopicPartition::new(name.clone(), index), moved);
             }
             partitions.push(Partition { index, leader, replicas, isr, elr: None, last_known_elr: None });
         }
         topics.push(Described { name: name.clone(), id: topic.topic_id.unwrap_or_default(), partitions });
-        let entries =
-            znodes.config(&format!("topics/{name}")).await?.into_iter().map(|(name, value)| ConfigEntry {
-                name,
-                value: Some(value),
-                source: OF_TOPIC,
-                is_read_only: false,
-                is_sensitive: false,
-                synonyms: Vec::new(),
-            });
+        let entries = znodes.config(&format!("topics/{name}")).await?.into_iter().map(|(name, value)| {
+            let mut entry = ConfigEntry::default();
+            entry.name = name;
+            entry.value = Some(value);
+            entry.source = OF_TOPIC;
+            entry
+        });
         configs.push(entries.collect());
     }
     shown.print(options, &topics.iter().zip(configs).collect::<Vec<_>>());
@@ -414,7 +408,7 @@ mod tests {
 
     #[test]
     fn reassigning_partition_shows_adding_and_removing_replicas() {
-        let moved = Reassignment { replicas: vec![1, 2, 3], adding: vec![3], removing: vec![2] };
+        let moved = Reassignment::new(vec![1, 2, 3], vec![3], vec![2]);
         let partition = partition(&[1, 2, 3], &[1]);
         assert_eq!(replication_factor(&partition, Some(&moved)), 2);
         assert_eq!(

@@ -99,7 +99,8 @@ impl Cutter {
 
     fn find_mark(&mut self, is_end: bool) {
         // No mark starts with ASCII, so a typed line is never held back.
-        if !is_end && self.start.len() < MARK_BYTES && !self.start.is_ascii() && !self.start.ends_with(b"\n") {
+        if !is_end && self.start.len() < MARK_BYTES && !self.start.is_ascii() && !self.start.ends_with(b"\n")
+        {
             return;
         }
 
@@ -124,7 +125,8 @@ impl Cutter {
         self.cut(readable.as_bytes());
         if result != DecoderResult::InputEmpty || readable.len() < text.len() {
             let line = self.count + 1;
-            let message = format!("The input begins as UTF-16, but line {line} is not UTF-16. Save it as UTF-8");
+            let message =
+                format!("The input begins as UTF-16, but line {line} is not UTF-16. Save it as UTF-8");
             self.pieces.push(Piece::Unreadable(message));
         }
     }

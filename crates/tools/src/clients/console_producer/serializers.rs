@@ -1,6 +1,5 @@
 //! Turns the key and the value of a line into the bytes that Confluent's serializers would write.
 
-use std::fs::File;
 use std::sync::Arc;
 
 use registry::{Codec, EncodeOptions, Format, SchemaId, SchemaText, Schemas, Style};
@@ -347,10 +346,7 @@ impl Settings<'_> {
     fn text(&self) -> Result<Option<SchemaText>, String> {
         let schema = match (self.get("schema"), self.get("schema.file")) {
             (Some(text), _) => text.to_owned(),
-            (None, Some(path)) => {
-                text::read(path)
-                    .map_err(|error| format!("{path}: {error}"))?
-            }
+            (None, Some(path)) => text::read(path).map_err(|error| format!("{path}: {error}"))?,
             (None, None) => return Ok(None),
         };
         let text = SchemaText::new(self.format, schema, self.get("refs").unwrap_or("[]"));

@@ -141,7 +141,12 @@ mod tests {
     #[test]
     fn tasks_are_grouped_by_role_and_subtopology() {
         let active = vec![("0".to_owned(), vec![1, 2]), ("1".to_owned(), vec![0])];
-        let all = StreamsTasks { active, standby: vec![("1".to_owned(), vec![3])], warmup: Vec::new() };
+        let all = {
+            let mut tasks = StreamsTasks::default();
+            tasks.active = active;
+            tasks.standby = vec![("1".to_owned(), vec![3])];
+            tasks
+        };
         assert_eq!(tasks(&all, ""), "ACTIVE: 0:[1,2]; 1:[0]; STANDBY: 1:[3]; ");
         assert_eq!(tasks(&StreamsTasks::default(), "TARGET-"), "");
     }
