@@ -30,7 +30,7 @@ const JAVA: &[&str] = &[
 const ACTIONLINT: &str = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12";
 
 /// The JavaScript of the page.
-const PAGE: &str = "crates/page/web";
+const DASHBOARD: &str = "crates/dashboard/web";
 
 /// Runs all, after the set-up. If this machine cannot run some, returns the reasons.
 pub(crate) fn run(shell: &Shell) -> Result<Option<String>, Failed> {
@@ -77,12 +77,14 @@ fn javascript(shell: &Shell) -> Result<Option<String>, Failed> {
     setup::node_modules(
         shell,
         &dir,
-        &["crates/page/lint/package.json", "crates/page/lint/eslint.config.js"],
+        &["crates/dashboard/lint/package.json", "crates/dashboard/lint/eslint.config.js"],
     )?;
     let path = |name: &str| dir.join(name).display().to_string();
-    let args = ["--max-warnings=0", "--config", &path("eslint.config.js"), PAGE];
+    let args = ["--max-warnings=0", "--config", &path("eslint.config.js"), DASHBOARD];
     shell.run(&path("node_modules/.bin/eslint"), &args)?;
-    shell.run(&path("node_modules/.bin/tsc"), &["--checkJs", "--noEmit", "--project", PAGE]).map(|()| None)
+    shell
+        .run(&path("node_modules/.bin/tsc"), &["--checkJs", "--noEmit", "--project", DASHBOARD])
+        .map(|()| None)
 }
 
 fn java(shell: &Shell) -> Result<Option<String>, Failed> {

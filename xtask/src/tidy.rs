@@ -49,7 +49,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("operations", &["protocol", "client"]),
     ("registry", &["protocol", "text", "security", "net", "client"]),
-    ("page", &["protocol", "metadata", "net", "client", "operations", "registry"]),
+    ("dashboard", &["protocol", "metadata", "net", "client", "operations", "registry"]),
     (
         "steering",
         &[
@@ -62,7 +62,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "controller",
             "zookeeper",
             "operations",
-            "page",
+            "dashboard",
             "registry",
         ],
     ),
@@ -103,7 +103,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "steering",
             "explore",
             "registry",
-            "page",
+            "dashboard",
             "text",
         ],
     ),

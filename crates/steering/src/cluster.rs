@@ -33,8 +33,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 use broker::BrokerService;
+use dashboard::Dashboard;
 use net::HttpConnection;
-use page::Page;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, mpsc, watch};
 
@@ -118,7 +118,7 @@ pub type Launcher = dyn Fn(&Arc<Slot>) -> Result<(), String> + Send + Sync;
 /// A cluster of nodes in this process.
 pub struct Cluster {
     pub(crate) setup: Setup,
-    pub(crate) page: Arc<Page>,
+    pub(crate) dashboard: Arc<Dashboard>,
     /// The runtime that accepts connections. It belongs to no node. Spawn only light work on it, because
     /// anything slow would delay new connections.
     runtime: Handle,
@@ -157,7 +157,7 @@ impl Cluster {
         let cluster = Arc::new_cyclic(|cluster: &Weak<Self>| Self {
             slots: setup.nodes.iter().map(|(id, dir)| Slot::new(*id, dir.clone(), cluster.clone())).collect(),
             http_handler: port::HttpQueue::new(connections, &setup),
-            page: Page::new(&setup.host),
+            dashboard: Dashboard::new(&setup.host),
             schemas: schema_registry::SchemaRegistry::new(cluster.clone(), setup.capacity.process_memory),
             setup,
             runtime,

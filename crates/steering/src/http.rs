@@ -155,7 +155,7 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
 fn problem_response(problem: &Problem, path: &str) -> Response<Bytes> {
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let text = serde_json::to_string(problem).unwrap_or_default() + "\n";
-    let mut response = page::response(status, PROBLEM, text);
+    let mut response = dashboard::response(status, PROBLEM, text);
     if status == StatusCode::METHOD_NOT_ALLOWED
         && let Ok(allowed) = HeaderValue::from_str(&methods_of(path))
     {
@@ -184,11 +184,11 @@ async fn dispatch(
         let response =
             result.unwrap_or_else(|problem| registry::Response::error(problem.status, &problem.detail));
         let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        return Ok(page::response(status, registry::MEDIA_TYPE, response.body));
+        return Ok(dashboard::response(status, registry::MEDIA_TYPE, response.body));
     }
 
-    if let Some(route) = path.strip_prefix(page::api::PATH) {
-        return Ok(page::response(
+    if let Some(route) = path.strip_prefix(dashboard::api::PATH) {
+        return Ok(dashboard::response(
             StatusCode::OK,
             JSON,
             Box::pin(handle_dashboard_api(connection, route, head, body, leases)).await?,
@@ -198,11 +198,11 @@ async fn dispatch(
         return Ok(readiness(&connection.cluster));
     }
     if path != "/v1" && !path.starts_with("/v1/") {
-        return Ok(page::handle(head, &connection.cluster.page));
+        return Ok(dashboard::handle(head, &connection.cluster.dashboard));
     }
 
     let (content_type, body) = handle_control_api(connection, head, body, leases).await?;
-    Ok(page::response(StatusCode::OK, content_type, body))
+    Ok(dashboard::response(StatusCode::OK, content_type, body))
 }
 
 /// The cluster is ready if all its nodes are running. This endpoint has no access control, so the response
@@ -214,7 +214,7 @@ fn readiness(cluster: &Cluster) -> Response<Bytes> {
             (StatusCode::SERVICE_UNAVAILABLE, r#"{"status":"not ready","reasons":["a node is not running"]}"#)
         }
     };
-    page::response(status, JSON, format!("{body}\n"))
+    dashboard::response(status, JSON, format!("{body}\n"))
 }
 
 async fn handle_registry(
@@ -224,7 +224,7 @@ async fn handle_registry(
     leases: &mut BodyLeases,
 ) -> Result<registry::Response, Problem> {
     let Connection { cluster, is_local, entry } = connection;
-    guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
+    guard::check_origin(&head.headers, |host| cluster.dashboard.is_own_host(host))?;
     guard::check_registry_access(&cluster.setup, *is_local)?;
 
     let (body, received) = read_body(entry, body, registry::BODY_BYTES).await?;
@@ -254,25 +254,25 @@ async fn handle_dashboard_api(
     leases: &mut BodyLeases,
 ) -> Result<Bytes, Problem> {
     let Connection { cluster, is_local, entry } = connection;
-    guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
+    guard::check_origin(&head.headers, |host| cluster.dashboard.is_own_host(host))?;
 
     // If a client may not read through the control API, the dashboard shows it only what a Kafka client
     // without credentials could see. Otherwise the dashboard would bypass the cluster's security.
     let [read_denial, read_only] = [false, true]
         .map(|is_write| guard::check_access(&cluster.setup, *is_local, is_write).err().map(|why| why.detail));
-    let source: Arc<dyn page::source::Source> = match read_denial {
+    let source: Arc<dyn dashboard::source::Source> = match read_denial {
         None => cluster.clone(),
         Some(_) => {
             guard::check_client_view(*is_local)?;
-            cluster.page.remote(entry.connection.lock().peer().local)?
+            cluster.dashboard.remote(entry.connection.lock().peer().local)?
         }
     };
 
-    let (body, received) = read_body(entry, body, page::api::BODY_BYTES).await?;
-    let _under_way = entry.begin(("HTTP", page::api::PATH)).await?;
+    let (body, received) = read_body(entry, body, dashboard::api::BODY_BYTES).await?;
+    let _under_way = entry.begin(("HTTP", dashboard::api::PATH)).await?;
     leases[0] = received;
 
-    let about = page::api::About {
+    let about = dashboard::api::About {
         name: cluster.bootstrap(),
         release: protocol::VERSION,
         is_dev: true,
@@ -280,7 +280,7 @@ async fn handle_dashboard_api(
         refusal: read_denial,
         read_only,
     };
-    page::api::respond(source, &about, route, head, &body).await
+    dashboard::api::respond(source, &about, route, head, &body).await
 }
 
 async fn handle_control_api(
@@ -290,7 +290,7 @@ async fn handle_control_api(
     leases: &mut BodyLeases,
 ) -> Result<(&'static str, Bytes), Problem> {
     let Connection { cluster, is_local, entry } = connection;
-    guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
+    guard::check_origin(&head.headers, |host| cluster.dashboard.is_own_host(host))?;
     let method = if head.method == Method::HEAD { Method::GET } else { head.method.clone() };
     let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
     if (&method, path) == (&Method::GET, OPENAPI) {

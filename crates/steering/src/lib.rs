@@ -23,7 +23,7 @@ mod http;
 
 use std::sync::Arc;
 
-use page::problem;
+use dashboard::problem;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use container::Pairs;
 use container::dashboard::Settings;
-use page::{Remote, Standalone};
+use dashboard::{Remote, Standalone};
 use registry::Transport;
 use registry::http::Users;
 use settings::{properties, providers};
@@ -49,7 +49,7 @@ fn read(options: DashboardOptions) -> Outcome<Settings> {
     settings.client.extend(options.command_config.map(read_properties).transpose()?.unwrap_or_default());
     settings.client.extend(options.bootstrap_server.map(|servers| (SERVERS.to_owned(), servers)));
     settings.client.extend(options.schema_registry.map(|url| (REGISTRY_URL.to_owned(), url)));
-    for (key, value) in page::CLIENT_DEFAULTS.into_iter().chain([(SERVERS, "localhost:9092")]) {
+    for (key, value) in dashboard::CLIENT_DEFAULTS.into_iter().chain([(SERVERS, "localhost:9092")]) {
         settings.client.entry(key.to_owned()).or_insert_with(|| value.to_owned());
     }
 

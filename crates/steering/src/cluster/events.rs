@@ -222,7 +222,7 @@ impl Cluster {
         }
         let step = last.map(|(_, image)| MetadataDelta::between(image, delta.after().clone()));
         let step = step.as_ref().unwrap_or(delta);
-        page::events_of(step).into_iter().for_each(|(_, text)| self.note_event(text));
+        dashboard::events_of(step).into_iter().for_each(|(_, text)| self.note_event(text));
     }
 
     /// Returns whether `node` is the reporter: the one node whose metadata changes become events. ZooKeeper mode needs a single reporter, because the metadata offsets of different nodes cannot be compared.

@@ -9,10 +9,10 @@ mod explain;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use dashboard::log::{count_committed, read_blocking};
+use dashboard::views::groups::{lag_in, total};
 use hyper::Method;
 use metadata::image::TopicImage;
-use page::log::{count_committed, read_blocking};
-use page::views::groups::{lag_in, total};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;

@@ -12,12 +12,12 @@ use broker::reads::{
     GROUPS_TOPIC, SeenGroup, SeenMember, SeenTransaction, TRANSACTIONS_TOPIC, partition_of_id,
 };
 use broker::selector::NamePattern;
+use dashboard::source::GroupState;
+pub use dashboard::source::MemberView;
+use dashboard::views::groups::describe;
+pub use dashboard::views::groups::{GroupList, GroupOffset, GroupView};
 use futures_util::future::join_all;
 use hyper::Method;
-use page::source::GroupState;
-pub use page::source::MemberView;
-use page::views::groups::describe;
-pub use page::views::groups::{GroupList, GroupOffset, GroupView};
 use protocol::messages::share_groups::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
 use protocol::messages::{
     DeleteGroupsRequest, DescribeShareGroupOffsetsRequest, GroupId, InitProducerIdRequest, TransactionalId,
@@ -145,7 +145,7 @@ pub(super) fn routes() -> Vec<Route> {
 impl Cluster {
     /// Returns the groups whose coordinator is running.
     pub async fn groups(&self) -> GroupList {
-        page::views::groups::list(self).await.unwrap_or(GroupList { groups: Vec::new() })
+        dashboard::views::groups::list(self).await.unwrap_or(GroupList { groups: Vec::new() })
     }
 
     /// Returns the group with this id.

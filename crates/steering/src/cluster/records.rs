@@ -2,12 +2,12 @@
 
 mod produce;
 
+pub use dashboard::log::RecordFate;
+use dashboard::views::counts::count_all;
+pub use dashboard::views::record::{RecordHeader, RecordView};
+use dashboard::views::records::read;
+pub use dashboard::views::records::{RecordPage, RecordQuery};
 use hyper::Method;
-pub use page::log::RecordFate;
-use page::views::counts::count_all;
-pub use page::views::record::{RecordHeader, RecordView};
-use page::views::records::read;
-pub use page::views::records::{RecordPage, RecordQuery};
 use registry::Style;
 use serde::Deserialize;
 use utoipa::IntoParams;

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use dashboard::log::read_blocking;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use metadata::config::Overrides;
 use metadata::image::{ConfigResource, TopicImage};
 use net::ProcessMemory;
-use page::log::read_blocking;
 use protocol::messages::{ProduceRequest, ProduceResponse};
 use registry::{
     Fetched, Registry, Request, Response, SYNC_CONFIG, Syncs, TOPIC, Topic, TopicDescription, TopicError,

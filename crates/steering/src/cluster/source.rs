@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::{
     Acl, ConfigEntry, Operation, Partition, PatternType, Permission, ResourceType, Topic, TopicPartition,
 };
+use dashboard::source::{Change, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
 use futures_util::future::BoxFuture;
 use metadata::image::TopicImage;
-use page::source::{Change, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
 use protocol::ErrorCode;
 use protocol::messages::DescribeAclsRequest;
 use protocol::messages::describe_acls_response::DescribeAclsResource;

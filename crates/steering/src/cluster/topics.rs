@@ -3,9 +3,9 @@
 pub(super) mod asking;
 mod change;
 
+use dashboard::views::topics;
+pub use dashboard::views::topics::{PartitionView, TopicList, TopicView};
 use hyper::Method;
-use page::views::topics;
-pub use page::views::topics::{PartitionView, TopicList, TopicView};
 use serde::Deserialize;
 use utoipa::IntoParams;
 

@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering;
 use broker::journal::{Entry, Query};
 use broker::reads::is_internal;
 use broker::selector::Selector;
+use dashboard::log::{RecordFate, read_blocking, walk};
 use metadata::image::TopicImage;
-use page::log::{RecordFate, read_blocking, walk};
 use protocol::versions::ApiKey;
 use uuid::Uuid;
 

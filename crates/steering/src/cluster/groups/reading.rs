@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker::journal::{Entry, Query};
 use broker::reads::SeenGroup;
 use broker::selector::Selector;
-use page::log::read_blocking;
+use dashboard::log::read_blocking;
 use protocol::versions::ApiKey;
 
 use crate::cluster::Cluster;

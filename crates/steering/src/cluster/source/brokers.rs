@@ -1,7 +1,7 @@
 //! Asks one broker for its log directories and its configuration.
 
 use client::{ConfigEntry, LogDir, ReplicaInDir, TopicPartition};
-use page::source::LogDirs;
+use dashboard::source::LogDirs;
 use protocol::messages::describe_configs_request::DescribeConfigsResource;
 use protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;

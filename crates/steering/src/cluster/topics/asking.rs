@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use broker::BrokerService;
 use broker::reads::LedLog;
+use dashboard::log::{Log, Piece, ReadLog, RecordFate};
 use futures_util::future::{BoxFuture, join_all};
 use metadata::MetadataImage;
 use metadata::image::TopicImage;
-use page::log::{Log, Piece, ReadLog, RecordFate};
 use protocol::batch::BatchHeader;
 use protocol::{Encodable, Request};
 use tokio::runtime::Handle;
@@ -183,5 +183,5 @@ pub(in crate::cluster) fn topic_in(image: &MetadataImage, name: &str) -> Result<
 
 /// Rejects a partition that the topic does not have.
 pub(in crate::cluster) fn check_partition(topic: &TopicImage, partition: i32) -> Result<(), Problem> {
-    page::views::topics::check_partition(&topic.name, topic.partitions.len(), partition)
+    dashboard::views::topics::check_partition(&topic.name, topic.partitions.len(), partition)
 }

@@ -11,8 +11,8 @@
 //! Invariants: a cross-origin page can neither frame the dashboard nor read its data. While nobody uses it,
 //! it sends no requests.
 
-mod anonymous;
 pub mod api;
+mod files;
 mod http;
 pub mod log;
 pub mod problem;
@@ -27,22 +27,22 @@ use std::sync::{Arc, OnceLock};
 
 use client::Config;
 
-pub use anonymous::handle;
+pub use files::handle;
 pub use http::response;
 pub use remote::{CLIENT_DEFAULTS, Remote};
 pub use standalone::Standalone;
 pub use timeline::events_of;
 
-/// The page of `dev`. All nodes of a process share it.
-pub struct Page {
+/// The dashboard of `dev`. All nodes of a process share it.
+pub struct Dashboard {
     /// Made for the first visitor.
     remote: OnceLock<Arc<Remote>>,
     /// The host at which the user has made the cluster listen.
     host: String,
 }
 
-impl Page {
-    /// A page that nobody has looked at. Browsers may call it `host`, even if that name has dots.
+impl Dashboard {
+    /// Creates the dashboard. Browsers may call it `host`, even if that name has dots.
     pub fn new(host: &str) -> Arc<Self> {
         Arc::new(Self { remote: OnceLock::new(), host: host.to_owned() })
     }

@@ -1,6 +1,6 @@
 // What has happened: the requests of clients, and the events of the cluster.
 
-import { look } from "./api.js";
+import { get } from "./api.js";
 import { byId, empty, field, hasSelection, make, soft, table, tag, update } from "./dom.js";
 import { count, time } from "./format.js";
 import { href, recordHref, redraw, state } from "./state.js";
@@ -15,7 +15,7 @@ const OFFSETS_SHOWN = 12;
 const ROUTINE = /^(Share)?Fetch$|Heartbeat$/;
 
 /**
- * Follows one of the cluster's two lists. Each look asks again from the first entry that may still change, or else from the last
+ * Follows one of the cluster's two lists. Each request asks again from the first entry that may still change, or else from the last
  * one. If that entry is gone, as after a reset or a new start, the list is read anew.
  * @template {{seq: number, time: number, state?: string}} T
  * @param {"requests" | "events"} name
@@ -26,7 +26,7 @@ async function follow(name, known) {
   // Without a match, this is -1: the last one.
   const from = known.findIndex(entry => entry.state === "waiting"), first = known.at(from);
   /** @type {T[]} */
-  const found = (await look(`v1/${name}`, { since: first?.seq }))[name];
+  const found = (await get(`v1/${name}`, { since: first?.seq }))[name];
   if (first && (found[0]?.seq !== first.seq || found[0].time !== first.time)) return follow(name, []);
   return [...known.slice(0, from), ...found].slice(-KEPT);
 }

@@ -1,4 +1,4 @@
-// Calls the cluster. `read` and `change` work with every cluster. `look` and `order` are for the control API of `dev`.
+// Calls the cluster. `read` and `change` work with every cluster. `get` and `send` are for the control API of `dev`.
 
 /**
  * @typedef {{name: string, release: string, isDev: boolean, refusal: string | null, readOnly: string | null,
@@ -39,7 +39,7 @@
  * @typedef {Record<string, string | number | null | undefined>} Query
  */
 
-/** An order has no such limit: the cluster ends each of its own waits. */
+/** A change has no such limit: the cluster ends each of its own waits. */
 const LOOK_MS = 30_000;
 
 /** A call that has failed. Its message is for people. */
@@ -59,25 +59,25 @@ export class Failure extends Error {
  * @param {RequestInit} options
  */
 async function call(path, options) {
-  let answer, text;
+  let response, text;
   try {
     // The address of the page may have a password, which `fetch` refuses.
-    answer = await fetch(new URL(path, location.origin + location.pathname), options);
-    text = await answer.text();
+    response = await fetch(new URL(path, location.origin + location.pathname), options);
+    text = await response.text();
   } catch {
     throw new Failure(0, `No response from ${location.host}.`);
   }
-  if (answer.ok) return JSON.parse(text);
-  const isJson = answer.headers.get("content-type")?.endsWith("+json");
+  if (response.ok) return JSON.parse(text);
+  const isJson = response.headers.get("content-type")?.endsWith("+json");
   const why = (isJson ? JSON.parse(text).detail : text).trim().replace(/\.?$/, ".");
-  throw new Failure(answer.status, answer.status === 403 ? `Access denied: ${why}` : why);
+  throw new Failure(response.status, response.status === 403 ? `Access denied: ${why}` : why);
 }
 
 /**
  * @param {string} path
  * @param {Query} query what is null or empty is left out
  */
-export function look(path, query = {}) {
+export function get(path, query = {}) {
   const given = Object.entries(query).filter(([, value]) => value != null && value !== "");
   const search = new URLSearchParams(given.map(([name, value]) => [name, String(value)]));
   return call(given.length ? `${path}?${search}` : path, { signal: AbortSignal.timeout(LOOK_MS) });
@@ -88,15 +88,15 @@ export function look(path, query = {}) {
  * @param {string} path
  * @param {unknown} [body]
  */
-export const order = (method, path, body) =>
+export const send = (method, path, body) =>
   call(path, { method, headers: { "content-type": "application/json" }, body: JSON.stringify(body) });
 
 /**
  * @param {string} route
  * @param {Query} [query]
  */
-export const read = (route, query) => look(`page/api/${route}`, query);
+export const read = (route, query) => get(`page/api/${route}`, query);
 /** @param {string} path */
 export const readRegistry = path => read("registry", { path });
 /** @param {Record<string, object>} request */
-export const change = request => order("POST", "page/api/changes", request);
+export const change = request => send("POST", "page/api/changes", request);

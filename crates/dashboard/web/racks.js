@@ -1,6 +1,6 @@
 // The view of the racks of `dev`: how much traffic crosses them, and which consumers cause it.
 
-import { look } from "./api.js";
+import { get } from "./api.js";
 import { byId, empty, field, make, update } from "./dom.js";
 import { consumerList } from "./rack-consumers.js";
 import { picture } from "./rack-picture.js";
@@ -18,7 +18,7 @@ export const hasRacks = () => Boolean(state.cluster?.nodes.some(node => node.rac
 
 export async function loadRacks() {
   /** @type {Racks} */
-  const racks = await look("v1/racks");
+  const racks = await get("v1/racks");
   flows = sampleTraffic(racks.traffic);
   state.racks = racks;
 }

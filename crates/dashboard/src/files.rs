@@ -5,13 +5,13 @@ use hyper::header::{ALLOW, HOST, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
 
-use crate::Page;
+use crate::Dashboard;
 use crate::http::{TEXT, file, response};
 
 /// Responds to a request for a file.
-pub fn handle(request: &Parts, page: &Page) -> Response<Bytes> {
+pub fn handle(request: &Parts, dashboard: &Dashboard) -> Response<Bytes> {
     let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    if !page.is_own_host(host) {
+    if !dashboard.is_own_host(host) {
         let reason = "open the dashboard using an IP address or a hostname without dots, such as localhost\n";
         return response(StatusCode::FORBIDDEN, TEXT, reason);
     }

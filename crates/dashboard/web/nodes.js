@@ -1,6 +1,6 @@
 // The picture of the cluster: each node with its replicas, and the buttons that give it a fault.
 
-import { look, order } from "./api.js";
+import { get, send } from "./api.js";
 import { byId, make, soft, tag, update } from "./dom.js";
 import { counted } from "./format.js";
 import { href, redraw, refresh, state } from "./state.js";
@@ -11,18 +11,18 @@ import { href, redraw, refresh, state } from "./state.js";
 const TOPICS = 4, REPLICAS = 36;
 const MOVE_MS = 700;
 
-/** @type {Map<number, string>} the button whose order is under way, by node */
+/** @type {Map<number, string>} the button whose change is under way, by node */
 const pressed = new Map();
 
 /** @param {ClusterNode} node */
 export const isDown = node => ["killed", "stopped", "failed"].includes(node.state);
 
 /** @param {ClusterNode} node */
-export const moodOf = node => (isDown(node) ? "bad" : node.state === "running" ? "good" : "warn");
+export const severityOf = node => (isDown(node) ? "bad" : node.state === "running" ? "good" : "warn");
 
 export async function loadLinks() {
   const nodes = state.cluster?.nodes ?? [];
-  await Promise.all(nodes.map(async ({ id }) => state.links.set(id, await look(`v1/nodes/${id}/link`))));
+  await Promise.all(nodes.map(async ({ id }) => state.links.set(id, await get(`v1/nodes/${id}/link`))));
 }
 
 /**
@@ -43,21 +43,21 @@ export const isCutOff = id => cuts(state.links.get(id)).length > 0;
  * @param {string} text
  * @param {boolean} isPossible
  * @param {string} path
- * @param {unknown} wish
+ * @param {unknown} body
  */
-function button({ id }, text, isPossible, path, wish) {
+function button({ id }, text, isPossible, path, body) {
   const isBusy = pressed.get(id) === text;
   const onclick = async () => {
     if (!isPossible || isBusy) return;
     pressed.set(id, text);
-    state.failedOrder = "";
+    state.failedChange = "";
     redraw();
     try {
-      const answer = await order("PUT", `v1/nodes/${id}${path}`, wish);
-      // If this was the node of the page's own port, no later look may tell.
-      if (!path) Object.assign(state.cluster?.nodes.find(node => node.id === id) ?? {}, answer);
+      const response = await send("PUT", `v1/nodes/${id}${path}`, body);
+      // If this was the node of the page's own port, no later request may tell.
+      if (!path) Object.assign(state.cluster?.nodes.find(node => node.id === id) ?? {}, response);
     } catch (error) {
-      state.failedOrder = `${text} node ${id}: ${/** @type {Error} */ (error).message}`;
+      state.failedChange = `${text} node ${id}: ${/** @type {Error} */ (error).message}`;
     }
     if (pressed.get(id) === text) pressed.delete(id);
     refresh();
@@ -97,7 +97,7 @@ function replica(node, topic, { partition, leader, isr }) {
 function card(node, topics) {
   const cut = cuts(state.links.get(node.id));
   const cutRack = state.racks?.racks.find(rack => rack.link !== "up" && rack.nodes.includes(node.id));
-  const mood = moodOf(node);
+  const severity = severityOf(node);
   const own = (state.topics ?? []).filter(topic => !topic.internal || topics.includes(topic));
   const all = own.flatMap(topic => topic.partitions);
   const rows = topics.map(({ topic, partitions }) => {
@@ -107,10 +107,10 @@ function card(node, topics) {
       make("div", {}, here.slice(0, REPLICAS).map(partition => replica(node.id, topic, partition)),
         here.length > REPLICAS && soft(`+${here.length - REPLICAS}`)));
   });
-  return make("article", { class: `card node ${mood} ${cut.length || cutRack ? "cut" : ""}`, "data-key": node.id },
+  return make("article", { class: `card node ${severity} ${cut.length || cutRack ? "cut" : ""}`, "data-key": node.id },
     make("div", { class: "bar" },
       make("h2", {}, make("a", { href: href("brokers", String(node.id)), title: "Disks and configuration" }, `Node ${node.id}`)),
-      tag(node.state, mood),
+      tag(node.state, severity),
       node.id === state.cluster?.controller && tag("controller")),
     make("p", { class: "soft" }, [node.address, node.rack && `rack ${node.rack}`,
       `leads ${counted(all.filter(partition => partition.leader === node.id).length, "partition")}`].filter(Boolean).join(" · ")),

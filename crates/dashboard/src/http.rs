@@ -24,7 +24,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/page/dom.js", SCRIPT, include_str!("../web/dom.js")),
     ("/page/format.js", SCRIPT, include_str!("../web/format.js")),
     ("/page/groups.js", SCRIPT, include_str!("../web/groups.js")),
-    ("/page/journal.js", SCRIPT, include_str!("../web/journal.js")),
+    ("/page/request-log.js", SCRIPT, include_str!("../web/request-log.js")),
     ("/page/main.js", SCRIPT, include_str!("../web/main.js")),
     ("/page/nodes.js", SCRIPT, include_str!("../web/nodes.js")),
     ("/page/offsets.js", SCRIPT, include_str!("../web/offsets.js")),

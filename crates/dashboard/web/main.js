@@ -1,11 +1,11 @@
 // Asks the cluster each second for what is in view, draws it, and says what does not answer.
 
 import { drawAcls, loadAcls } from "./acls.js";
-import { look, read } from "./api.js";
+import { get, read } from "./api.js";
 import { drawBrokers, loadBroker } from "./brokers.js";
 import { byId, link, make, update } from "./dom.js";
 import { drawGroups, loadGroups } from "./groups.js";
-import { drawEvents, drawNewestEvent, drawRequests, loadEvents, loadRequests } from "./journal.js";
+import { drawEvents, drawNewestEvent, drawRequests, loadEvents, loadRequests } from "./request-log.js";
 import { drawNodes, isDown, loadLinks } from "./nodes.js";
 import { HEALTH, drawOverview, healthTag, loadOverview } from "./overview.js";
 import { drawRacks, hasRacks, loadRacks } from "./racks.js";
@@ -35,7 +35,7 @@ const VIEWS = [
 
 async function loadCluster() {
   state.about = await read("about");
-  state.cluster = state.about?.isDev && !state.about.refusal ? await look("v1/cluster") : null;
+  state.cluster = state.about?.isDev && !state.about.refusal ? await get("v1/cluster") : null;
 }
 
 async function loadAll() {
@@ -82,9 +82,9 @@ function portNotice() {
 }
 
 function notices() {
-  const { failedOrder, failures } = state, refusal = state.about?.refusal;
+  const { failedChange, failures } = state, refusal = state.about?.refusal;
   const dismiss = () => {
-    state.failedOrder = "";
+    state.failedChange = "";
     redraw();
   };
   const failed = [...failures].filter(([, failure]) => failure.status !== 0 || !failures.has(CLUSTER));
@@ -92,8 +92,8 @@ function notices() {
     portNotice(),
     refusal ? make("p", { class: "notice", "data-key": "refusal" },
       `This is a read-only view with an anonymous client's permissions. ${refusal}`) : null,
-    failedOrder ? make("p", { class: "notice bad", "data-key": "order" },
-      failedOrder, " ", make("button", { onclick: dismiss }, "Dismiss")) : null,
+    failedChange ? make("p", { class: "notice bad", "data-key": "change" },
+      failedChange, " ", make("button", { onclick: dismiss }, "Dismiss")) : null,
     failed.length ? make("p", { class: "notice", "data-key": "looks" },
       `Cannot read ${failed[0][0]}: ${failed[0][1].message}`) : null,
   ];

@@ -18,13 +18,13 @@ const LISTED = 10;
 const REST = 4;
 
 /**
- * What the visitor has asked for, and what has come of it. A new wish replaces the object, so a late answer finds no place.
+ * What the visitor has asked for, and what has come of it. A new search replaces the object, so a late response finds no place.
  * @param {Topic | null} topic
  * @param {Query} filter
  * @param {Query} from
  * @param {boolean} isOldestFirst
  */
-const wish = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
+const search = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
   topic, filter, from, isOldestFirst,
   page: /** @type {RecordPage | null} */ (null),
   /** The partitions as they were when the page was read. While they stay so, it is not read again. */
@@ -51,7 +51,7 @@ const wish = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
   /** @type {Map<string, KafkaRecord>} long records that the visitor has asked for in full */
   inFull: new Map(),
 });
-let shown = wish(null);
+let shown = search(null);
 /** The `partition:offset` and the query in the address that `shown` was made for. */
 let followed = "";
 
@@ -73,7 +73,7 @@ function choose(topic) {
   fillForm(offset ? `partition=${partition}&from=offset&offset=${offset}` : query);
 
   const { filter, from, isOldestFirst } = selection();
-  shown = wish(topic, filter, from, isOldestFirst);
+  shown = search(topic, filter, from, isOldestFirst);
   if (offset) Object.assign(shown, { filter: { ...filter, partition }, linked: Number(offset) });
 }
 
@@ -267,7 +267,7 @@ async function save() {
   try {
     mine.saved = await download(mine.topic, filter, isOldestFirst ? from : { offset: 0 }, progressOf("Downloading"));
   } catch (error) {
-    state.failedOrder = /** @type {Error} */ (error).message;
+    state.failedChange = /** @type {Error} */ (error).message;
   }
   Object.assign(mine, { isDownloading: false, progress: "" });
   redraw();
@@ -277,7 +277,7 @@ async function save() {
 function turn(from, filter = shown.filter, isOldestFirst = shown.isOldestFirst) {
   if (place().record) setAddress("");
   // The old rows stay until the new ones are here, or the window would scroll.
-  shown = { ...wish(shown.topic, filter, from, isOldestFirst), isDrawn: true };
+  shown = { ...search(shown.topic, filter, from, isOldestFirst), isDrawn: true };
   refresh();
 }
 
@@ -303,6 +303,6 @@ byId("open-all").onchange = () => {
 addEventListener("recordschanged", () => {
   // The newest page without a filter shows the change.
   if (place().query) setAddress(decodersOf(place().query));
-  shown = wish(null);
+  shown = search(null);
   refresh();
 });

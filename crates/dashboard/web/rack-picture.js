@@ -1,9 +1,9 @@
 // The picture of the racks: each with its brokers, the links with their traffic, and the buttons that cut a rack off.
 
-import { order } from "./api.js";
+import { send } from "./api.js";
 import { make, soft, tag } from "./dom.js";
 import { size } from "./format.js";
-import { isCutOff, moodOf } from "./nodes.js";
+import { isCutOff, severityOf } from "./nodes.js";
 import { perSecond, sum } from "./rack-traffic.js";
 import { href, redraw, refresh, state } from "./state.js";
 
@@ -16,24 +16,24 @@ const THICKEST_PX = 7;
 /** @type {[RackTraffic["reader"], string][]} */
 const READERS = [["follower", "replication"], ["consumer", "consumers"]];
 
-/** @type {Map<string, string>} the button whose order is under way, by rack */
+/** @type {Map<string, string>} the button whose change is under way, by rack */
 const pressed = new Map();
 /** @type {Map<string, string | undefined>} what the cluster has warned of when a rack was cut off */
 const warnings = new Map();
 
 /** @param {Rack} rack */
 function button({ name, link }) {
-  const [text, wish] = link === "up" ? ["Cut off", "drop"] : ["Reconnect", "up"];
+  const [text, wanted] = link === "up" ? ["Cut off", "drop"] : ["Reconnect", "up"];
   const isBusy = pressed.get(name) === text;
   const onclick = async () => {
     if (isBusy) return;
     pressed.set(name, text);
-    state.failedOrder = "";
+    state.failedChange = "";
     redraw();
     try {
-      warnings.set(name, (await order("PUT", `v1/racks/${encodeURIComponent(name)}`, { link: wish })).warning);
+      warnings.set(name, (await send("PUT", `v1/racks/${encodeURIComponent(name)}`, { link: wanted })).warning);
     } catch (error) {
-      state.failedOrder = `${text} rack ${name}: ${/** @type {Error} */ (error).message}`;
+      state.failedChange = `${text} rack ${name}: ${/** @type {Error} */ (error).message}`;
     }
     if (pressed.get(name) === text) pressed.delete(name);
     refresh();
@@ -45,7 +45,7 @@ function button({ name, link }) {
 function broker(id) {
   const node = state.cluster?.nodes.find(node => node.id === id);
   return make("li", { "data-key": id }, make("b", {}, make("a", { href: href("brokers", String(id)) }, `Node ${id}`)),
-    node && tag(node.state, moodOf(node)),
+    node && tag(node.state, severityOf(node)),
     id === state.cluster?.controller && tag("controller"), isCutOff(id) && tag("cut off", "warn"));
 }
 

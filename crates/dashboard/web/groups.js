@@ -1,10 +1,10 @@
 // The list of groups, the members, lag and events of one, and the buttons that change its offsets or delete it.
 
-import { change, look, read } from "./api.js";
+import { change, get, read } from "./api.js";
 import { lagChart, sampleGroups } from "./charts.js";
 import { ROWS, byId, confirmDeletion, empty, field, link, make, soft, table, tag, update } from "./dom.js";
 import { age, count, counted, totalLag } from "./format.js";
-import { eventTable } from "./journal.js";
+import { eventTable } from "./request-log.js";
 import { resetOffsets } from "./offsets.js";
 import { readPage } from "./scan.js";
 import { href, place, recordHref, redraw, refresh, state } from "./state.js";
@@ -30,7 +30,7 @@ export async function loadGroups() {
 
   const group = place().view === "groups" && (place().name || chosen || state.groups?.[0]?.group);
   if (state.cluster && group && state.groups?.some(known => known.group === group)) {
-    lastCommit = { group, time: (await look(`v1/groups/${encodeURIComponent(group)}/last-commit`)).time };
+    lastCommit = { group, time: (await get(`v1/groups/${encodeURIComponent(group)}/last-commit`)).time };
   }
 }
 
@@ -58,7 +58,7 @@ async function skip(group, row) {
     const title = `Skip offset ${next.offset} of ${topic}-${partition}`;
     resetOffsets(group, { title, topic, partition, offset: next.offset + 1 });
   } catch (error) {
-    state.failedOrder = /** @type {Error} */ (error).message;
+    state.failedChange = /** @type {Error} */ (error).message;
     refresh();
   }
 }

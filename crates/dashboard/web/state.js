@@ -17,8 +17,8 @@ export const state = {
   groups: null,
   /** @type {ClusterEvent[]} oldest first */
   events: [],
-  /** Why the last order for a node or a rack has failed. */
-  failedOrder: "",
+  /** Why the last change for a node or a rack has failed. */
+  failedChange: "",
   /** @type {Map<string, Failure>} the looks that have failed, by their names */
   failures: new Map(),
 };
@@ -26,7 +26,7 @@ export const state = {
 /** Draws the page again. */
 export const redraw = () => dispatchEvent(new Event("redraw"));
 
-/** A look is repeated only after so many times as long as it took, so that a large cluster is asked less often. */
+/** A request is repeated only after so many times as long as it took, so that a large cluster is asked less often. */
 const REST = 4, LONGEST_REST_MS = 4000;
 /** @type {Set<string>} */
 const underWay = new Set();
@@ -40,17 +40,17 @@ export function refresh() {
 }
 
 /**
- * Runs a look unless the last one of this name is still under way, so that a slow one neither piles up nor delays the others.
+ * Runs a request unless the last one of this name is still under way, so that a slow one neither piles up nor delays the others.
  * @param {string} name
- * @param {() => Promise<unknown>} look
+ * @param {() => Promise<unknown>} request
  * @param {number} leastRestMs
  */
-export async function load(name, look, leastRestMs = 0) {
+export async function load(name, request, leastRestMs = 0) {
   const began = performance.now();
   if (underWay.has(name) || began < (restsUntil.get(name) ?? 0)) return;
 
   underWay.add(name);
-  await look().then(() => state.failures.delete(name), failure => state.failures.set(name, failure));
+  await request().then(() => state.failures.delete(name), failure => state.failures.set(name, failure));
   underWay.delete(name);
 
   const now = performance.now();

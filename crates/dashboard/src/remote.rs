@@ -19,7 +19,7 @@ use crate::source::{Change, Decode, GroupState, LogDirs, Logs, Source, SourceFut
 /// Client properties with which a dead broker delays the page only briefly, and leaves time to ask another
 /// one.
 pub const CLIENT_DEFAULTS: [(&str, &str); 5] = [
-    ("client.id", "minikafka-page"),
+    ("client.id", "minikafka-dashboard"),
     ("default.api.timeout.ms", "4500"),
     ("request.timeout.ms", "2000"),
     ("socket.connection.setup.timeout.ms", "2000"),
