@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
+use minikafka_tests::dev::Dev;
 use minikafka_tests::node::dashboard::Dashboard;
 use minikafka_tests::schema_registry::get;
-use minikafka_tests::steered::Steered;
 use serde_json::json;
 
 const IDLE_TIME: Duration = Duration::from_secs(10);
@@ -42,8 +42,8 @@ pub fn run() -> io::Result<()> {
     Ok(())
 }
 
-fn filled_cluster() -> Steered {
-    let kafka = Steered::three(&[]);
+fn filled_cluster() -> Dev {
+    let kafka = Dev::three(&[]);
     for number in 0..1000 {
         kafka.put(&format!("topics/topic-{number}"), json!({"partitions": 10, "replicas": 1}));
     }

@@ -10,11 +10,11 @@ use std::{fmt, io};
 
 use minikafka_tests::certificates::{Authority, STORE_PASSWORD, shown};
 use minikafka_tests::cluster::{Cluster, Layout, Quorum, Role};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::faults::network::Network;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{NO_SYNCS, Node, Target};
 use minikafka_tests::setup::NEW_KAFKA;
-use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::Wire;
 use tempfile::TempDir;
 
@@ -57,7 +57,7 @@ pub enum Side {
     Synced,
     /// Another build of minikafka: the binary in `MINIKAFKA_BEFORE`.
     Before,
-    /// The same binary as `minikafka dev`, with steering and the journal. Only for cells with one running node.
+    /// The same binary as `minikafka dev`, with the control API and the request log. Only for cells with one running node.
     Dev,
     /// The floor, see [`crate::floor`].
     Floor,
@@ -139,7 +139,7 @@ enum Process {
     Node(Box<Node>),
     Cluster(Box<Cluster>),
     Floor(Floors),
-    Dev(Steered, TempDir),
+    Dev(Dev, TempDir),
 }
 
 /// The processes of the floor: one, or several that replicate each other.
@@ -258,12 +258,12 @@ impl Server {
     pub fn start(side: Side) -> io::Result<Server> {
         if side == Side::Dev {
             let dir = tempfile::Builder::new().prefix("minikafka-bench-").tempdir()?;
-            // The other side has no metrics either. They cost more than the journal.
+            // The other side has no metrics either. They cost more than the request log.
             let mut words = vec![format!("--data={}", dir.path().display()), "--metrics=off".to_owned()];
             words.extend(
                 side.properties(PROPERTIES).iter().map(|(key, value)| format!("--override={key}={value}")),
             );
-            let kafka = Steered::start(&words.iter().map(String::as_str).collect::<Vec<_>>());
+            let kafka = Dev::start(&words.iter().map(String::as_str).collect::<Vec<_>>());
             return Ok(Server { side, topics: Cell::new(0), process: Process::Dev(kafka, dir) });
         }
         let mut server = Server::prepare(side)?;

@@ -51,6 +51,7 @@ use crate::config::{
     transaction_config,
 };
 use crate::context::Context;
+use crate::dev::Front;
 use crate::fetch_session::FetchSessions;
 use crate::internal_topic::InternalTopic;
 use crate::internal_topic::load::Loader;
@@ -71,7 +72,6 @@ use crate::replica::partition::Partition;
 use crate::replica::quota::Throttles;
 use crate::server::BrokerService;
 use crate::share::{self, Persister, SharePartitions};
-use crate::steered::Front;
 use crate::tasks::{
     applier, cleaner, controller_requests, free_space, group_commit, isr_proposals, leader_recovery,
     log_dir_moves, maintenance, marker_sender, replica_fetcher, stalled_dirs,
@@ -514,7 +514,7 @@ async fn look_ahead(loaded: &Loaded, source: &mut dyn MetadataSource) -> Backlog
 async fn open(
     config: &BrokerConfig,
     dirs: Vec<LockedDir>,
-    leniency: net::Leniency,
+    leniency: net::dev::Leniency,
     node: &mut NodeServices,
 ) -> Result<OpenedLogs, StartError> {
     let zk_metadata = node.zk_metadata.as_ref();

@@ -15,7 +15,7 @@ use protocol::{ErrorCode, Principal};
 
 use self::address::Reached;
 pub use self::release::Release;
-use crate::hooks::reads::FetchObserver;
+use crate::dev_hooks::reads::FetchObserver;
 use crate::limits::client_quotas::Muting;
 use crate::limits::decompression::DecompressionBudget;
 use crate::metrics::OpenConnection;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use coordinator::{Appended, TopicLog};
-use net::Leniency;
+use net::dev::Leniency;
 use protocol::ErrorCode;
 use storage::{AppendOrigin, ProducerArgs};
 

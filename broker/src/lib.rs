@@ -13,7 +13,7 @@
 //! | `metadata_source`, `metadata_cache` | receives the metadata, and holds the latest applied image |
 //! | `tasks` | background work: the metadata applier, replica fetchers, the log cleaner and more |
 //! | `limits` | limits for connections, memory and work; client quotas |
-//! | `hooks`, `steered` | fault injection hooks, and the operations of the control API |
+//! | `dev_hooks`, `dev` | fault injection hooks, and the operations of the control API |
 //! | `blocking`, `clock`, `metrics`, `wire` | helpers |
 //!
 //! The broker does not depend on the controller crate. It sends requests through a [`ControllerChannel`], and
@@ -27,8 +27,9 @@ mod cluster;
 pub mod config;
 mod connection_state;
 mod context;
+mod dev;
+mod dev_hooks;
 mod fetch_session;
-mod hooks;
 mod internal_topic;
 mod limits;
 mod metadata_cache;
@@ -37,7 +38,6 @@ mod metrics;
 mod replica;
 mod server;
 mod share;
-mod steered;
 mod tasks;
 mod verification;
 mod wire;
@@ -56,8 +56,9 @@ pub use cluster::lifecycle::RegistrationError;
 pub use config::certificates::{KeystoreError, ListenerStores, StoreSources};
 pub use connection_state::ConnectionState;
 pub use coordinator::group;
-pub use hooks::faults::Faults;
-pub use hooks::reads::{FetchObserver, ServedFetch, ServedPartition};
+pub use dev::*;
+pub use dev_hooks::faults::Faults;
+pub use dev_hooks::reads::{FetchObserver, ServedFetch, ServedPartition};
 pub use limits::connections::{Capacity, bounds, memory_budget};
 pub use metadata_source::zookeeper::{ControllerNode, ZkMetadata, ZnodeReader, Znodes};
 pub use metadata_source::{Absence, LogRules, MetadataSource, SourceRules};
@@ -66,5 +67,4 @@ pub use metrics::{
     SharePartitionSnapshot, ShareSnapshot, TransactionSnapshot, VerificationCounts,
 };
 pub use server::BrokerService;
-pub use steered::*;
 pub use tasks::replica_fetcher::HIGH_WATERMARK_CLIENT;

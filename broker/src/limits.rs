@@ -24,7 +24,7 @@
 //! | Keystore or truststore | A regular file of up to 8 MiB | `net::tls::small_file` |
 //! | Validation of a new keystore | One at a time, on another thread, with a 10 s timeout | `config::certificates` |
 //! | Authentication | 10 s in total; 40 KiB for the TLS handshake and for each SASL message | `net::login` |
-//! | Control API of `dev` | 256 connections, 192 requests per route, 96 MiB for bodies above 64 KiB | `steering::http` |
+//! | Control API of `dev` | 256 connections, 192 requests per route, 96 MiB for bodies above 64 KiB | `dev::http` |
 //! | All brokers of `dev` | Together 5/8 of the file descriptor limit, and the memory of one node | `node::process::limits` |
 
 pub(crate) mod client_quotas;

@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use coordinator::group::TopicLookup;
 use coordinator::share::ShareTopics;
 use metadata::image::{BrokerRegistration, MetadataImage};
-use net::Leniency;
+use net::dev::Leniency;
 use tokio::sync::watch;
 use uuid::Uuid;
 

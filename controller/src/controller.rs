@@ -117,7 +117,7 @@ impl Periods {
 pub(crate) struct Setup {
     pub(crate) rules: Rules,
     pub(crate) periods: Periods,
-    pub(crate) leniency: net::Leniency,
+    pub(crate) leniency: net::dev::Leniency,
     pub(crate) entropy: Entropy,
     /// The bootstrap records from `storage format`, which are appended if the log is empty.
     pub(crate) bootstrap: Vec<Record>,
@@ -153,7 +153,7 @@ impl Setup {
         let setup = Self {
             rules,
             periods,
-            leniency: net::Leniency::default(),
+            leniency: net::dev::Leniency::default(),
             entropy,
             bootstrap: Vec::new(),
             registration: ControllerRegistrationRequest::default(),

@@ -19,6 +19,7 @@ mod brokers;
 mod client_quotas;
 mod configs;
 mod controllers;
+mod dev;
 mod directories;
 mod elect_leaders;
 mod features;
@@ -30,7 +31,6 @@ mod producer_ids;
 mod reassignment;
 mod rules;
 mod scram;
-mod steered;
 mod steps;
 mod tokens;
 mod topic_names;
@@ -133,6 +133,6 @@ fn decide_request(view: View<'_>, entropy: &mut Entropy, version: i16, request: 
         Request::CreateDelegationToken(attributed) => tokens::create(view, entropy, version, attributed),
         Request::RenewDelegationToken(attributed) => tokens::renew(view, attributed),
         Request::ExpireDelegationToken(attributed) => tokens::expire(view, attributed),
-        Request::SteerPartition(request) => steered::steer(view, request),
+        Request::SteerPartition(request) => dev::steer(view, request),
     }
 }

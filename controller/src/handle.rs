@@ -100,7 +100,7 @@ pub(crate) struct Shared {
     pub(crate) limits: ClientLimits,
     /// `broker.heartbeat.interval.ms`.
     pub(crate) heartbeat_interval: Duration,
-    pub(crate) leniency: net::Leniency,
+    pub(crate) leniency: net::dev::Leniency,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) brokers: Arc<BrokerConnections>,
     pub(crate) ended_processes: EndedProcesses,

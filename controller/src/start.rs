@@ -11,8 +11,9 @@ use metadata::config::node::NodeConfig;
 use metadata::config::{BrokerConfig, Layers};
 use metadata::tokens::TokenSettings;
 use net::client::{ClientLimits, ClientSecurity};
+use net::dev::process;
+use net::monotonic_ms;
 use net::reach::lifeline::{self, Incarnation};
-use net::{monotonic_ms, process};
 use parking_lot::Mutex;
 use protocol::StrBytes;
 use protocol::features::{FEATURES, MetadataVersion};
@@ -62,7 +63,7 @@ pub struct StartArgs<'a> {
     /// The leader epoch and the topic ids that clients may remember from before the cluster was reset.
     pub reset_epochs: ResetEpochs,
     /// Whether a broker that is slow but still connected is spared from being fenced.
-    pub leniency: net::Leniency,
+    pub leniency: net::dev::Leniency,
 }
 
 /// Why a controller does not start.

@@ -253,7 +253,7 @@ pub(crate) struct DevOptions {
     pub(crate) rack_delay: Option<std::time::Duration>,
     /// Limit clients to the API versions of an older Kafka release, from 2.8 on, such as 3.7 or 3.7.1
     #[arg(long, value_name = "RELEASE")]
-    pub(crate) apis: Option<broker::refusals::Release>,
+    pub(crate) apis: Option<broker::injection::Release>,
     /// Treat an unresponsive broker as slow rather than dead until a fault is injected; default: true
     #[arg(long, value_name = "BOOL")]
     pub(crate) wait_for_slow_nodes: Option<bool>,

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use broker::refusals::Release;
+use broker::injection::Release;
+use dev::Steer;
 use metadata::config::listeners::SecurityProtocol;
-use steering::Steer;
 use tokio::sync::oneshot;
 
 use crate::commands::dev::{DevCluster, Plan};
@@ -144,7 +144,7 @@ impl Builder {
             // If the caller has stopped waiting, the send fails and the cluster is dropped here.
             let _ = sender.send(started.map(|cluster| Cluster(Some(cluster))));
         };
-        net::process::thread("minikafka-start", start).map_err(|error| StartError(error.to_string()))?;
+        net::dev::process::thread("minikafka-start", start).map_err(|error| StartError(error.to_string()))?;
         started
             .await
             .unwrap_or_else(|_| Err("the cluster panicked during startup".to_owned()))
@@ -163,7 +163,7 @@ impl Cluster {
 
     /// The addresses of the brokers, separated by commas.
     pub fn bootstrap(&self) -> String {
-        self.0.as_ref().map(|cluster| cluster.steering().bootstrap()).unwrap_or_default()
+        self.0.as_ref().map(|cluster| cluster.nodes().bootstrap()).unwrap_or_default()
     }
 }
 
@@ -180,7 +180,7 @@ impl Drop for Cluster {
 mod tests {
     use std::net::TcpStream;
 
-    use steering::NodeState;
+    use dev::NodeState;
 
     use super::*;
 
@@ -189,7 +189,7 @@ mod tests {
         let (one, other) =
             tokio::join!(Cluster::builder().brokers(3).start(), Cluster::builder().zookeeper().start());
         let (one, other) = (one.unwrap(), other.unwrap());
-        let nodes = one.0.as_ref().unwrap().steering().clone();
+        let nodes = one.0.as_ref().unwrap().nodes().clone();
         let second = nodes.set_state(2, NodeState::Killed).await.unwrap().address.unwrap();
         assert!(TcpStream::connect(&second).is_err());
         nodes.set_state(2, NodeState::Running).await.unwrap();

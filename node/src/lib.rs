@@ -34,10 +34,10 @@ use std::process::ExitCode;
 use crate::cli::{Cli, Command, ContainerCommand};
 use crate::commands::aliases::Invocation;
 pub use crate::embedded::{Builder, Cluster, StartError};
-pub use broker::refusals::Release;
+pub use broker::injection::Release;
+pub use dev::exchange::VARIABLE as EXPLORE_VARIABLE;
+pub use dev::{LinkState, NodeState, Span, Steer};
 pub use metadata::config::listeners::SecurityProtocol;
-pub use steering::exchange::VARIABLE as EXPLORE_VARIABLE;
-pub use steering::{LinkState, NodeState, Span, Steer};
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {

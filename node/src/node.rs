@@ -26,12 +26,13 @@ use broker::{
     ZkMetadata,
 };
 use controller::{ActiveController, ControllerHandle, StartArgs, ZkBroker};
+use dev::{Running, Slot};
 use metadata::config::listeners::Endpoint;
 use metadata::config::node::{Mode, NodeConfig};
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
+use net::dev::Leniency;
 use net::tasks::Tasks;
-use net::{BindError, Bounds, Leniency, Listener};
-use steering::{Running, Slot};
+use net::{BindError, Bounds, Listener};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -153,8 +154,8 @@ pub(crate) fn run(
     };
 
     let context = NodeContext { control: control.handle(), probe, observer, watcher, slot, stop };
-    let stop =
-        net::process::block_on(&data, serve(&config, dirs, cluster, context)).unwrap_or(Ok(Stop::Terminate));
+    let stop = net::dev::process::block_on(&data, serve(&config, dirs, cluster, context))
+        .unwrap_or(Ok(Stop::Terminate));
 
     data.shutdown_background();
     control.shutdown_background();
@@ -162,7 +163,7 @@ pub(crate) fn run(
 }
 
 fn runtime(name: &str, threads: usize) -> io::Result<Runtime> {
-    net::process::runtime(Builder::new_multi_thread().thread_name(name).worker_threads(threads))
+    net::dev::process::runtime(Builder::new_multi_thread().thread_name(name).worker_threads(threads))
 }
 
 /// The process resources that a node uses, besides its configuration and its data.

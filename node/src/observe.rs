@@ -177,7 +177,7 @@ impl Observed {
 
         let now = Totals::now(snapshot);
         let since = self.windows.lock().advance(now);
-        recent_metrics::write(&mut text, &since, &now, net::process::processors());
+        recent_metrics::write(&mut text, &since, &now, net::dev::process::processors());
         text.finish()
     }
 }
@@ -189,7 +189,7 @@ impl Observer {
     ///
     /// An address cannot be bound, or the thread cannot be created.
     pub(crate) fn start(listeners: &[MetricsListener], observed: Observed) -> Result<Self, ObserveError> {
-        let runtime = net::process::runtime(&mut tokio::runtime::Builder::new_current_thread());
+        let runtime = net::dev::process::runtime(&mut tokio::runtime::Builder::new_current_thread());
         let runtime = runtime.map_err(ObserveError::Thread)?;
         let (observed, stop) = (Arc::new(observed), CancellationToken::new());
 
@@ -223,8 +223,8 @@ impl Observer {
         }
 
         let stopped = stop.clone();
-        let serve = move || net::process::block_on(&runtime, stopped.cancelled_owned());
-        net::process::thread("minikafka-http", serve).map_err(ObserveError::Thread)?;
+        let serve = move || net::dev::process::block_on(&runtime, stopped.cancelled_owned());
+        net::dev::process::thread("minikafka-http", serve).map_err(ObserveError::Thread)?;
         Ok(Self { observed, address, stop })
     }
 

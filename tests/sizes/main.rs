@@ -7,10 +7,10 @@ mod work;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use minikafka_tests::dev::Dev;
 use minikafka_tests::node::cgroup::{Container, Limits};
 use minikafka_tests::node::process::raise_open_files;
 use minikafka_tests::setup;
-use minikafka_tests::steered::Steered;
 
 use self::work::{KINDS, Kind, Outcome, SETTINGS, still_serves};
 
@@ -79,7 +79,7 @@ fn step(program: &Path, kind: &Kind, memory_mib: u64, size: usize) -> Outcome {
     let container = Container::new(1, Limits { memory_mib: Some(memory_mib), cpus: None }, 1)?;
     let brokers = kind.brokers.to_string();
     let words = [&["--brokers", &brokers], SETTINGS].concat();
-    let mut dev = container.start(|| Steered::of_build(program, &words))?;
+    let mut dev = container.start(|| Dev::of_build(program, &words))?;
 
     let outcome = (kind.work)(&dev, size).and_then(|_connections| still_serves(&dev));
     match dev.child.try_wait()? {

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use minikafka_tests::cluster::{create_assigned, text};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::schema_registry::call;
-use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
@@ -23,7 +23,7 @@ pub(crate) struct Kind {
     pub(crate) brokers: usize,
     pub(crate) sizes: &'static [usize],
     /// Returns the connections that must stay open while the process is checked.
-    pub(crate) work: fn(&Steered, usize) -> Outcome<Vec<Wire>>,
+    pub(crate) work: fn(&Dev, usize) -> Outcome<Vec<Wire>>,
 }
 
 const RECORD_MB: &[usize] = &[10, 25, 40, 50, 75, 90, 104];
@@ -64,14 +64,14 @@ const TOPIC_RESOURCE: i8 = 2;
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Checks that a new client can create a topic and write to it.
-pub(crate) fn still_serves(dev: &Steered) -> Outcome {
+pub(crate) fn still_serves(dev: &Dev) -> Outcome {
     let mut wire = connect(dev)?;
     succeeded(create_assigned(&mut wire, "afterwards", &[&[1]])?)?;
     succeeded(wire.produce("afterwards", 0, batch(&["alive"]))?.0)
 }
 
 /// Writes a record to all brokers, and reads it back.
-fn record(dev: &Steered, mb: usize) -> Outcome<Vec<Wire>> {
+fn record(dev: &Dev, mb: usize) -> Outcome<Vec<Wire>> {
     let replicas: Vec<usize> = (1..=dev.bootstrap().split(',').count()).collect();
     let mut wire = topic(dev, &replicas, &[("min.insync.replicas", &replicas.len().to_string())])?;
 
@@ -83,7 +83,7 @@ fn record(dev: &Steered, mb: usize) -> Outcome<Vec<Wire>> {
 }
 
 /// Writes a large batch, and waits until compaction has removed its first record.
-fn compacted(dev: &Steered, mb: usize) -> Outcome<Vec<Wire>> {
+fn compacted(dev: &Dev, mb: usize) -> Outcome<Vec<Wire>> {
     let configs = [("cleanup.policy", "compact"), ("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0")];
     let mut wire = topic(dev, &[1], &configs)?;
     succeeded(wire.produce(TOPIC, 0, expanding_batch(mb))?.0)?;
@@ -107,14 +107,14 @@ fn compacted(dev: &Steered, mb: usize) -> Outcome<Vec<Wire>> {
     Ok(vec![wire])
 }
 
-fn recompressed(dev: &Steered, mb: usize) -> Outcome<Vec<Wire>> {
+fn recompressed(dev: &Dev, mb: usize) -> Outcome<Vec<Wire>> {
     let mut wire = topic(dev, &[1], &[("compression.type", "lz4")])?;
     succeeded(wire.produce(TOPIC, 0, expanding_batch(mb))?.0)?;
     Ok(vec![wire])
 }
 
 /// Each client gets one response, and then stays connected unless the broker closes the connection.
-fn connections(dev: &Steered, count: usize) -> Outcome<Vec<Wire>> {
+fn connections(dev: &Dev, count: usize) -> Outcome<Vec<Wire>> {
     let served = |_| {
         let mut wire = connect(dev)?;
         succeeded(ErrorCode(wire.call(0, &ApiVersionsRequest::default())?.error_code))?;
@@ -124,7 +124,7 @@ fn connections(dev: &Steered, count: usize) -> Outcome<Vec<Wire>> {
 }
 
 /// Creates the partitions, and writes to each.
-fn partitions(dev: &Steered, count: usize) -> Outcome<Vec<Wire>> {
+fn partitions(dev: &Dev, count: usize) -> Outcome<Vec<Wire>> {
     const PER_TOPIC: i32 = 1000;
 
     let mut wire = connect(dev)?;
@@ -139,7 +139,7 @@ fn partitions(dev: &Steered, count: usize) -> Outcome<Vec<Wire>> {
 }
 
 /// Each member has a subscription and an assignment of 500 bytes.
-fn groups(dev: &Steered, count: usize) -> Outcome<Vec<Wire>> {
+fn groups(dev: &Dev, count: usize) -> Outcome<Vec<Wire>> {
     let mut wires = (0..10).map(|_| connect(dev)).collect::<Outcome<Vec<_>>>()?;
     wires[0].create_by_metadata("__consumer_offsets");
 
@@ -170,7 +170,7 @@ fn groups(dev: &Steered, count: usize) -> Outcome<Vec<Wire>> {
 }
 
 /// Registers a generated file, and then a compatible second version of it.
-fn schema(dev: &Steered, kb: usize) -> Outcome<Vec<Wire>> {
+fn schema(dev: &Dev, kb: usize) -> Outcome<Vec<Wire>> {
     let fields: String = (1..=20).map(|n| format!("  string field_{n} = {n};\n")).collect();
     let message = |number: usize| format!("message Table{number} {{\n{fields}}}\n");
 
@@ -202,7 +202,7 @@ fn expanding_batch(mb: usize) -> Bytes {
 }
 
 /// Creates [`TOPIC`], and returns a connection to its leader.
-fn topic(dev: &Steered, replicas: &[usize], configs: &[(&str, &str)]) -> Outcome<Wire> {
+fn topic(dev: &Dev, replicas: &[usize], configs: &[(&str, &str)]) -> Outcome<Wire> {
     let mut wire = connect(dev)?;
     succeeded(create_assigned(&mut wire, TOPIC, &[replicas])?)?;
     for (key, value) in configs {
@@ -211,7 +211,7 @@ fn topic(dev: &Steered, replicas: &[usize], configs: &[(&str, &str)]) -> Outcome
     Ok(wire)
 }
 
-fn connect(dev: &Steered) -> Outcome<Wire> {
+fn connect(dev: &Dev) -> Outcome<Wire> {
     Ok(Wire::connect_within(dev.address(1), TIMEOUT, TIMEOUT)?)
 }
 

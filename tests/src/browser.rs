@@ -1,4 +1,4 @@
-//! A real browser, without a window: Chromium, steered by WebDriver.
+//! A real browser, without a window: Chromium, driven by WebDriver.
 
 use std::io;
 use std::process::{Child, Stdio};

@@ -34,6 +34,7 @@ use crate::wire::{Wire, name};
 
 pub mod breaker;
 pub mod compacted;
+pub mod dev;
 pub mod directory;
 pub mod foreign;
 pub mod library;
@@ -46,10 +47,10 @@ mod replicas;
 pub mod sharers;
 pub mod soak;
 pub mod stage;
-pub mod steered;
 pub mod successors;
 
 use breaker::Breaker;
+use dev::DevStage;
 use directory::Addresses;
 use foreign::Foreign;
 use library::Work;
@@ -58,7 +59,6 @@ use producer::{Care, Producer};
 use reader::{Ends, Reader, latest, read_whole};
 use sharers::Sharers;
 use stage::Stage;
-use steered::SteeredStage;
 
 /// Three nodes, each both controller and broker.
 pub const COMBINED: &[Role] = &[Role::Combined; 3];
@@ -150,9 +150,9 @@ impl Run {
         Self::on(Box::new(breaker), seed, " --faults process")
     }
 
-    /// Starts `minikafka dev` with the options of a mode. Its faults are steered.
-    pub fn steered(seed: u64, mode: &[&str]) -> Run {
-        Self::on(Box::new(SteeredStage::start(mode, SETTINGS)), seed, " --faults steered")
+    /// Starts `minikafka dev` with the options of a mode. The control API causes its faults.
+    pub fn in_dev(seed: u64, mode: &[&str]) -> Run {
+        Self::on(Box::new(DevStage::start(mode, SETTINGS)), seed, " --faults dev")
     }
 }
 

@@ -13,7 +13,7 @@
 //!
 //! | modules | purpose |
 //! |---|---|
-//! | `node`, `cluster`, `steered`, `zookeeper` | the servers under test |
+//! | `node`, `cluster`, `dev`, `zookeeper` | the servers under test |
 //! | `clients`, `kafka_tools`, `wire`, `znodes` | clients of other projects, Kafka's tools, and raw clients |
 //! | `faults`, `chaos`, `failover`, `exactly_once` | disk faults, and scenarios that kill processes under load |
 //! | `age` | waves of short-lived clients, under which a broker must not grow |
@@ -27,6 +27,7 @@ pub mod chaos;
 pub mod clients;
 pub mod cluster;
 pub mod compare;
+pub mod dev;
 pub mod exactly_once;
 pub mod failover;
 pub mod faults;
@@ -40,7 +41,6 @@ pub mod report;
 pub mod schema_registry;
 pub mod scrape;
 pub mod setup;
-pub mod steered;
 pub mod verify;
 pub mod wait;
 pub mod wire;

@@ -68,12 +68,12 @@ cargo xtask soak sizes --baseline PROGRAM [--memory MIB] [--only TEXT]
                                       the largest work in a small container; fails if the baseline does more (needs root)
 cargo xtask soak network [--mode kraft|zookeeper|ensemble] [--minutes N] [--only kafka] ...
                                       delay, loss and short outages between the nodes; fails on any failover (needs root)
-cargo xtask soak chaos [--rounds N] [--first-round M] [--mode kraft|zookeeper] [--beside apache | --faults process|disk|power|unsynced|steered]
+cargo xtask soak chaos [--rounds N] [--first-round M] [--mode kraft|zookeeper] [--beside apache | --faults process|disk|power|unsynced|dev]
                                       a mix of process, disk and power faults under load: rounds M to N (0 to 200);
                                       with `--faults process`, nodes are killed, frozen, disconnected or damaged;
                                       with `--faults disk`, disks run full or fail, and an operator steps in (needs root);
                                       with `--beside apache`, one of the nodes is Apache Kafka;
-                                      with `--faults steered`, the cluster is `dev`, and steering causes the faults;
+                                      with `--faults dev`, the cluster is `dev`, and its API causes the faults;
                                       with `--faults power`, nodes on ext4 and xfs loop devices lose power (needs root);
                                       `--faults unsynced` does that with syncs turned off
 cargo xtask failover [OPTIONS]        measure how long partitions are down when nodes die, hang, return or restart
@@ -215,7 +215,7 @@ fn chaos_options<'a>(args: &[&'a str]) -> Option<(&'a str, &'a str, Variables<'a
     for pair in args.chunks(2) {
         match *pair {
             ["--mode", chosen @ ("kraft" | "zookeeper")] => mode = chosen,
-            ["--faults", chosen @ ("process" | "disk" | "power" | "unsynced" | "steered")] => faults = chosen,
+            ["--faults", chosen @ ("process" | "disk" | "power" | "unsynced" | "dev")] => faults = chosen,
             ["--beside", "apache"] => env.push(("MINIKAFKA_CHAOS_BESIDE_APACHE", "1")),
             ["--rounds", number] if number.parse::<u32>().is_ok() => {
                 env.push(("MINIKAFKA_CHAOS_ROUNDS", number));
@@ -236,7 +236,7 @@ fn soak_chaos(shell: &Shell, faults: &str, mode: &str, env: &[(&str, &str)]) -> 
     }
 
     let (program, tests) = match faults {
-        "steered" => ("steering", format!("chaos::{mode}::")),
+        "dev" => ("dev", format!("chaos::{mode}::")),
         "power" => ("cluster", format!("power_loss::{mode}::power_loss_of_all")),
         "unsynced" => ("cluster", format!("power_loss::{mode}::power_loss_without_syncs")),
         "" => ("cluster", format!("chaos::{mode}::faults_under_load")),

@@ -51,7 +51,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("registry", &["protocol", "text", "security", "net", "client"]),
     ("dashboard", &["protocol", "metadata", "net", "client", "operations", "registry"]),
     (
-        "steering",
+        "dev",
         &[
             "protocol",
             "metadata",
@@ -82,7 +82,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "settings",
         ],
     ),
-    ("explore", &["text", "steering"]),
+    ("explore", &["text", "dev"]),
     (
         "node",
         &[
@@ -100,7 +100,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "client",
             "operations",
             "tools",
-            "steering",
+            "dev",
             "explore",
             "registry",
             "dashboard",

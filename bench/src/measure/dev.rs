@@ -5,7 +5,7 @@ use std::io;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use minikafka_tests::cluster::text;
-use minikafka_tests::steered::Steered;
+use minikafka_tests::dev::Dev;
 use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
@@ -38,7 +38,7 @@ pub fn run(plan: &Plan, options: &[&str]) -> io::Result<Rounds> {
 
 fn round(options: &[&str]) -> io::Result<Vec<f64>> {
     let started = Instant::now();
-    let mut kafka = Steered::three(options);
+    let mut kafka = Dev::three(options);
     let ready = started.elapsed();
     let mut bootstrap = Wire::connect(kafka.address(1))?;
     bootstrap.metadata(FIRST)?;
@@ -67,13 +67,13 @@ fn check(what: &str, error: ErrorCode) -> io::Result<()> {
     if error.is_error() { Err(io::Error::other(format!("{what}: {error:?}"))) } else { Ok(()) }
 }
 
-fn leader(kafka: &Steered, bootstrap: &mut Wire, topic: &str, partition: i32) -> io::Result<Wire> {
+fn leader(kafka: &Dev, bootstrap: &mut Wire, topic: &str, partition: i32) -> io::Result<Wire> {
     let (error, leader, _) = bootstrap.partition(topic, partition)?;
     check("Metadata", error)?;
     Wire::connect(kafka.address(leader.into()))
 }
 
-fn coordinator(kafka: &Steered, bootstrap: &mut Wire, key: &str, key_type: i8) -> io::Result<Wire> {
+fn coordinator(kafka: &Dev, bootstrap: &mut Wire, key: &str, key_type: i8) -> io::Result<Wire> {
     let found =
         bootstrap.call(3, &FindCoordinatorRequest::default().with_key(text(key)).with_key_type(key_type))?;
     check("FindCoordinator", ErrorCode(found.error_code))?;
@@ -105,7 +105,7 @@ fn init(coordinator: &mut Wire) -> io::Result<()> {
 }
 
 /// Writes the segments and the offsets. Returns the time of the advance that removes them all.
-fn advance(kafka: &Steered, bootstrap: &mut Wire, replicas: i32) -> io::Result<Duration> {
+fn advance(kafka: &Dev, bootstrap: &mut Wire, replicas: i32) -> io::Result<Duration> {
     let topic = json!({"partitions": PARTITIONS, "replicas": replicas, "configs": {"segment.ms": "1"}});
     kafka.put(&format!("topics/{OLD}"), topic);
     for partition in 0..PARTITIONS {

@@ -3,8 +3,8 @@
 use std::io;
 use std::time::Instant;
 
+use minikafka_tests::dev::Dev;
 use minikafka_tests::schema_registry::{Standalone, call, get, numbered, register};
-use minikafka_tests::steered::Steered;
 
 use crate::plan::Plan;
 use crate::turns::{self, Rounds};
@@ -22,7 +22,7 @@ pub fn run(plan: &Plan) -> io::Result<Rounds> {
 
 fn round() -> io::Result<Vec<f64>> {
     let started = Instant::now();
-    let mut kafka = Steered::start(&[]);
+    let mut kafka = Dev::start(&[]);
     registered(kafka.schema_registry_url(), 0)?;
     let first = started.elapsed().as_secs_f64() * 1e3;
 

@@ -23,7 +23,7 @@ use crate::cluster::controller_channel::{ControllerCall, Origin};
 use crate::connection_state::address::Reached;
 use crate::connection_state::{ConnectionState, InjectedError};
 use crate::context::Context;
-use crate::hooks::results;
+use crate::dev_hooks::results;
 use crate::metrics::error_codes::{self, CodesOf};
 use crate::wire::begin_response;
 

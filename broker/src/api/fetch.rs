@@ -57,10 +57,10 @@ use crate::api::Request;
 use crate::api::old_versions::malformed;
 use crate::connection_state::InjectedError;
 use crate::context::Context;
+use crate::dev_hooks::results::report_partition;
 use crate::fetch_session::{
     FINAL_EPOCH, FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionReader, SessionRequest,
 };
-use crate::hooks::results::report_partition;
 use crate::limits::client_quotas::{QuotaClient, QuotaKind};
 use crate::metrics::{Flow, error_codes};
 use crate::replica::partition::ReadBound;

@@ -2,7 +2,7 @@
 //! request, and version 6 adds share groups.
 //!
 //! The first request for a key type creates that coordinator's internal topic. The response is delayed until
-//! the topic is ready, so that the client does not have to retry. [`net::Waits`] can disable this delay.
+//! the topic is ready, so that the client does not have to retry. [`net::dev::Waits`] can disable this delay.
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //!   all.
 //! - If a topic does not exist and may be auto-created, this broker creates it, and responds once the topic
 //!   is ready for use. Apache Kafka instead responds immediately with UNKNOWN_TOPIC_OR_PARTITION, or with
-//!   LEADER_NOT_AVAILABLE in ZooKeeper mode. This broker can be configured to do the same ([`net::Waits`]).
+//!   LEADER_NOT_AVAILABLE in ZooKeeper mode. This broker can be configured to do the same ([`net::dev::Waits`]).
 //! - The response has the advertised addresses of the listener that received the request.
 //! - v0 has no field for offline replicas, so it omits unreachable replicas and reports
 //!   REPLICA_NOT_AVAILABLE.

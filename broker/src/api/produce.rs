@@ -47,7 +47,7 @@ use crate::blocking::run_blocking;
 use crate::clock;
 use crate::connection_state::Produced;
 use crate::context::Context;
-use crate::hooks::results;
+use crate::dev_hooks::results;
 use crate::metrics::{Flow, error_codes};
 use crate::replica::acks::PendingAck;
 use crate::replica::own_append::writable;

@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::blocking::{run_blocking, serving_threads};
-use crate::hooks::faults::Faults;
+use crate::dev_hooks::faults::Faults;
 
 /// The interval between stall checks.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(20);

@@ -286,7 +286,7 @@ impl Waiters {
             list.lock().iter().for_each(|wait| wait.notify.notify_one());
         }
         self.notify_idle(None, |wait| wait.notify.notify_one());
-        crate::hooks::changes::notify();
+        crate::dev_hooks::changes::notify();
     }
 }
 

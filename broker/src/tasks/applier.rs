@@ -112,7 +112,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     // Publish only now, so that no handler sees this broker as a leader before its replica is ready.
     ctx.metadata.publish(image);
     ctx.groups.metadata_changed(delta);
-    crate::hooks::changes::notify();
+    crate::dev_hooks::changes::notify();
 
     // Send the next heartbeat early, because clients wait until every broker knows about a new topic.
     if delta.adds_or_removes_partitions() {

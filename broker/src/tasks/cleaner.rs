@@ -336,7 +336,7 @@ impl Cleaner {
         self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
         replicas.write_checkpoint(Checkpoint::Cleaner);
         self.state.lock().schedule.succeeded(id_of(partition));
-        crate::hooks::changes::notify();
+        crate::dev_hooks::changes::notify();
         Ok(cleaned)
     }
 

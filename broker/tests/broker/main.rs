@@ -2,10 +2,10 @@
 
 mod compaction;
 mod fetching;
+mod injection;
 mod one_broker;
 mod parked_joins;
 mod readiness;
-mod refusals;
 mod replicas;
 mod support;
 mod transactions;

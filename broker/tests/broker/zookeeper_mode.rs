@@ -478,6 +478,7 @@ async fn produce_to(client: &mut Client, topic: &str) -> i64 {
 async fn errors_can_be_injected_into_every_version_of_every_api() {
     let dir = tempfile::tempdir().unwrap();
     let (starting, broker) = Starting::told(dir.path()).await;
-    crate::refusals::refuse_everything(broker.service(), protocol::versions::Listener::ZooKeeperBroker).await;
+    crate::injection::refuse_everything(broker.service(), protocol::versions::Listener::ZooKeeperBroker)
+        .await;
     assert!(starting.channel.here.lock().unwrap().is_empty(), "the controller hears of no refused request");
 }

@@ -1,7 +1,7 @@
 //! Shortens the sessions of the brokers whose processes have ended.
 
 use metadata::image::BrokerRegistration;
-use net::Leniency;
+use net::dev::Leniency;
 use protocol::messages::BrokerRegistrationRequest;
 
 use super::Controller;

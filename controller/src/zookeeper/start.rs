@@ -11,7 +11,7 @@ use metadata::config::node::NodeConfig;
 use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig, Layers};
 use net::client::{ClientLimits, ClientSecurity};
-use net::process;
+use net::dev::process;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
@@ -46,7 +46,7 @@ pub struct ZooKeeperArgs<'a> {
     /// The leader epoch and the topic ids that clients may remember from before the cluster was reset.
     pub reset_epochs: ResetEpochs,
     /// Whether a broker that is slow but still connected is spared from being fenced.
-    pub leniency: net::Leniency,
+    pub leniency: net::dev::Leniency,
 }
 
 /// A node that has a ZooKeeper session, but has not started its controller yet. As in KRaft mode

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   web/ ─▶ api ─┬─▶ views ─▶ Source ─┬─▶ remote: Kafka's requests, with the rights of a login
-//!   control API ─┘                    └─▶ the brokers of `dev`, in the crate `steering`
+//!   control API ─┘                    └─▶ the brokers of `dev`, in the crate `dev`
 //! ```
 //!
 //! In `dev`, a visitor without access to the control API gets the remote source of an anonymous client, so

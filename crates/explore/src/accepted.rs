@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
+use dev::When;
 use serde::{Deserialize, Serialize};
-use steering::When;
 
 use crate::fault::{Fault, Kind};
 use crate::harm::Harm;

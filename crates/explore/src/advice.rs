@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dev::exchange::{Observation, Request};
 use serde::Serialize;
-use steering::exchange::{Observation, Request};
 
 use crate::baseline::{Baseline, COMMITS, lacks_idempotence, matches, shared_prefix};
 use crate::options::Options;
@@ -197,7 +197,7 @@ fn short_lived_consumers<'a>(requests: &[&'a Request]) -> Vec<Sighting<'a>> {
 
 #[cfg(test)]
 mod tests {
-    use steering::exchange::Written;
+    use dev::exchange::Written;
 
     use super::*;
     use crate::fixtures::{commit, observation, options, produce, request};

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use steering::exchange::{Observation, Request};
+use dev::exchange::{Observation, Request};
 
 /// The APIs that commit offsets.
 pub(crate) const COMMITS: [&str; 2] = ["OffsetCommit", "TxnOffsetCommit"];

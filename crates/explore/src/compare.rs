@@ -7,7 +7,7 @@ mod skipped;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use steering::exchange::{Consumed, Observation, Progress, Written};
+use dev::exchange::{Consumed, Observation, Progress, Written};
 
 use crate::baseline::{Baseline, matches, patterns, shared_prefix};
 use crate::harm::Harm;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ValueEnum;
+use dev::exchange::WHOLE_COMMAND;
 use serde::Serialize;
-use steering::exchange::WHOLE_COMMAND;
 
 use crate::baseline::{Baseline, matches, requests, subject_patterns};
 use crate::fault::Kind;

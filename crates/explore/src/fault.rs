@@ -5,9 +5,9 @@ mod guide;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use dev::exchange::Request;
+use dev::{At, Cause, Rule, Span, Then, When};
 use serde::{Deserialize, Serialize};
-use steering::exchange::Request;
-use steering::{At, Cause, Rule, Span, Then, When};
 
 /// Longer than the timeouts that applications usually pass to a poll or a flush, and shorter than those of their tests.
 const SLOWNESS: Duration = Duration::from_secs(2);

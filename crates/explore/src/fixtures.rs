@@ -1,7 +1,7 @@
 //! Builds request logs and observations for the unit tests.
 
 use clap::Parser;
-use steering::exchange::{Consumed, Observation, Request, Written};
+use dev::exchange::{Consumed, Observation, Request, Written};
 
 use crate::options::Options;
 

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Only this file and `runner` do IO or read the clock. The clusters' side is
-//! `crates/steering/src/cluster/exploration.rs`.
+//! `crates/dev/src/cluster/exploration.rs`.
 
 mod accepted;
 mod advice;
@@ -36,7 +36,7 @@ use std::process::ExitCode;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use steering::exchange::{LONG_RECOVERY, Plan, WHOLE_COMMAND};
+use dev::exchange::{LONG_RECOVERY, Plan, WHOLE_COMMAND};
 
 use self::accepted::Accepted;
 use self::exit::Exit;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
-use steering::When;
-use steering::exchange::{Request, WHOLE_COMMAND};
+use dev::When;
+use dev::exchange::{Request, WHOLE_COMMAND};
 
 use crate::baseline::matches_any;
 use crate::fault::{Fault, Kind};

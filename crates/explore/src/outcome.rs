@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use steering::exchange::{Entry, Event, Observation, WHOLE_COMMAND};
+use dev::exchange::{Entry, Event, Observation, WHOLE_COMMAND};
 
 use crate::baseline::COMMITS;
 

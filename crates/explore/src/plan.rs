@@ -10,8 +10,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ValueEnum;
-use steering::exchange::{Observation, Request};
-use steering::{At, Rule, When};
+use dev::exchange::{Observation, Request};
+use dev::{At, Rule, When};
 use uuid::Uuid;
 
 use self::input::Output;

@@ -15,8 +15,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
+use dev::exchange::{Entry, LOG_EXTENSION, PLAN_FILE, Plan, VARIABLE, WHOLE_COMMAND_FILE};
 use serde::Deserialize;
-use steering::exchange::{Entry, LOG_EXTENSION, PLAN_FILE, Plan, VARIABLE, WHOLE_COMMAND_FILE};
 
 use self::process::{Process, wait_until};
 use crate::options::Options;

@@ -14,7 +14,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use steering::exchange::{Injection, LONG_RECOVERY, Plan, WHOLE_COMMAND};
+use dev::exchange::{Injection, LONG_RECOVERY, Plan, WHOLE_COMMAND};
 
 use self::attempt::{Attempt, Conclusion, MAX_STEP_ATTEMPTS, Step};
 use self::judge::{Judge, Trial};

@@ -70,7 +70,7 @@ pub use self::traffic::{MessageCounts, Traffic};
 #[cfg(feature = "server")]
 use crate::ProcessMemory;
 #[cfg(feature = "server")]
-use crate::links::Link;
+use crate::dev::links::Link;
 #[cfg(feature = "tls")]
 use crate::transport::TlsStream;
 use crate::transport::Transport;

@@ -37,11 +37,11 @@ use tokio_util::sync::CancellationToken;
 
 use self::timeouts::{Held, Missing, Timeouts};
 use self::totals::Totals;
-use crate::backlog::Backlog;
 use crate::budget::process_memory::CountedSocket;
 use crate::budget::process_memory::ProcessMemory;
 use crate::budget::{Account, MemoryBudget, Pressure};
 use crate::cancellation::Cancellation;
+use crate::dev::backlog::Backlog;
 use crate::http::site::{HttpConnection, HttpHandler, is_http};
 use crate::login::{Expiring, ExpiringState, PendingLogin, Protection, Rejected};
 use crate::outbox::{Outbox, Sent};

@@ -9,8 +9,6 @@
 //! connections.
 
 #[cfg(feature = "server")]
-mod backlog;
-#[cfg(feature = "server")]
 mod budget;
 #[cfg(feature = "server")]
 mod cancellation;
@@ -18,28 +16,22 @@ pub mod client;
 mod clock;
 #[cfg(feature = "server")]
 mod connection;
+#[cfg(feature = "server")]
+pub mod dev;
 mod dns;
 #[cfg(feature = "oauth")]
 pub mod http;
-#[cfg(feature = "server")]
-mod leniency;
-#[cfg(feature = "server")]
-pub mod links;
 #[cfg(feature = "server")]
 mod listener;
 pub mod logging;
 #[cfg(feature = "server")]
 mod login;
 #[cfg(feature = "server")]
-mod network;
-#[cfg(feature = "server")]
 mod outbox;
 #[cfg(feature = "server")]
 mod platform;
 #[cfg(feature = "tls")]
 mod pool;
-#[cfg(feature = "server")]
-pub mod process;
 #[cfg(feature = "server")]
 mod quotas;
 #[cfg(feature = "server")]
@@ -56,8 +48,6 @@ pub mod tls;
 mod transport;
 
 #[cfg(feature = "server")]
-pub use backlog::{Accepted, Backlog, Recalled};
-#[cfg(feature = "server")]
 pub use budget::process_memory::{MemoryClaim, ProcessMemory};
 #[cfg(feature = "server")]
 pub use budget::{MemoryBudget, Reservation};
@@ -68,8 +58,6 @@ pub use connection::{Bounds, ConnectionLimits};
 pub use dns::{LOOPBACK, addresses_to_bind, bind_first, canonical_host_name, default_gateway};
 #[cfg(feature = "server")]
 pub use http::site::{HttpConnection, HttpHandler, HttpPeer, is_http};
-#[cfg(feature = "server")]
-pub use leniency::{Leniency, Waits};
 #[cfg(feature = "server")]
 pub use listener::{BindError, Listener, Reserved, listen};
 pub use logging::pause::LogPause;

@@ -10,11 +10,11 @@ use protocol::Principal;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 
-use crate::backlog::{Backlog, Recalled};
 use crate::connection::{self, Bounds, ListenerContext};
+use crate::dev::backlog::{Backlog, Recalled};
+use crate::dev::links;
 use crate::dns::{Bind, LOOPBACK, addresses_to_bind, bind_first, bind_loopback, resolve, unmapped};
 use crate::http::site::HttpHandler;
-use crate::links;
 use crate::login::Protection;
 use crate::platform;
 use crate::quotas::{Admission, Rejection};

@@ -19,8 +19,8 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::dev::links::{self, Link};
 use crate::dns;
-use crate::links::{self, Link};
 use crate::transport::tcp;
 
 /// The retry backoffs for a connection that is accepted but closed without a response. A dying node may close

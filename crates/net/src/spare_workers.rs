@@ -39,7 +39,7 @@ pub struct SpareWorkers {
 impl SpareWorkers {
     /// Treats the workers of `runtime` in excess of the CPU count as spares. They are initially active.
     pub fn of(runtime: Handle) -> Self {
-        let count = runtime.metrics().num_workers().saturating_sub(crate::process::processors());
+        let count = runtime.metrics().num_workers().saturating_sub(crate::dev::process::processors());
         Self {
             runtime,
             count,
@@ -113,7 +113,7 @@ async fn rest(begins: oneshot::Sender<()>, woken: Receiver<()>) {
 
     drop(begins);
     // Nobody sends anything. The call returns when the sender is dropped.
-    crate::process::rest(|| woken.recv().unwrap_or_default());
+    crate::dev::process::rest(|| woken.recv().unwrap_or_default());
 }
 
 /// Returns whether this thread is a worker. After [`block_in_place`], another thread may be the worker.

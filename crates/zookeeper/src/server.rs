@@ -5,9 +5,9 @@
 //! the change, and receives responses in the order of its requests.
 
 mod commands;
+mod dev;
 mod reads;
 mod responses;
-mod steered;
 #[cfg(test)]
 mod tests;
 mod writes;
@@ -16,7 +16,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use net::links::Node;
+use net::dev::links::Node;
 
 use crate::acl::{self, Id};
 use crate::code::Code;

@@ -1,4 +1,4 @@
-//! Assertions that can wait, and questions to the journal.
+//! Assertions that can wait, and queries of the request log.
 
 use std::ops::{RangeFrom, RangeInclusive, RangeToInclusive};
 use std::time::Duration;

@@ -8,7 +8,7 @@
 //! nodes communicate over the network. The Nth node stores its data in `DIR/N`, regardless of its id. Only
 //! the first node, or the first three, are controllers, so the number of brokers can change between runs.
 //!
-//! This module builds each node's configuration. The `steering` crate, which implements the control API, owns
+//! This module builds each node's configuration. The `dev` crate, which implements the control API, owns
 //! the nodes' ports and threads.
 
 mod built_in_zookeeper;
@@ -25,10 +25,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::RACK_AWARE_SELECTOR;
+use dev::{Access, NodeState, SettingsChange, Setup, Slot, Snapshot, Steer};
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
 use metadata::config::{BrokerConfig, Layers, StaticConfig};
-use steering::{Access, NodeState, SettingsChange, Setup, Slot, Snapshot, Steer};
 use storage::dirs::{DirError, LogDir, MetaProperties};
 use tokio::runtime::{Builder, Runtime};
 
@@ -67,7 +67,7 @@ pub(crate) struct Plan {
     pub(crate) controllers: Option<u32>,
     pub(crate) racks: Vec<String>,
     pub(crate) rack_delay: Duration,
-    pub(crate) apis: Option<broker::refusals::Release>,
+    pub(crate) apis: Option<broker::injection::Release>,
     pub(crate) settings: SettingsChange,
     pub(crate) zookeeper: Option<String>,
     pub(crate) metrics: Option<String>,
@@ -110,7 +110,7 @@ impl Default for Plan {
 /// A cluster and the resources that its nodes use. Dropping it stops the nodes first, and then releases the
 /// resources in field order.
 pub(crate) struct DevCluster {
-    steering: Arc<steering::Cluster>,
+    nodes: Arc<dev::Cluster>,
     /// The first node. Its controller ports are 0 here, because they are not bound until
     /// [`DevCluster::start`].
     first: Member,
@@ -191,18 +191,18 @@ impl DevCluster {
                 .build()
                 .map_err(NodeError::from)
         };
-        let (runtime, ports) = (thread("minikafka-steering")?, thread("minikafka-ports")?);
+        let (runtime, ports) = (thread("minikafka-dev")?, thread("minikafka-ports")?);
         let setup = Setup {
             racks: racks::of_nodes(setup.nodes.iter().map(|(id, _)| *id), &plan.racks, &plan.properties),
             client_mechanism: scram,
             ..setup
         };
-        let steering = steering::cluster(setup, ports.handle(), runtime.handle());
-        zookeeper.iter().for_each(|server| server.join(&steering));
+        let nodes = dev::cluster(setup, ports.handle(), runtime.handle());
+        zookeeper.iter().for_each(|server| server.join(&nodes));
 
         // Shut down cleanly only if some state outlives the process, on disk or in an external ZooKeeper.
         Ok(Self {
-            steering,
+            nodes,
             has_broker: config.is_broker,
             stops_cleanly: data_dir.is_durable(&config) || plan.zookeeper.is_some() && zookeeper.is_none(),
             first,
@@ -217,8 +217,8 @@ impl DevCluster {
         })
     }
 
-    pub(crate) fn steering(&self) -> &Arc<steering::Cluster> {
-        &self.steering
+    pub(crate) fn nodes(&self) -> &Arc<dev::Cluster> {
+        &self.nodes
     }
 
     pub(crate) fn has_one_controller(&self) -> bool {
@@ -235,7 +235,7 @@ impl DevCluster {
             return Err("process.roles: the control API requires a node with the broker role".to_owned());
         }
 
-        let (mut first, slots) = (self.first.clone(), self.steering.slots());
+        let (mut first, slots) = (self.first.clone(), self.nodes.slots());
         // Each node must know the ports of the controllers before any of them starts.
         if let (2.., Metadata::Raft { ports, .. }) = (first.brokers, &mut first.metadata) {
             for (slot, port) in slots.iter().zip(ports) {
@@ -254,7 +254,7 @@ impl DevCluster {
             run_node(&plan, &data_dir, &Member { number: index + 1, port, ..first.clone() }, Some(slot))
                 .map_err(|e| e.to_string())
         };
-        self.steering.start_from(self.from.clone(), Arc::new(launch)).await
+        self.nodes.start_from(self.from.clone(), Arc::new(launch)).await
     }
 
     fn stop_cleanly(&mut self) {
@@ -264,7 +264,7 @@ impl DevCluster {
 
 impl Drop for DevCluster {
     fn drop(&mut self) {
-        self.block_on(self.steering.end(if self.stops_cleanly {
+        self.block_on(self.nodes.end(if self.stops_cleanly {
             NodeState::Stopped
         } else {
             NodeState::Killed

@@ -5,8 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use broker::{MetadataSource, SourceRules};
+use dev::Slot;
 use metadata::delta::MetadataDelta;
-use steering::Slot;
 
 /// A metadata source that also passes each delta to the node's [`Slot`], its link to the control API.
 struct ObservedSource {

@@ -19,12 +19,12 @@ use controller::{
     ControllerHandle, EncodedResponse, Ensemble, JoinError, Joining, Known, LeaderAndEpoch, StartError,
     Unavailable, ZkBroker, ZkChannel, ZooKeeperArgs,
 };
+use dev::Slot;
 use metadata::config::node::NodeConfig;
 use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
 use net::reach::lifeline::EndedProcesses;
 use protocol::ErrorCode;
-use steering::Slot;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;

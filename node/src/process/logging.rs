@@ -109,7 +109,7 @@ pub(crate) fn include_node_ids() {
 fn current_node_id() -> Option<i32> {
     HAS_SEVERAL_NODES
         .load(Ordering::Relaxed)
-        .then(net::process::Process::current)?
+        .then(net::dev::process::Process::current)?
         .map(|process| process.node())
 }
 

@@ -13,7 +13,7 @@ const STATUS: i32 = 101;
 pub(crate) fn exit_on_panic() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
-        if net::process::Process::current().is_some_and(|process| process.is_killed()) {
+        if net::dev::process::Process::current().is_some_and(|process| process.is_killed()) {
             // Ignore a panic in a `dev` node that has been killed. Its tasks are dropped in any order, so one
             // may panic because another is gone.
             return;

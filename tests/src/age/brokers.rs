@@ -8,11 +8,11 @@ use tempfile::TempDir;
 use super::{Result, settings};
 use crate::certificates::{Authority, STORE_PASSWORD, shown};
 use crate::cluster::{Cluster, Mode, Role};
+use crate::dev::Dev;
 use crate::node::cgroup::{Container, Limits};
 use crate::node::output::Output;
 use crate::node::ports::free_port;
 use crate::node::{LOOPBACK, Node, Target};
-use crate::steered::Steered;
 
 const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 /// How many warnings of each process are printed after a failure.
@@ -42,7 +42,7 @@ pub(super) struct Brokers {
 
 enum Running {
     Cluster { cluster: Box<Cluster>, _authority: Authority },
-    Dev { dev: Steered, data: TempDir },
+    Dev { dev: Dev, data: TempDir },
 }
 
 /// A process with one or three brokers.
@@ -115,7 +115,7 @@ impl Brokers {
         // The control API is off by default with TLS, but its request log must level off too.
         let mut words = vec!["--security-protocol=SASL_SSL", "--steer=loopback", "--data", &dir];
         words.extend(overrides.iter().map(String::as_str));
-        let dev = container.start(|| Steered::three(&words))?;
+        let dev = container.start(|| Dev::three(&words))?;
 
         let mut ordinary = Client::builder();
         for (key, value) in dev.ready["admin"]["java"].as_object().ok_or("dev printed no client settings")? {

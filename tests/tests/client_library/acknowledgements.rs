@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use client::Acknowledge::Accept;
 use client::{Client, ErrorCode, ShareConsumer, SharedRecord};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::node::WAIT_TIMEOUT;
-use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
 use serde_json::json;
 use tokio::time::timeout;
 
 /// A group whose only member holds all records of a topic: three in each of two partitions.
 struct Scene {
-    kafka: Steered,
+    kafka: Dev,
     client: Client,
     /// Sorted by partition and offset.
     records: Vec<SharedRecord>,
@@ -27,7 +27,7 @@ impl Scene {
     /// With two brokers, each leads one partition.
     async fn new(brokers: &str, settings: &[(&str, &str)]) -> (Self, ShareConsumer) {
         let beats = ["group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50"];
-        let kafka = Steered::start(&["--brokers", brokers, "--override", beats[0], "--override", beats[1]]);
+        let kafka = Dev::start(&["--brokers", brokers, "--override", beats[0], "--override", beats[1]]);
         kafka.put("topics/jobs", json!({"partitions": 2}));
         kafka.post("topics/jobs/records", json!([0, 0, 0, 1, 1, 1].map(|index| json!({"partition": index}))));
         let builder = Client::builder().bootstrap_servers(kafka.bootstrap()).group_id("workers");

@@ -1,9 +1,9 @@
 //! Admin calls whose responses depend on the caller's permissions, or on the broker's release.
 
 use client::{Acl, Client, ErrorCode, Operation, Principal, Resource, ResourceType};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target};
-use minikafka_tests::steered::Steered;
 
 use crate::{client_of, create};
 
@@ -37,7 +37,7 @@ async fn each_config_result_belongs_to_its_resource_when_some_are_unauthorized()
 #[tokio::test]
 async fn broker_before_kafka_3_3_creates_tokens_only_for_the_caller() {
     Need::Minikafka.require();
-    let kafka = Steered::start(&[
+    let kafka = Dev::start(&[
         "--apis=2.8",
         "--security-protocol=SASL_PLAINTEXT",
         "--override=delegation.token.secret.key=secret",

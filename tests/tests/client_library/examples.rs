@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use client::{Client, Record};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::setup;
-use minikafka_tests::steered::Steered;
 
 /// Runs a program to its end, and returns what it has printed.
 fn output(program: &Path, args: &[&str]) -> String {
@@ -18,7 +18,7 @@ fn output(program: &Path, args: &[&str]) -> String {
 
 /// Runs an example until it has printed a line for each of 50 records, and interrupts it. It must have committed them.
 async fn processes_and_commits_everything(example: &str, topic: &str, group: &str) {
-    let (dev, program) = (Steered::start(&[]), setup::example(example));
+    let (dev, program) = (Dev::start(&[]), setup::example(example));
     dev.put(&format!("topics/{topic}"), serde_json::json!({"partitions": 3}));
     let client = Client::builder().bootstrap_servers(dev.bootstrap()).build().unwrap();
     let producer = client.producer().unwrap();
@@ -50,7 +50,7 @@ async fn partition_workers_book_every_payment_and_commit_at_ctrl_c() {
 
 #[test]
 fn transfer_writes_a_debit_for_each_payment() {
-    let dev = Steered::start(&[]);
+    let dev = Dev::start(&[]);
 
     assert!(output(&setup::example("transfer"), &[dev.bootstrap()]).ends_with("3 payments are booked\n"));
 
@@ -62,7 +62,7 @@ fn transfer_writes_a_debit_for_each_payment() {
 
 #[test]
 fn json_order_is_read_back() {
-    let dev = Steered::start(&[]);
+    let dev = Dev::start(&[]);
 
     let printed = output(&setup::example("json"), &[dev.bootstrap()]);
 
@@ -73,7 +73,7 @@ fn json_order_is_read_back() {
 #[ignore = "needs the Avro example"]
 fn avro_order_is_read_back_through_the_schema_registry() {
     let program = setup::fetched("avro/debug/avro-orders");
-    let dev = Steered::start(&[]);
+    let dev = Dev::start(&[]);
 
     let printed = output(&program, &[dev.bootstrap(), dev.schema_registry_url()]);
 

@@ -168,7 +168,7 @@ async fn pause_and_seek_of_a_handle_apply_to_the_records_that_are_already_buffer
 
 #[tokio::test]
 async fn statistics_count_the_retries_and_the_throttle_time_of_fetches() {
-    let dev = minikafka_tests::steered::Steered::start(&[]);
+    let dev = minikafka_tests::dev::Dev::start(&[]);
     dev.put("topics/orders", serde_json::json!({"partitions": 1}));
     for then in
         [serde_json::json!({"error": "NOT_LEADER_OR_FOLLOWER"}), serde_json::json!({"throttle": "70ms"})]
@@ -239,7 +239,7 @@ async fn processor_that_fails_after_a_seek_gets_the_same_records_again() {
 
 #[tokio::test]
 async fn transaction_that_never_reached_its_coordinator_can_be_aborted_in_zookeeper_mode() {
-    let dev = minikafka_tests::steered::Steered::start(&["--zookeeper"]);
+    let dev = minikafka_tests::dev::Dev::start(&["--zookeeper"]);
     dev.put("topics/orders", serde_json::json!({"partitions": 1}));
     dev.post("topics/orders/records", serde_json::json!([{"value": "7"}]));
     let failure = serde_json::json!({"error": "GROUP_AUTHORIZATION_FAILED"});

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use client::{Client, ClientBuilder, GroupProtocol, OffsetReset, Received, Record};
 use futures_util::{StreamExt, stream};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::random::Random;
-use minikafka_tests::steered::Steered;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -31,7 +31,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(120);
 
 /// One seed's cluster.
 struct Run {
-    dev: Steered,
+    dev: Dev,
     random: Random,
     /// The settings of the members.
     builder: ClientBuilder,
@@ -66,7 +66,7 @@ impl Run {
             .map(String::as_str)
             .chain(others)
             .flat_map(|setting| ["--override", setting]);
-        let dev = Steered::three(&Vec::from_iter(words));
+        let dev = Dev::three(&Vec::from_iter(words));
         for name in [INPUT, "output"] {
             dev.put(&format!("topics/{name}"), json!({"partitions": PARTITIONS, "replicas": 3}));
         }

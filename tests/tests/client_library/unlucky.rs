@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use client::{Client, Error, ErrorCode, OffsetReset, Record};
 use futures_util::{FutureExt, StreamExt};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
-use minikafka_tests::steered::Steered;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -84,7 +84,7 @@ async fn a_send_that_is_not_polled_keeps_its_place_and_blocks_no_other() {
 
 #[tokio::test]
 async fn a_send_that_gives_up_does_not_cancel_the_metadata_lookup() {
-    let dev = Steered::start(&[]);
+    let dev = Dev::start(&[]);
     dev.put("topics/t", json!({}));
     dev.post("rules", json!({"when": {"api": "Metadata"}, "then": {"delay": "300ms"}}));
     let client = Client::builder().bootstrap_servers(dev.bootstrap()).max_block(Duration::from_millis(50));
@@ -97,7 +97,7 @@ async fn a_send_that_gives_up_does_not_cancel_the_metadata_lookup() {
 
 #[tokio::test]
 async fn a_lookup_does_not_wait_for_a_frozen_broker() {
-    let dev = Steered::three(&[]);
+    let dev = Dev::three(&[]);
     dev.put("topics/t", json!({"partitions": 3, "replicas": 1}));
     let hour = Duration::from_secs(3600);
     let builder =

@@ -6,8 +6,8 @@ use std::fs;
 use minikafka_tests::chaos::machines::Faults;
 use minikafka_tests::chaos::soak::{self, Kind};
 use minikafka_tests::cluster::{Cluster, Mode, Role};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::node::{Node, Target};
-use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
 
 minikafka_tests::in_both_modes!(
@@ -65,6 +65,6 @@ fn dev_finishes_formatting_partly_formatted_log_directories() {
     fs::remove_file(node.data().join("b/meta.properties")).unwrap();
 
     let temporary = node.data().display().to_string();
-    let dev = Steered::spawn(&["--override", &format!("log.dirs={dirs}")], &[("TMPDIR", &temporary)]);
+    let dev = Dev::spawn(&["--override", &format!("log.dirs={dirs}")], &[("TMPDIR", &temporary)]);
     dev.wait_for_brokers();
 }

@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use client::{Client, NewTopic, Record};
 use minikafka_tests::cluster::{Cluster, Mode, Role, text};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target, java};
 use minikafka_tests::random::Random;
 use minikafka_tests::setup;
-use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::within;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
@@ -256,7 +256,7 @@ async fn franz_go_processes_every_record_on_three_nodes() {
 #[ignore = "needs Java"]
 fn a_share_consumer_can_limit_records_per_fetch_and_renew_acquisition_locks() {
     // The locks last ten minutes, so only an advance of the clock can expire them, however slow the JVM is.
-    let kafka = Steered::start(&[
+    let kafka = Dev::start(&[
         "--override=group.share.max.record.lock.duration.ms=600000",
         "--override=group.share.record.lock.duration.ms=600000",
         // The records have old timestamps, so an advance would delete them.

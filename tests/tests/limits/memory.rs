@@ -1,18 +1,18 @@
 //! Large records on a node with little memory, which `memory.limit.bytes` tells it about.
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_assigned, partition_view};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::node::Target;
 use minikafka_tests::schema_registry::call;
-use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::{Wire, batch, produce_request};
 use protocol::ErrorCode;
 use protocol::messages::ProduceRequest;
 use protocol::messages::produce_request::PartitionProduceData;
 use serde_json::json;
 
-fn start(brokers: &str, memory_mib: usize) -> (Steered, Wire) {
+fn start(brokers: &str, memory_mib: usize) -> (Dev, Wire) {
     let memory = format!("--override=memory.limit.bytes={}", memory_mib << 20);
-    let dev = Steered::start(&[
+    let dev = Dev::start(&[
         "--brokers",
         brokers,
         &memory,

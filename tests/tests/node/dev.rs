@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use minikafka_tests::dev::Dev;
 use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::scrape::Scrape;
-use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::{until_value, within};
 use minikafka_tests::wire::http::exchange;
 use minikafka_tests::wire::{Wire, batch};
@@ -43,7 +43,7 @@ fn a_persistent_metadata_log_is_synced() {
     ];
     for (name, words, environment) in starts {
         for _ in 0..2 {
-            let dev = Steered::spawn(words, environment);
+            let dev = Dev::spawn(words, environment);
             let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
             wire.create_by_metadata("kept");
             let end = synced_end(&parent.path().join(name));
@@ -60,7 +60,7 @@ fn data_is_kept_when_the_number_of_brokers_changes() {
     for (at, options) in
         [&[][..], &["--brokers", "3"], &["--brokers", "1"], &["--brokers", "2"], &[]].iter().enumerate()
     {
-        let dev = Steered::spawn(&[&["--data", &data][..], *options].concat(), &[]);
+        let dev = Dev::spawn(&[&["--data", &data][..], *options].concat(), &[]);
         let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
         if at == 0 {
             assert_eq!(wire.create_topic("kept", 1).expect("an answer"), ErrorCode::NONE);
@@ -82,7 +82,7 @@ fn a_stopped_cluster_of_three_brokers_can_restart_with_one() {
     for _ in 0..4 {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let data = dir.path().display().to_string();
-        let dev = Steered::spawn(&["--data", &data, "--brokers", "3"], &[]);
+        let dev = Dev::spawn(&["--data", &data, "--brokers", "3"], &[]);
         let brokers = dev.wait_for_brokers();
         let topics: Vec<String> = (0..6).map(|n| format!("topic-{n}")).collect();
         let mut wire = Wire::connect(&brokers[0]).expect("it listens");
@@ -90,7 +90,7 @@ fn a_stopped_cluster_of_three_brokers_can_restart_with_one() {
             wire.create_by_metadata(topic);
         }
         dev.stop();
-        let dev = Steered::spawn(&["--data", &data, "--brokers", "1"], &[]);
+        let dev = Dev::spawn(&["--data", &data, "--brokers", "1"], &[]);
         let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
         for topic in &topics {
             let write = || wire.produce(topic, 0, batch(&["value"])).expect("an answer").0;
@@ -106,18 +106,18 @@ fn a_restart_with_fewer_brokers_is_refused_after_a_kill() {
     Need::Minikafka.require();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let data = dir.path().display().to_string();
-    let dev = Steered::spawn(&["--data", &data, "--brokers", "2"], &[]);
+    let dev = Dev::spawn(&["--data", &data, "--brokers", "2"], &[]);
     let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
     wire.create_by_metadata("kept");
     drop(dev);
     let refused = |line: &str| line.contains("with --brokers 2").then_some(());
-    let dev = Steered::spawn(&["--data", &data, "--brokers", "1"], &[]);
+    let dev = Dev::spawn(&["--data", &data, "--brokers", "1"], &[]);
     dev.output.wait(0, WAIT_TIMEOUT, refused).expect("it names the remedy");
     drop(dev);
-    let dev = Steered::spawn(&["--data", &data], &[]);
+    let dev = Dev::spawn(&["--data", &data], &[]);
     dev.wait_for_brokers();
     dev.stop();
-    let dev = Steered::spawn(&["--data", &data, "--brokers", "1"], &[]);
+    let dev = Dev::spawn(&["--data", &data, "--brokers", "1"], &[]);
     dev.wait_for_brokers();
     dev.stop();
 }
@@ -125,13 +125,13 @@ fn a_restart_with_fewer_brokers_is_refused_after_a_kill() {
 #[test]
 fn the_address_of_the_built_in_zookeeper_is_printed() {
     Need::Minikafka.require();
-    let kafka = Steered::three(&["--zookeeper"]);
+    let kafka = Dev::three(&["--zookeeper"]);
     let logged = |line: &str| Some(line.split_once("ZooKeeper address: ")?.1.split(' ').next()?.to_owned());
     let (_, address) = kafka.output.wait(0, WAIT_TIMEOUT, logged).expect("the log names the address");
     assert_eq!(kafka.ready["zookeeper"], address);
     let listed = run_ours("zookeeper-shell", &[&address], "ls /brokers/ids");
     assert_eq!(listed.text.lines().last(), Some("[1, 2, 3]"));
-    assert!(Steered::start(&[]).ready["zookeeper"].is_null());
+    assert!(Dev::start(&[]).ready["zookeeper"].is_null());
 }
 
 /// ZooKeeper's data still contains the sessions of the killed brokers. A restart on other ports must not wait for them
@@ -143,11 +143,11 @@ fn a_restart_after_a_kill_does_not_wait_for_old_zookeeper_sessions() {
     let data = dir.path().display().to_string();
     let session = "zookeeper.session.timeout.ms=60000";
     let words = ["--zookeeper", "--data", &data, "--brokers", "2", "--override", session];
-    let dev = Steered::spawn(&words, &[]);
+    let dev = Dev::spawn(&words, &[]);
     Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens").create_by_metadata("kept");
     drop(dev);
     let began = Instant::now();
-    let dev = Steered::spawn(&words, &[]);
+    let dev = Dev::spawn(&words, &[]);
     let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
     assert!(began.elapsed().as_secs() < 30, "{}", dev.output.tail());
     assert!(wire.all_topics().expect("an answer").contains_key("kept"));
@@ -160,7 +160,7 @@ fn a_restart_after_a_kill_does_not_wait_for_old_zookeeper_sessions() {
 fn three_brokers_are_ready_without_waiting_for_a_timeout() {
     Need::Minikafka.require();
     let began = Instant::now();
-    let dev = Steered::spawn(&["--brokers", "3"], &[]);
+    let dev = Dev::spawn(&["--brokers", "3"], &[]);
     let brokers = dev.wait_for_brokers();
     println!("ready after {:?}", began.elapsed());
     let mut wire = Wire::connect(&brokers[0]).expect("it listens");
@@ -178,11 +178,11 @@ fn three_brokers_are_ready_without_waiting_for_a_timeout() {
     dev.stop();
 }
 
-/// The dashboard is served on the port that Kafka clients use. `steering/dashboard.rs` tests it in a real browser.
+/// The dashboard is served on the port that Kafka clients use. `dev/dashboard.rs` tests it in a real browser.
 #[test]
 fn the_dashboard_rejects_foreign_host_headers_and_post_requests() {
     Need::Minikafka.require();
-    let dev = Steered::spawn(&[], &[]);
+    let dev = Dev::spawn(&[], &[]);
     let brokers = dev.wait_for_brokers();
     let own = exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     assert!(own.expect("an answer").body.contains("<title>minikafka</title>"));
@@ -206,7 +206,7 @@ fn the_dashboard_opens_no_fetch_sessions() {
     // Without access to the control API, the dashboard reads as a Kafka client.
     let authorizer =
         "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    let dev = Steered::spawn(&[authorizer, "--override=allow.everyone.if.no.acl.found=true"], &[]);
+    let dev = Dev::spawn(&[authorizer, "--override=allow.everyone.if.no.acl.found=true"], &[]);
     let broker = dev.wait_for_brokers().remove(0);
     let mut wire = Wire::connect(&broker).expect("a connection");
     wire.create_topic("orders", 1).expect("an answer");

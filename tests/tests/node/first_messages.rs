@@ -3,13 +3,13 @@
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
+use minikafka_tests::dev::Dev;
 use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::process::dying_with_the_test;
 use minikafka_tests::schema_registry::Standalone;
 use minikafka_tests::setup;
-use minikafka_tests::steered::Steered;
 use serde_json::{Value, json};
 
 /// Returns whether the command succeeds, and its output.
@@ -20,7 +20,7 @@ fn run(words: &[&str]) -> (bool, String) {
 
 #[test]
 fn health_checks_dev_at_its_bootstrap_address() {
-    let kafka = Steered::three(&[]);
+    let kafka = Dev::three(&[]);
     let address = kafka.address(1);
     assert!(run(&["health", address]).0 && run(&["health", &format!("http://{address}/")]).0);
 
@@ -43,7 +43,7 @@ fn a_wrong_command_names_the_right_one() {
 
 #[test]
 fn the_log_of_several_nodes_says_which_one_speaks() {
-    let [text, json] = ["text", "json"].map(|format| Steered::three(&["--log-format", format]));
+    let [text, json] = ["text", "json"].map(|format| Dev::three(&["--log-format", format]));
     let is_memory = |line: &str| line.contains("MiB of memory");
 
     for node in 1..=3 {

@@ -4,10 +4,10 @@ use std::fs;
 use std::process::Command;
 
 use minikafka_tests::browser::Browser;
+use minikafka_tests::dev::Dev;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::setup;
-use minikafka_tests::steered::Steered;
 
 fn newest_release() -> String {
     let changelog = fs::read_to_string(setup::root().join("CHANGELOG.md")).expect("it exists");
@@ -37,7 +37,7 @@ fn version_is_that_of_the_package_and_the_changelog() {
 #[test]
 fn ready_json_and_first_log_line_name_the_release() {
     Need::Minikafka.require();
-    let dev = Steered::start(&[]);
+    let dev = Dev::start(&[]);
     assert_eq!(dev.ready["release"], newest_release());
     assert_eq!(dev.ready["version"], newest_release());
 
@@ -52,6 +52,6 @@ fn ready_json_and_first_log_line_name_the_release() {
 #[ignore = "needs Chromium"]
 fn dashboard_names_the_release() {
     Need::Minikafka.require();
-    let dev = Steered::start(&[]);
+    let dev = Dev::start(&[]);
     Browser::open(&format!("http://{}/", dev.bootstrap()), (1200, 900)).wait_for(&newest_release());
 }

@@ -10,10 +10,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use client::{Client, IsolationLevel, OffsetReset, Record, Resource};
+use minikafka_tests::dev::Dev;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::schema_registry::{Standalone, get, register};
 use minikafka_tests::setup;
-use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
 use serde_json::json;
 use tempfile::TempDir;
@@ -46,10 +46,10 @@ impl Folder {
         Folder { has_schemas: format >= 5, ..Folder::of(&format!("releases/format-{format}"), name) }
     }
 
-    fn dev(&self, more: &[&str]) -> Steered {
+    fn dev(&self, more: &[&str]) -> Dev {
         let (data, keep) =
             (self.path.display().to_string(), format!("{}={}", KEEP_OFFSETS.0, KEEP_OFFSETS.1));
-        Steered::spawn(&[&["--data", &data, "--override", &keep], more].concat(), &[])
+        Dev::spawn(&[&["--data", &data, "--override", &keep], more].concat(), &[])
     }
 
     /// Starts `dev` twice, and checks the content each time.

@@ -8,7 +8,7 @@ use protocol::{ErrorCode, StrBytes};
 use super::read::{FollowerId, ReadResult};
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
-use crate::hooks::reads::{FetchObserver, ServedFetch, ServedPartition};
+use crate::dev_hooks::reads::{FetchObserver, ServedFetch, ServedPartition};
 use crate::metrics::Recipient;
 use crate::wire::TopicKey;
 

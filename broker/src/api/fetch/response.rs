@@ -11,8 +11,8 @@ use protocol::wire::FieldWriter;
 use storage::SegmentFile;
 
 use crate::api::fetch::read::{Owner, ReadResult};
+use crate::dev_hooks::results::report_partition;
 use crate::fetch_session::NO_SESSION;
-use crate::hooks::results::report_partition;
 use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response, put_node_endpoints};
 
 /// The first version with compact fields and tagged fields.

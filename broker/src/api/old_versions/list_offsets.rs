@@ -23,7 +23,7 @@ use crate::api::Request;
 use crate::api::list_offsets::{DEBUGGING_REPLICA, EARLIEST, LATEST, wait_for_acknowledged};
 use crate::clock;
 use crate::connection_state::InjectedError;
-use crate::hooks::results;
+use crate::dev_hooks::results;
 use crate::metrics::error_codes;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;

@@ -338,7 +338,7 @@ fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {
     };
 
     // The calling thread takes part too, so a node with few logs starts no thread.
-    let threads = closed.len().div_ceil(LOGS_PER_THREAD).min(net::process::processors());
+    let threads = closed.len().div_ceil(LOGS_PER_THREAD).min(net::dev::process::processors());
     thread::scope(|scope| {
         for _ in 1..threads {
             // If no more threads can be started, the existing ones do all the work.

@@ -49,7 +49,7 @@ impl Drop for Committed<'_> {
         if let Some(on_commit) = self.on_commit.get() {
             on_commit(high_watermark);
         }
-        crate::hooks::changes::notify();
+        crate::dev_hooks::changes::notify();
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use steering::exchange::Observation;
+use dev::exchange::Observation;
 
 /// What the requests of one client say about one partition.
 #[derive(Default)]

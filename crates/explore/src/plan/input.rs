@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use steering::exchange::{Observation, Request};
+use dev::exchange::{Observation, Request};
 
 use crate::baseline::{Baseline, COMMITS, matches, requests, subject_patterns};
 use crate::fault::Kind;

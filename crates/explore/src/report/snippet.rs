@@ -1,7 +1,7 @@
 //! Writes a fault's rule, or a wait, as a line of a test in the language of its kit.
 
+use dev::Rule;
 use serde_json::{Value, json};
-use steering::Rule;
 
 use crate::baseline::COMMITS;
 

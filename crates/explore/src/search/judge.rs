@@ -1,6 +1,6 @@
 //! Decides what one run says about one test and its fault.
 
-use steering::exchange::{Plan, WHOLE_COMMAND};
+use dev::exchange::{Plan, WHOLE_COMMAND};
 
 use super::rejection::{Rejected, Rejection};
 use crate::baseline::{Baseline, matches, requests};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use steering::exchange::{Observation, WHOLE_COMMAND};
+use dev::exchange::{Observation, WHOLE_COMMAND};
 
 use crate::baseline::{Baseline, COMMITS, matches, requests, shared_prefix};
 use crate::compare::{Effects, has_committed_all};

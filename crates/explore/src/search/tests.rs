@@ -1,6 +1,6 @@
 //! Runs the search against simulated test suites.
 
-use steering::exchange::{Entry, Event, Observation, Request, WHOLE_COMMAND};
+use dev::exchange::{Entry, Event, Observation, Request, WHOLE_COMMAND};
 
 use super::*;
 use crate::exit::Exit;

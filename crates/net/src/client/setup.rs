@@ -138,7 +138,7 @@ async fn connect(
     };
 
     #[cfg(feature = "server")]
-    crate::links::may_connect(port).await?;
+    crate::dev::links::may_connect(port).await?;
     tcp::connect_to_any(addresses, resolve_again).await
 }
 

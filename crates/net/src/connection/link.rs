@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use super::{Connection, End};
 use crate::cancellation::Cancellation;
-use crate::links::{Gate, Node, Placement, Way};
+use crate::dev::links::{Gate, Node, Placement, Way};
 use crate::service::Service;
 
 /// Which injected conditions can apply to a connection. This is unknown until its first bytes arrive, because

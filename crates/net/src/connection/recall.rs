@@ -9,9 +9,9 @@ use std::future::poll_fn;
 use tokio_util::sync::CancellationToken;
 
 use super::{Connection, End};
-use crate::backlog::Recalled;
 use crate::cancellation::Cancellation;
-use crate::links;
+use crate::dev::backlog::Recalled;
+use crate::dev::links;
 use crate::service::Service;
 use crate::transport::Transport;
 

@@ -114,7 +114,7 @@ impl<S: Service> Connection<S> {
             tracing::warn!(
                 "Refusing a request of {frame} bytes from {}, because only {} MiB of the node's {} MiB of memory are free. \
                  Give the node more memory, or send smaller records",
-                crate::links::ends(self.stream.socket())?[0],
+                crate::dev::links::ends(self.stream.socket())?[0],
                 free_bytes >> 20,
                 memory.limit_bytes() >> 20
             );

@@ -1,4 +1,4 @@
-//! The registry on a topic in memory. `tests/tests/steering/schema_registry.rs` tests it on a cluster.
+//! The registry on a topic in memory. `tests/tests/dev/schema_registry.rs` tests it on a cluster.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod codec;

@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use net::Listener;
-use net::links::Node;
+use net::dev::links::Node;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Core, Port};

@@ -50,7 +50,7 @@ impl BuiltInZooKeeper {
     }
 
     /// Registers the server with the control API, so that tests can inject faults into it.
-    pub(super) fn join(&self, cluster: &steering::Cluster) {
+    pub(super) fn join(&self, cluster: &dev::Cluster) {
         self.running.iter().for_each(|(_, service)| cluster.adopt_zookeeper(service));
     }
 

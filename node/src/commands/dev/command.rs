@@ -4,10 +4,10 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
+use dev::Steer;
 use metadata::config::listeners::SecurityProtocol;
 use serde_json::json;
 use settings::properties;
-use steering::Steer;
 use tokio_util::sync::CancellationToken;
 
 use super::{DevCluster, Plan};
@@ -54,14 +54,14 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     if options.until_stdin_closes {
         let closed = stdin_closed.clone().drop_guard();
         let read = move || drop((io::copy(&mut io::stdin(), &mut io::sink()), closed));
-        net::process::thread("minikafka-stdin", read).map_err(NodeError::from)?;
+        net::dev::process::thread("minikafka-stdin", read).map_err(NodeError::from)?;
     }
 
     // Run until a node fails, a signal arrives or standard input closes.
     let served = async {
         cluster.start().await.map_err(|why| with_port_hint(why, &cluster.plan))?;
         announce(&cluster, options.ready_json, has_control_api || !has_secrets);
-        Err::<(), _>(cluster.steering().failed().await)
+        Err::<(), _>(cluster.nodes().failed().await)
     };
     let is_signalled = cluster.block_on(async {
         let mut signals = Signals::new().map_err(NodeError::from)?;
@@ -105,7 +105,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
         racks: options.racks.clone(),
         rack_delay: options.rack_delay.unwrap_or_default(),
         apis: options.apis,
-        settings: steering::SettingsChange {
+        settings: dev::SettingsChange {
             wait_for_slow_nodes: options.wait_for_slow_nodes,
             wait_for_auto_created_topics: options.wait_for_auto_created_topics,
         },
@@ -125,10 +125,10 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
 
 /// Reports that the cluster is ready, and how to connect to it.
 fn announce(cluster: &DevCluster, as_json: bool, has_dashboard: bool) {
-    let view = cluster.steering().view();
+    let view = cluster.nodes().view();
     let url = format!("http://{}", view.bootstrap.split(',').next().unwrap_or_default());
-    let zookeeper = cluster.steering().zookeeper().ok().map(|server| server.address);
-    let registry = cluster.steering().schema_registry_url();
+    let zookeeper = cluster.nodes().zookeeper().ok().map(|server| server.address);
+    let registry = cluster.nodes().schema_registry_url();
 
     if as_json {
         let line = json!({

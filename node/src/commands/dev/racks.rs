@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use steering::RACK_DELAY_MAX;
+use dev::RACK_DELAY_MAX;
 
 /// Each timeout grows by this many one-way delays. Five round trips leave room to open a new connection and
 /// to repeat a request on it.

@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dev::{Access, Login};
 use metadata::config::listeners::SecurityProtocol;
 use protocol::scram::ScramMechanism;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose,
 };
-use steering::{Access, Login};
 
 use crate::node::random_id;
 

@@ -74,7 +74,7 @@ impl World {
     /// The world lasts as long as its process.
     pub(super) fn create(plan: Plan, random: Random) -> &'static Self {
         // This reads files under a lock that all nodes share. It must not happen in one that can be killed.
-        net::process::processors();
+        net::dev::process::processors();
 
         let mut ledger = Ledger::new(Expiry {
             max_clock_error_ms: plan.max_clock_error_ms(),

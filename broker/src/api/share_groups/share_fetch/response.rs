@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::api::fetch::read::ReadResult;
 use crate::api::fetch::response::encode_records;
-use crate::hooks::results::report_partition;
+use crate::dev_hooks::results::report_partition;
 use crate::metrics::error_codes;
 use crate::share::{AcknowledgeError, AcquiredRange, TopicPartition};
 use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response};
