@@ -281,7 +281,7 @@ impl<S: Stage + ?Sized> Run<S> {
             recovered = self.recover(topic, history, random);
             // If the recovery failed, there is no point in waiting for the rest.
             if recovered >= limits().recovered {
-                self.judge(round, topic, history, &["P22"]);
+                self.judge(round, topic, history, &["service returns"]);
             }
             std::thread::sleep(AFTERWARDS);
             stop.store(true, Ordering::Relaxed);

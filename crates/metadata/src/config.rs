@@ -43,9 +43,9 @@ mod value;
 pub mod zookeeper;
 
 #[cfg(test)]
-mod tests;
+mod mode_tests;
 #[cfg(test)]
-mod tests_of_upstream;
+mod tests;
 
 pub use def::{Check, ConfigDef, Effect, Fallback, Kind, Scope};
 pub use field::{CleanupPolicy, CompressionType, TimestampType};

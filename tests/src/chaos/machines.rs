@@ -39,7 +39,7 @@ const SEPARATE_CONTROLLER: &[Role] = &[Role::Broker, Role::Broker, Role::Broker,
 /// How long the load continues while replicas are out of sync.
 const CATCH_UP: Duration = Duration::from_secs(8);
 /// The rules that hold even if acknowledged records are lost.
-const LOSSY_RULES: [&str; 2] = ["P19:", "P22:"];
+const LOSSY_RULES: [&str; 2] = ["topics stay:", "service returns:"];
 
 /// Checkpoints, metadata snapshots and segment rolls happen several times in each round.
 const SETTINGS: &[(&str, &str)] = &[

@@ -5,7 +5,7 @@
 //! events do not show whether a rule was broken, it counts as kept. For example, a request without an answer may or
 //! may not have had its effect.
 //!
-//! The rules have the names of the usual list of log properties (P1 to P22), and go on from there. Each has its own file with the statement,
+//! Each rule has its own file with the statement,
 //! its source, and a test that the rule finds a violation.
 
 use std::collections::BTreeMap;
@@ -17,26 +17,26 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
+pub mod acknowledged_writes_stay;
+pub mod commits_stay;
+pub mod compaction_keeps_outcomes;
+pub mod consumers_skip_nothing;
+pub mod everything_becomes_readable;
 pub mod facts;
 #[cfg(test)]
 mod made_up;
-pub mod p01_acknowledged_writes_stay;
-pub mod p02_everything_becomes_readable;
-pub mod p03_one_value_per_offset;
-pub mod p04_no_duplicates;
-pub mod p05_no_phantom_reads;
-pub mod p09_consumers_skip_nothing;
-pub mod p10_producers_keep_their_order;
-pub mod p11_writes_become_visible;
-pub mod p12_the_end_never_retreats;
-pub mod p16_commits_stay;
-pub mod p18_one_leader_per_epoch;
-pub mod p19_topics_stay;
-pub mod p20_replicas_agree;
-pub mod p21_compaction_keeps_outcomes;
-pub mod p22_service_returns;
-pub mod p23_offsets_go_with_their_topic;
-pub mod p24_shared_records_reach_members;
+pub mod no_duplicates;
+pub mod no_phantom_reads;
+pub mod offsets_go_with_their_topic;
+pub mod one_leader_per_epoch;
+pub mod one_value_per_offset;
+pub mod producers_keep_their_order;
+pub mod replicas_agree;
+pub mod service_returns;
+pub mod shared_records_reach_members;
+pub mod the_end_never_retreats;
+pub mod topics_stay;
+pub mod writes_become_visible;
 
 use facts::Facts;
 
@@ -418,15 +418,15 @@ impl History {
 /// The time limits before something counts as a violation. They are generous, because test machines can be busy.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// From the acknowledgement of a write, or from the end of all faults, until readers see the write (P11).
+    /// From the acknowledgement of a write, or from the end of all faults, until readers see the write.
     pub visible: Duration,
-    /// From the end of all faults until every partition accepts writes and is in sync (P22).
+    /// From the end of all faults until every partition accepts writes and is in sync.
     pub recovered: Duration,
 }
 
 /// A rule: one property with its statement, its source, and a function that finds violations.
 pub struct Rule {
-    /// The name of the property, such as P1.
+    /// The name of the property, such as "no duplicates".
     pub name: &'static str,
     /// What must hold.
     pub statement: &'static str,
@@ -438,23 +438,23 @@ pub struct Rule {
 
 /// All rules.
 pub const RULES: &[Rule] = &[
-    p01_acknowledged_writes_stay::RULE,
-    p02_everything_becomes_readable::RULE,
-    p03_one_value_per_offset::RULE,
-    p04_no_duplicates::RULE,
-    p05_no_phantom_reads::RULE,
-    p09_consumers_skip_nothing::RULE,
-    p10_producers_keep_their_order::RULE,
-    p11_writes_become_visible::RULE,
-    p12_the_end_never_retreats::RULE,
-    p16_commits_stay::RULE,
-    p18_one_leader_per_epoch::RULE,
-    p19_topics_stay::RULE,
-    p20_replicas_agree::RULE,
-    p21_compaction_keeps_outcomes::RULE,
-    p22_service_returns::RULE,
-    p23_offsets_go_with_their_topic::RULE,
-    p24_shared_records_reach_members::RULE,
+    acknowledged_writes_stay::RULE,
+    everything_becomes_readable::RULE,
+    one_value_per_offset::RULE,
+    no_duplicates::RULE,
+    no_phantom_reads::RULE,
+    consumers_skip_nothing::RULE,
+    producers_keep_their_order::RULE,
+    writes_become_visible::RULE,
+    the_end_never_retreats::RULE,
+    commits_stay::RULE,
+    one_leader_per_epoch::RULE,
+    topics_stay::RULE,
+    replicas_agree::RULE,
+    compaction_keeps_outcomes::RULE,
+    service_returns::RULE,
+    offsets_go_with_their_topic::RULE,
+    shared_records_reach_members::RULE,
 ];
 
 /// The violations of all rules. Each starts with the name of its rule.

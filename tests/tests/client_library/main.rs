@@ -6,6 +6,7 @@ mod admin;
 mod bootstrap;
 mod configs_and_tokens;
 mod consumer;
+mod edge_cases;
 mod examples;
 mod fetching;
 mod groups;
@@ -15,7 +16,6 @@ mod producer;
 mod random_applications;
 mod settings;
 mod transactions;
-mod unlucky;
 
 use std::time::Duration;
 

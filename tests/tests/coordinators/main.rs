@@ -5,7 +5,7 @@ mod consumer_groups;
 mod dead_letters;
 mod deleted_topics;
 mod expired_groups;
-mod group_fixes;
+mod group_protocols;
 mod group_requests;
 mod group_rules;
 mod late_requests;

@@ -1,7 +1,7 @@
 //! Share groups with the Java client and with franz-go. Members and brokers are killed with -9 while they work. In the
 //! end, every record must have been processed at least once, and the group must have no lag.
 
-mod upstream;
+mod delivery;
 
 use std::collections::HashSet;
 use std::io::{BufRead, BufReader, Write};

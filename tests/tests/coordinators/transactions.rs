@@ -2,7 +2,7 @@
 //! transactions. It is killed with -9 again and again, and so are the brokers. In the end, every record was copied exactly
 //! once. `applications.rs` has longer runs, and more programs.
 
-mod upstream;
+mod requests;
 
 use minikafka_tests::cluster::Mode;
 use minikafka_tests::exactly_once::applications::{FRANZ_GO, JAVA, LIBRDKAFKA, STREAMS, STREAMS_GROUP};

@@ -1,6 +1,7 @@
 //! The command-line tools of Apache Kafka and of minikafka, and scripts that use them.
 
 mod apache_tools;
+mod broker_down;
 mod causes;
 mod cluster_tools;
 mod command_lines;
@@ -14,5 +15,4 @@ mod own_tools;
 mod remedies;
 mod scripts;
 mod tools_json;
-mod upstream;
 mod zookeeper_shell;

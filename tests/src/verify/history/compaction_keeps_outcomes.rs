@@ -1,13 +1,13 @@
-//! P21: compaction changes neither the last value of a key nor the outcome of a transaction.
+//! Compaction changes neither the last value of a key nor the outcome of a transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::Facts;
 use super::{Event, Rule, Value};
 
-/// P21.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P21",
+    name: "compaction keeps outcomes",
     statement: "a reader of committed records reaches the end of each replica of a compacted topic, and finds for each \
                 key what the last committed transaction wrote: a value, or none after a tombstone",
     source: "Apache Kafka: log_compaction_test; KIP-98",

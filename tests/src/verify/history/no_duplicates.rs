@@ -1,13 +1,13 @@
-//! P4: a value that was sent once, or repeated with the same sequence number, is in the log only once.
+//! A value that was sent once, or repeated with the same sequence number, is in the log only once.
 
 use std::collections::HashMap;
 
 use super::facts::Facts;
 use super::{PartitionId, Rule, Value};
 
-/// P4.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P4",
+    name: "no duplicates",
     statement: "no value is at two offsets: idempotent producers repeat batches, others send each once",
     source: "Jepsen, jepsen.tests.kafka: duplicate; KIP-98",
     check,

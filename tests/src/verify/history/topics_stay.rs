@@ -1,4 +1,4 @@
-//! P19: acknowledged changes of topics are never lost.
+//! Acknowledged changes of topics are never lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,9 +7,9 @@ use uuid::Uuid;
 use super::facts::Facts;
 use super::{Event, Rule, TopicEvent};
 
-/// P19.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P19",
+    name: "topics stay",
     statement: "a topic whose creation was acknowledged is in every later list, with its id, until its deletion is \
                 requested; a topic whose deletion was acknowledged is in no later list",
     source: "Apache Kafka: the metadata log is committed by a majority before an answer",

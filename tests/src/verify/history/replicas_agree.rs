@@ -1,13 +1,13 @@
-//! P20: after the repair of all faults, all replicas have the same bytes.
+//! After the repair of all faults, all replicas have the same bytes.
 
 use std::collections::BTreeMap;
 
 use super::facts::Facts;
 use super::{Chain, Event, PartitionId, Rule};
 
-/// P20.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P20",
+    name: "replicas agree",
     statement: "the batches of a partition have the same offsets, leader epochs and checksums on all its replicas",
     source: "TigerBeetle's storage checker; TLA+ of Kafka's replication: LogMatching",
     check,

@@ -1,13 +1,13 @@
-//! P18: an epoch has one leader, and epochs never go down.
+//! An epoch has one leader, and epochs never go down.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::facts::{Facts, Whole};
 use super::{BatchOutcome, Event, PartitionId, Rule};
 
-/// P18.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P18",
+    name: "one leader per epoch",
     statement: "a leader epoch of a partition, and an epoch of the quorum, has one leader for all observers and for \
                 all writers; epochs never go down along a log",
     source: "KRaft's TLA+: NeverTwoLeadersInSameEpoch; Redpanda and Apache Kafka: SingleLeader",

@@ -1,13 +1,13 @@
-//! P12: the end offset of a partition, as clients learn it, never goes down.
+//! The end offset of a partition, as clients learn it, never goes down.
 
 use std::collections::HashMap;
 
 use super::facts::Facts;
 use super::{Event, Micros, PartitionId, Rule};
 
-/// P12.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P12",
+    name: "the end never retreats",
     statement: "if a client follows the leader epochs, a later ListOffsets returns no smaller end offset, and none \
                 below a record that was acknowledged in this epoch or an earlier one before the request",
     source: "Apache Kafka, KIP-207: OFFSET_NOT_AVAILABLE until the new leader's high watermark is known",

@@ -1,13 +1,13 @@
-//! P2: after the repair of all faults, every acknowledged record can be read from every replica.
+//! After the repair of all faults, every acknowledged record can be read from every replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::{Facts, Whole};
 use super::{PartitionId, Rule, Value};
 
-/// P2.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P2",
+    name: "everything becomes readable",
     statement: "after the repair, every replica returns each record that was acknowledged or read before, \
                 at its offset, unless an operator removed it",
     source: "Jepsen, jepsen.tests.kafka: unseen; TLA+ of KIP-966: NoCommittedRecordLostGlobally",

@@ -1,11 +1,11 @@
-//! P16: the committed offset of a group is never lost.
+//! The committed offset of a group is never lost.
 
 use super::facts::Facts;
 use super::{Event, Micros, PartitionId, Rule};
 
-/// P16.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P16",
+    name: "commits stay",
     statement: "if the commits of a group only rise, its committed offset is never smaller than one that was \
                 acknowledged before the request",
     source: "Jepsen, Redpanda 21.10.1: lost commits; Apache Kafka: offsets.commit with acks=all",

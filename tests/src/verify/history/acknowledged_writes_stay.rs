@@ -1,13 +1,13 @@
-//! P1: no acknowledged write is lost.
+//! No acknowledged write is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::Facts;
 use super::{BatchOutcome, Event, Micros, PartitionId, Rule, Value};
 
-/// P1.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P1",
+    name: "acknowledged writes stay",
     statement: "if a write was acknowledged or read once, every later read of its offset finds it, unless an operator removed it; \
                 no write is acknowledged while fewer than min.insync.replicas can store it",
     source: "Jepsen, jepsen.tests.kafka: lost-write; Apache Kafka, min.insync.replicas",

@@ -1,13 +1,13 @@
-//! P22: after the repair of all faults the cluster works again, and no node has died without a reason.
+//! After the repair of all faults the cluster works again, and no node has died without a reason.
 
 use std::collections::BTreeSet;
 
 use super::facts::Facts;
 use super::{Event, Micros, PartitionId, Rule};
 
-/// P22.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P22",
+    name: "service returns",
     statement: "after each repair, every partition accepts writes and has all its replicas in sync within the limit; \
                 no node ends, panics or stays away without having been told to",
     source: "Jepsen's final reads and writes; TLA+ of KIP-966: fenced brokers return, metadata converges",

@@ -1,4 +1,4 @@
-//! P23: the committed offsets of a deleted topic do not count for its successor.
+//! The committed offsets of a deleted topic do not count for its successor.
 //!
 //! In ZooKeeper mode the records have no topic id, so this holds only until a coordinator loads the offset from the log.
 
@@ -7,9 +7,9 @@ use std::collections::HashMap;
 use super::facts::Facts;
 use super::{Event, Rule};
 
-/// P23.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P23",
+    name: "offsets go with their topic",
     statement: "a coordinator never returns an offset that was committed for another topic of the same name",
     source: "Apache Kafka: GroupCoordinator.onPartitionsDeleted; KIP-516",
     check,

@@ -1,11 +1,11 @@
-//! P24: only a member that lives uses up a delivery of a shared record.
+//! Only a member that lives uses up a delivery of a shared record.
 
 use super::facts::Facts;
 use super::{Event, Micros, Rule};
 
-/// P24.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P24",
+    name: "shared records reach members",
     statement: "a share group counts no more deliveries of a record than members can have got, and gives a record up \
                 only after its last delivery",
     source: "KIP-932: delivery count, group.share.delivery.count.limit",

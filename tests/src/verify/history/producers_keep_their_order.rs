@@ -1,13 +1,13 @@
-//! P10: a value that was sent later has a higher offset.
+//! A value that was sent later has a higher offset.
 
 use std::collections::HashMap;
 
 use super::facts::{Facts, Send, Whole};
 use super::{Micros, PartitionId, Rule, Value};
 
-/// P10.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P10",
+    name: "producers keep their order",
     statement: "the values of an idempotent producer are in the order in which it sent them; a value that was sent \
                 after the acknowledgement of another value, of any producer, has a higher offset",
     source: "Jepsen, jepsen.tests.kafka: nonmonotonic-send; KIP-98; real time as of a log that is linearizable",

@@ -1,13 +1,13 @@
-//! P3: an offset has one value, which never changes and is the same for every reader.
+//! An offset has one value, which never changes and is the same for every reader.
 
 use std::collections::BTreeMap;
 
 use super::facts::Facts;
 use super::{PartitionId, Rule, Value};
 
-/// P3.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P3",
+    name: "one value per offset",
     statement: "all reads and acknowledgements of an offset, from any replica at any time, have the same value",
     source: "Jepsen, jepsen.tests.kafka: inconsistent-offsets; TLA+ of Kafka's replication: ConsistentRead",
     check,

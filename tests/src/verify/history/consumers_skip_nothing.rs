@@ -1,13 +1,13 @@
-//! P9: a consumer reads all records in order, without a gap.
+//! A consumer reads all records in order, without a gap.
 
 use std::collections::HashMap;
 
 use super::Rule;
 use super::facts::Facts;
 
-/// P9.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P9",
+    name: "consumers skip nothing",
     statement: "while a consumer keeps its partitions, the offsets that it reads, within an answer and across answers, \
                 rise by one, starting at the requested position",
     source: "Jepsen, jepsen.tests.kafka: poll-skip, nonmonotonic-poll, int-poll-skip, int-nonmonotonic-poll",

@@ -1,13 +1,13 @@
-//! P11: readers see an acknowledged write soon.
+//! Readers see an acknowledged write soon.
 
 use std::collections::BTreeMap;
 
 use super::facts::Facts;
 use super::{Micros, PartitionId, Rule};
 
-/// P11.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P11",
+    name: "writes become visible",
     statement: "a read that asks for an acknowledged offset or an earlier one, later than the limit after the \
                 acknowledgement and after the last fault, returns records",
     source: "Jepsen, jepsen.tests.kafka: realtime-lag",

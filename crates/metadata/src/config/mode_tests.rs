@@ -1,4 +1,4 @@
-//! Tests of Apache Kafka's fixes for configurations.
+//! Tests of the configuration rules that differ between KRaft mode and ZooKeeper mode.
 
 use std::collections::BTreeMap;
 

@@ -1,11 +1,11 @@
-//! P5: every record that is read was written and is committed.
+//! Every record that is read was written and is committed.
 
 use super::facts::{Facts, Poll};
 use super::{BatchOutcome, Rule};
 
-/// P5.
+/// The rule.
 pub const RULE: Rule = Rule {
-    name: "P5",
+    name: "no phantom reads",
     statement: "every record that is read was sent before, was not refused, and is below the high watermark \
                 in the same answer",
     source: "Jepsen, jepsen.tests.kafka: G1a; Apache Kafka: consumers read up to the high watermark",
