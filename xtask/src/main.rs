@@ -127,12 +127,12 @@ fn main() -> ExitCode {
             Some(env) => soak_kill(&shell, &env),
             None => return usage(),
         },
-        ["soak", example @ ("age" | "network" | "sizes"), args @ ..] => soak_example(&shell, example, args),
+        ["soak", "age" | "network" | "sizes", ..] => soak(&shell, &args[1..]),
         ["soak", "chaos", options @ ..] => match chaos_options(options) {
             Some((faults, mode, env)) => soak_chaos(&shell, faults, mode, &env),
             None => return usage(),
         },
-        ["failover", args @ ..] => failover(&shell, args),
+        ["failover", ..] => failover(&shell, &args),
         ["bench", args @ ..] => bench(&shell, args),
         ["profile", args @ ..] => profile(&shell, args),
         _ => return usage(),
@@ -178,10 +178,10 @@ fn fuzz_options<'a>(mut args: &[&'a str]) -> Option<fuzz::Options<'a>> {
 }
 
 /// Builds the node and runs a soak, whose light load needs no optimized generator.
-fn soak_example(shell: &Shell, example: &str, args: &[&str]) -> Result<(), Failed> {
+fn soak(shell: &Shell, args: &[&str]) -> Result<(), Failed> {
     let node = shell.node_under_test("release")?;
-    shell.run("cargo", &["build", "--example", example])?;
-    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program(&format!("debug/examples/{example}")), args)
+    shell.run("cargo", &["build", "--example", "soak"])?;
+    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("debug/examples/soak"), args)
 }
 
 /// Converts the options of a soak to the environment variables of its test.
@@ -248,8 +248,8 @@ fn soak_chaos(shell: &Shell, faults: &str, mode: &str, env: &[(&str, &str)]) -> 
 /// Builds the node and runs the failover measurement.
 fn failover(shell: &Shell, args: &[&str]) -> Result<(), Failed> {
     let node = shell.node_under_test("dist")?;
-    shell.run("cargo", &["build", "--release", "-p", "minikafka-tests", "--example", "failover"])?;
-    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("release/examples/failover"), args)
+    shell.run("cargo", &["build", "--release", "-p", "minikafka-tests", "--example", "soak"])?;
+    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("release/examples/soak"), args)
 }
 
 /// Builds the node and the benchmark, and runs the benchmark.

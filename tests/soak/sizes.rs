@@ -14,7 +14,7 @@ use minikafka_tests::setup;
 
 use self::work::{KINDS, Kind, Outcome, SETTINGS, still_serves};
 
-const USAGE: &str = "\
+pub(crate) const USAGE: &str = "\
 cargo xtask soak sizes --baseline PROGRAM [OPTIONS]
   --baseline PROGRAM   the build to compare with
   --memory MIB         default: 128, 256 and 512, one after the other
@@ -27,12 +27,9 @@ struct Options {
     only: String,
 }
 
-fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let Some(Options { baseline, memories, only }) = options(&words) else {
-        eprintln!("{USAGE}");
-        return ExitCode::from(2);
-    };
+/// Runs with the given options, and returns `None` if they are invalid.
+pub(crate) fn run(words: &[String]) -> Option<ExitCode> {
+    let Options { baseline, memories, only } = options(words)?;
     raise_open_files();
 
     println!("The largest size that passed. A + means that no step failed.\n");
@@ -60,7 +57,7 @@ fn main() -> ExitCode {
             }
         }
     }
-    code
+    Some(code)
 }
 
 /// Raises the size until a step fails, and returns how many have passed.

@@ -9,7 +9,7 @@ use minikafka_tests::faults::router::Conditions;
 use minikafka_tests::node::Target;
 use minikafka_tests::zookeeper::Ensemble;
 
-const USAGE: &str = "\
+pub(crate) const USAGE: &str = "\
 cargo xtask soak network [OPTIONS]
   --mode kraft|zookeeper|ensemble   default: one after the other; `ensemble` has three servers of Apache ZooKeeper
   --minutes N                       for each mode, with one outage a minute; default: 10
@@ -32,12 +32,9 @@ struct Options {
     target: Target,
 }
 
-fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let Some(Options { soak, modes, target }) = options(&words) else {
-        eprintln!("{USAGE}");
-        return ExitCode::from(2);
-    };
+/// Runs with the given options, and returns `None` if they are invalid.
+pub(crate) fn run(words: &[String]) -> Option<ExitCode> {
+    let Options { soak, modes, target } = options(words)?;
 
     let mut code = ExitCode::SUCCESS;
     for (name, mode) in modes {
@@ -48,7 +45,7 @@ fn main() -> ExitCode {
             code = ExitCode::FAILURE;
         }
     }
-    code
+    Some(code)
 }
 
 fn options(words: &[String]) -> Option<Options> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use minikafka_tests::age::{Deployment, Limits, Soak, WAVES_FOR_A_VERDICT};
 
-const USAGE: &str = "\
+pub(crate) const USAGE: &str = "\
 cargo xtask soak age [OPTIONS]
   --mode kraft|zookeeper|dev   default: one after the other
   --minutes N                  for each mode, at six waves a minute; default: 15; a verdict on growth needs 10
@@ -18,12 +18,9 @@ struct Options {
     deployments: Vec<Deployment>,
 }
 
-fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let Some(Options { soak, deployments }) = options(&words) else {
-        eprintln!("{USAGE}");
-        return ExitCode::from(2);
-    };
+/// Runs with the given options, and returns `None` if they are invalid.
+pub(crate) fn run(words: &[String]) -> Option<ExitCode> {
+    let Options { soak, deployments } = options(words)?;
 
     let mut code = ExitCode::SUCCESS;
     for deployment in deployments {
@@ -33,7 +30,7 @@ fn main() -> ExitCode {
             code = ExitCode::FAILURE;
         }
     }
-    code
+    Some(code)
 }
 
 fn options(words: &[String]) -> Option<Options> {

@@ -9,7 +9,7 @@ use minikafka_tests::failover::scene::{Fault, Headless, Rolled, Scene, Settings,
 use minikafka_tests::failover::times::heading;
 use minikafka_tests::node::Target;
 
-const USAGE: &str = "\
+pub(crate) const USAGE: &str = "\
 cargo xtask failover [--what leader|freeze|controller|frozen-controller|rolling|all] [--settings dev|default]
                      [--mode kraft|zookeeper] [--vs kafka|before] [--only kafka] [--rounds N]
 Times in ms from the fault. `leader`, `freeze`: a broker is killed or frozen and comes back; `controller`: the active
@@ -26,12 +26,9 @@ struct Options {
     rounds: usize,
 }
 
-fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let Some(options) = options(&words) else {
-        eprintln!("{USAGE}");
-        return ExitCode::from(2);
-    };
+/// Runs with the given options, and returns `None` if they are invalid.
+pub(crate) fn run(words: &[String]) -> Option<ExitCode> {
+    let options = options(words)?;
     println!("load before: {}", load());
     println!("{}", heading());
     for what in &options.whats {
@@ -53,7 +50,7 @@ fn main() -> ExitCode {
         sides.iter().for_each(|side| side.print(what));
     }
     println!("load after: {}", load());
-    ExitCode::SUCCESS
+    Some(ExitCode::SUCCESS)
 }
 
 fn options(words: &[String]) -> Option<Options> {
