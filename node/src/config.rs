@@ -1,4 +1,4 @@
-//! Applies minikafka's own properties, and warns about misspelled properties.
+//! Reloads certificates, and warns about misspelled properties.
 
 pub(crate) mod certificate_watcher;
 #[cfg(test)]
