@@ -38,7 +38,7 @@ const KRAFT: Example = Example {
 const ZOOKEEPER: Example = Example { path: "docker/compose.zookeeper.yml", ..KRAFT };
 
 /// The last version of [`ZOOKEEPER`] that left the transaction log in an anonymous volume.
-const RELEASED_ZOOKEEPER: &str = "tests/testdata/releases/b854f4f2.compose.zookeeper.yml";
+const FORMAT_5_ZOOKEEPER: &str = "tests/testdata/releases/b854f4f2.compose.zookeeper.yml";
 const ZOOKEEPER_SERVICES: [&str; 3] = ["zoo-1", "zoo-2", "zoo-3"];
 
 /// Runs all tests of this file.
@@ -47,7 +47,7 @@ pub(super) fn test(docker: &Docker<'_>, extent: Extent) -> Result<(), Failed> {
         run(docker, example, data_survives_down_restart_and_kill)?;
     }
     if ZOOKEEPER.extent <= extent {
-        run(docker, &ZOOKEEPER, up_keeps_the_log_of_the_released_file)?;
+        run(docker, &ZOOKEEPER, up_keeps_the_log_of_the_format_5_file)?;
         run(docker, &ZOOKEEPER, a_detached_log_prevents_startup_until_it_is_restored)?;
     }
     Ok(())
@@ -81,8 +81,8 @@ fn data_survives_down_restart_and_kill(cluster: &mut Cluster<'_>) -> Result<(), 
     cluster.survives(&["kill", "up -d"])
 }
 
-fn up_keeps_the_log_of_the_released_file(cluster: &mut Cluster<'_>) -> Result<(), Failed> {
-    cluster.docker.compose(RELEASED_ZOOKEEPER, &["up", "-d"])?;
+fn up_keeps_the_log_of_the_format_5_file(cluster: &mut Cluster<'_>) -> Result<(), Failed> {
+    cluster.docker.compose(FORMAT_5_ZOOKEEPER, &["up", "-d"])?;
     cluster.write()?;
 
     cluster.survives(&["up -d"])?;
@@ -92,7 +92,7 @@ fn up_keeps_the_log_of_the_released_file(cluster: &mut Cluster<'_>) -> Result<()
 /// Follows the recipe in `docs/upgrading.md`.
 fn a_detached_log_prevents_startup_until_it_is_restored(cluster: &mut Cluster<'_>) -> Result<(), Failed> {
     let docker = cluster.docker;
-    docker.compose(RELEASED_ZOOKEEPER, &["up", "-d"])?;
+    docker.compose(FORMAT_5_ZOOKEEPER, &["up", "-d"])?;
     cluster.write()?;
     let volume = volume_with_the_whole_log(docker)?;
 
