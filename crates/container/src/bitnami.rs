@@ -203,7 +203,8 @@ pub(super) fn add_logins(
 /// The keys for `producer.properties` and `consumer.properties`: the stores of the node, and the login of the
 /// first user.
 fn keys_of_clients(variables: &Pairs, user: Option<&User>, properties: &Pairs) -> Pairs {
-    let (with_sasl, with_tls) = (listeners_with("SASL_", properties), listeners_with("SSL", properties));
+    let with_sasl = listeners_with("SASL_", properties);
+    let with_tls = listeners_with("SSL", properties);
     let is_store =
         |key: &str| !with_tls.is_empty() && (key.starts_with("ssl.key") || key.starts_with("ssl.truststore"));
     let mut keys = properties.clone();
@@ -387,6 +388,7 @@ fn add_mechanisms(jaas: &JaasFile, properties: &mut Pairs) {
     if properties.contains_key(KEY) {
         return;
     }
+
     let of_listener = |name: String| {
         let block = jaas.get(&format!("{name}.KafkaServer")).or_else(|| jaas.get("KafkaServer"));
         let has_module = |mechanism: &&str| {
@@ -397,15 +399,19 @@ fn add_mechanisms(jaas: &JaasFile, properties: &mut Pairs) {
                     mechanism.to_lowercase()
                 ))
         };
+
         let found: Vec<&str> = MECHANISMS.into_iter().filter(has_module).collect();
         // If a module is missing then, the start names it.
         let own = if block.is_none() || found.is_empty() { MECHANISMS.to_vec() } else { found };
         (name, own)
     };
+
     let listeners: Vec<_> =
         listeners_with("SASL_", properties).iter().map(|name| of_listener(name.to_lowercase())).collect();
+
     let is_used = |mechanism: &&str| listeners.iter().any(|(_, own)| own.contains(mechanism));
     let all: Vec<&str> = MECHANISMS.into_iter().filter(is_used).collect();
+
     for (name, own) in listeners.iter().filter(|(_, own)| *own != all) {
         properties.entry(format!("listener.name.{name}.{KEY}")).or_insert_with(|| own.join(","));
     }
@@ -419,10 +425,12 @@ fn add_mechanisms(jaas: &JaasFile, properties: &mut Pairs) {
 fn add_users(users: &Users, properties: &mut Pairs) -> Result<Option<String>, String> {
     let names = listeners_with("SASL_", properties);
     let has_jaas = properties.keys().any(|key| key.ends_with(".sasl.jaas.config"));
+
     let mut warning = None;
     let mechanisms = properties.get("sasl.enabled.mechanisms").cloned().unwrap_or_default();
     let between = properties.get("inter.broker.listener.name").map_or("INTERNAL", |name| name).to_owned();
     let of_controllers = properties.get("controller.listener.names").cloned().unwrap_or_default();
+
     for name in names.iter().map(String::as_str) {
         let prefix = format!("listener.name.{}", name.to_lowercase());
         let is_of_controllers = of_controllers.split(',').any(|other| other.trim() == name);
@@ -430,6 +438,8 @@ fn add_users(users: &Users, properties: &mut Pairs) -> Result<Option<String>, St
             Some(mechanism) if is_of_controllers => mechanism.clone(),
             _ => mechanisms.clone(),
         };
+
+        // Each listener accepts only the users that belong on it.
         let (own, accepted) = if is_of_controllers {
             (users.controller.as_ref(), users.controller.as_slice().to_vec())
         } else if name == between {
@@ -438,12 +448,14 @@ fn add_users(users: &Users, properties: &mut Pairs) -> Result<Option<String>, St
         } else {
             (None, users.clients.clone())
         };
+
         if !is_of_controllers && accepted.is_empty() && !has_jaas {
             warning = Some(format!(
                 "Listener {name} uses SASL but has no users, and Bitnami's default password does not apply. Set \
                  KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, or provide a JAAS configuration"
             ));
         }
+
         let has_text = users.has_jaas
             || properties
                 .keys()
@@ -462,12 +474,14 @@ fn add_users(users: &Users, properties: &mut Pairs) -> Result<Option<String>, St
                  Set KAFKA_CONTROLLER_PASSWORD"
             ));
         }
+
         for mechanism in mechanisms.split(',').map(str::trim) {
             let key = format!("{prefix}.{}.sasl.jaas.config", mechanism.to_lowercase());
             properties.entry(key).or_insert_with(|| login_module(mechanism, own, &accepted));
         }
         properties.entry(format!("{prefix}.sasl.enabled.mechanisms")).or_insert(mechanisms);
     }
+
     Ok(warning)
 }
 
@@ -493,6 +507,7 @@ pub(super) fn scram_users(users: &Users, properties: &Pairs) -> Vec<ScramUser> {
     let Users { clients, broker, controller, .. } = users;
     let value = |key: &str| properties.get(key).map_or("", |value| value.trim()).to_owned();
     let enabled = value("sasl.enabled.mechanisms");
+
     let mut all: Vec<(String, &User)> = Vec::new();
     for mechanism in enabled.split(',') {
         all.extend(clients.iter().map(|user| (mechanism.trim().to_owned(), user)));
@@ -502,6 +517,7 @@ pub(super) fn scram_users(users: &Users, properties: &Pairs) -> Vec<ScramUser> {
     {
         all.extend(user.iter().map(|user| (value(key), user)));
     }
+
     let mut seen = HashSet::new();
     let scram = all
         .iter()

@@ -20,12 +20,15 @@ pub(super) fn resolve(variables: &Pairs, properties: &mut Pairs) -> Vec<String> 
     for (name, value) in variables {
         let Some(Meaning::Key(key, rank)) = meaning(name, value) else { continue };
         let Some(effective) = properties.get_mut(&key).filter(|_| key.ends_with(KEY)) else { continue };
+
         let value = value.trim();
+        // Any other word requires certificates, so that a misspelling does not open the listener.
         let meant = match value.to_lowercase().as_str() {
             "none" | "false" | "no" | "off" | "0" => "none",
             "requested" => "requested",
             _ => "required",
         };
+
         // The original images disagree on which of two variables wins.
         if value == "required" && effective.trim() != value {
             warnings.push(format!(
@@ -39,6 +42,7 @@ pub(super) fn resolve(variables: &Pairs, properties: &mut Pairs) -> Vec<String> 
         }
         meant.clone_into(effective);
     }
+
     warnings
 }
 
@@ -54,9 +58,11 @@ pub fn check_truststores(config: &NodeConfig) -> Result<(), String> {
         let keys = ListenerKeys::new(Layers::of(&config.properties), &listener.name, listener.protocol);
         let get = |key: &str| keys.get(key).map(|value| value.trim().to_owned());
         let is_set = |key: &str| get(key).is_some_and(|value| !value.is_empty());
+
         if !keys.has_tls() || !is_set(KEY) || get(KEY).as_deref() == Some("none") {
             continue;
         }
+
         let open = |with_client_auth: bool| {
             let settings = TlsSettings::read(&|key| get(key).filter(|_| with_client_auth || key != KEY))?;
             TlsListener::new(&settings, PrincipalRules::default())
@@ -70,6 +76,7 @@ pub fn check_truststores(config: &NodeConfig) -> Result<(), String> {
         } else {
             continue;
         };
+
         return Err(format!(
             "Listener {} requests client certificates (KAFKA_TLS_CLIENT_AUTH) but {problem}. Mount kafka.truststore.pem, \
              or kafka.truststore.jks with KAFKA_CERTIFICATE_PASSWORD. To accept clients without a certificate, set \
@@ -77,5 +84,6 @@ pub fn check_truststores(config: &NodeConfig) -> Result<(), String> {
             listener.name
         ));
     }
+
     Ok(())
 }

@@ -328,6 +328,7 @@ fn login(variables: &mut Variables) -> Result<Option<(String, String)>, String> 
                 .take("SPRINGSECURITYUSERPASSWORD")
                 .ok_or("AUTH_TYPE=LOGIN_FORM needs SPRING_SECURITY_USER_PASSWORD")?;
             let password = password.strip_prefix("{noop}").unwrap_or(&password);
+
             if password.is_empty()
                 || (password.starts_with('{') || password.contains("${")) && password.contains('}')
             {
@@ -336,6 +337,7 @@ fn login(variables: &mut Variables) -> Result<Option<(String, String)>, String> 
                         .to_owned(),
                 );
             }
+
             Ok(Some((
                 variables.take("SPRINGSECURITYUSERNAME").unwrap_or_else(|| "user".to_owned()),
                 password.to_owned(),

@@ -143,7 +143,8 @@ fn mounted_by_user(line: &str) -> Option<&str> {
 /// The place of a mount in which the user means to keep data.
 fn lasting_volume(line: &str) -> Option<&str> {
     let mut fields = line.split(' ').skip(4);
-    let (mount_point, options) = (fields.next()?, fields.next()?);
+    let mount_point = fields.next()?;
+    let options = fields.next()?;
     let is_for_scratch = ["/", "/tmp"].contains(&mount_point) || line.contains(" - tmpfs ");
     (options.starts_with("rw") && !is_for_scratch && !is_anonymous(line)).then_some(mount_point)
 }
@@ -162,6 +163,7 @@ pub(super) fn has_data(dir: &str) -> bool {
 /// Makes the directory. If the container cannot write there, the error says what to do.
 pub(super) fn make_writable(dir: &Path) -> Result<(), String> {
     let made = storage::durable::create_dir_all(dir);
+
     let lock = dir.join(".lock");
     let Some(mut existing) = dir.ancestors().find(|path| path.exists()) else { return Ok(()) };
     match access(existing, Access::WRITE_OK | Access::EXEC_OK) {
@@ -174,6 +176,8 @@ pub(super) fn make_writable(dir: &Path) -> Result<(), String> {
         }
         Err(_) => {}
     }
+
+    // The usual cause is a volume that another image has created, so name its owner.
     let owner = fs::metadata(existing).map(|metadata| metadata.uid()).unwrap_or_default();
     let own = rustix::process::geteuid().as_raw();
     let tag = match owner {

@@ -28,15 +28,18 @@ pub fn prepare(
     for directory in directories.iter().map(PathBuf::as_path).chain([Path::new(HEALTH_DIRECTORY)]) {
         data_dir::make_writable(directory).map_err(ContainerError::Rejected)?;
     }
+
     if Family::of(variables) == Family::Bitnami || bitnami::stores::are_mounted() {
         client_auth::check_truststores(config).map_err(ContainerError::Rejected)?;
     }
+
     let users = scram_users(config, variables, container_files);
     let options: Vec<String> = users.iter().map(ScramUser::option).collect();
     let texts = config.properties.originals().map(|(_, text)| text);
     if texts.chain(options.iter().map(String::as_str)).any(bitnami::has_default_password) {
         tracing::warn!(target: "minikafka", "A user has the default password \"bitnami\", so anyone can authenticate. Set KAFKA_CLIENT_PASSWORDS, KAFKA_INTER_BROKER_PASSWORD and KAFKA_CONTROLLER_PASSWORD");
     }
+
     let mounts = data_dir::mounts();
     if directories.iter().any(|directory| data_dir::is_covered(&mounts, directory)) {
         tracing::warn!(target: "minikafka", "The data is not in your volume: the image's anonymous volume at {} hides it. Mount your volume \
@@ -45,6 +48,7 @@ pub fn prepare(
     if let Some(volume) = data_dir::unused_volume(&mounts, directories) {
         tracing::warn!(target: "minikafka", "The data is not in your volume. Set KAFKA_LOG_DIRS={volume} to keep it there");
     }
+
     Ok(users)
 }
 

@@ -303,12 +303,14 @@ pub fn translate_with_mounts(
 ) -> Result<Translation, ContainerError> {
     let mut variables = bitnami::mounted(own.clone(), read).map_err(ContainerError::Rejected)?;
     let mut with_stores = translate(&variables, container_files)?;
+
     let is_of_stores = |name: &String| name.starts_with("KAFKA_SSL_") && !own.contains_key(name);
     let is_idle = || {
         translate::kafka_config(&with_stores.properties)
             .and_then(NodeConfig::new)
             .is_ok_and(|config| !uses_tls(&config))
     };
+
     if !variables.keys().any(is_of_stores) || !is_idle() {
         if variables.keys().any(|name| name == "KAFKA_SSL_CLIENT_AUTH" && is_of_stores(name)) {
             let warning = "Because keystores are mounted, SSL listeners require client certificates by default. Set \
@@ -318,6 +320,7 @@ pub fn translate_with_mounts(
         }
         return Ok(with_stores);
     }
+
     variables.retain(|name, _| !is_of_stores(name));
     Ok(translate(&variables, container_files)?)
 }

@@ -26,9 +26,11 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
     for entry in wrong {
         tracing::warn!(target: "minikafka", "KAFKA_CREATE_TOPICS: {entry} is not in the form name:partitions:replicas[:cleanup.policy]");
     }
+
     if topics.is_empty() {
         return Ok(());
     }
+
     let Some(listener) =
         config.broker_listeners().find(|listener| listener.protocol == SecurityProtocol::Plaintext)
     else {
@@ -36,12 +38,14 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
             "KAFKA_CREATE_TOPICS needs a listener without TLS or SASL. Use kafka-topics --command-config";
         return Err(ContainerError::Rejected(why.to_owned()));
     };
+
     let host = if matches!(&*listener.host, "" | "0.0.0.0" | "::") { "localhost" } else { &listener.host };
     let timeout = variables
         .get("START_TIMEOUT")
         .and_then(|seconds| seconds.parse().ok())
         .unwrap_or(BROKER_START_TIMEOUT);
     let end = Instant::now() + Duration::from_secs(timeout);
+
     let created = net::tasks::block_on(async {
         loop {
             match send_request(host, listener.port, &mut topics).await {
@@ -53,6 +57,7 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
     });
+
     created?.map_err(|e| ContainerError::Rejected(format!("KAFKA_CREATE_TOPICS: {e}")))
 }
 
@@ -77,7 +82,8 @@ fn topics(variables: &Pairs) -> (Vec<CreatableTopic>, Vec<String>) {
     // In a compose file, the separator for one topic a line is written as `$'\n'`.
     let separator = separator.map_or(",", |text| if text == "$'\\n'" { "\n" } else { text });
     let entries = text.map(String::as_str).unwrap_or_default().split(separator).map(str::trim);
-    let (mut topics, mut wrong) = (Vec::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut wrong = Vec::new();
     for entry in entries.filter(|entry| !entry.is_empty()) {
         match topic(entry) {
             Some(topic) => topics.push(topic),
@@ -89,7 +95,9 @@ fn topics(variables: &Pairs) -> (Vec<CreatableTopic>, Vec<String>) {
 
 fn topic(entry: &str) -> Option<CreatableTopic> {
     let mut parts = entry.split(':').map(str::trim);
-    let (name, partitions, replicas) = (parts.next()?, parts.next()?, parts.next()?);
+    let name = parts.next()?;
+    let partitions = parts.next()?;
+    let replicas = parts.next()?;
     let policy = parts.next().map(|policy| {
         CreatableTopicConfig::default()
             .with_name(StrBytes::from_static_str("cleanup.policy"))
@@ -110,7 +118,8 @@ async fn send_request(host: &str, port: u16, topics: &mut Vec<CreatableTopic>) -
     let request = |_| CreateTopicsRequest::default().with_topics(topics.to_vec()).with_timeout_ms(30_000);
     let (_, response) = connection.request(2..=6, request).await?;
     for topic in response.topics {
-        let (name, error) = (topic.name.as_str(), ErrorCode(topic.error_code));
+        let name = topic.name.as_str();
+        let error = ErrorCode(topic.error_code);
         match error {
             ErrorCode::NONE => tracing::info!(target: "minikafka", "Created topic {name}."),
             ErrorCode::TOPIC_ALREADY_EXISTS => {}

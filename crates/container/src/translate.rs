@@ -88,14 +88,17 @@ const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTE
 pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<Translation, ConfigError> {
     let family = Family::of(variables);
     let tag = Family::of_tag(variables);
+
     let (mut from_variables, mut sources) = properties_from_variables(variables);
     let mut properties = container_files.file.as_ref().unwrap_or(&container_files.edits).clone();
     let mut warnings = client_auth::resolve(variables, &mut from_variables);
     warnings.extend(bitnami::check_tls_type(variables));
     properties.extend(from_variables);
     bitnami::check_client_auth(variables, &properties).map_err(ConfigError::Invalid)?;
+
     let mut ignored = ignored(variables, family);
     ignored.extend(add_overrides(variables, &mut properties, &mut sources));
+
     // Compose files have variables such as `KAFKA_ADVERTISED_LISTENERS: ${LISTENERS:-}`. An address without
     // text is none.
     let of_listeners = ["listeners", "advertised.listeners", "controller.listener.names"];
@@ -103,6 +106,7 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
     let mut old_keys = named_listeners(&mut properties);
     old_keys.extend(modern_addresses(&mut properties));
     sources.retain(|key, _| !old_keys.contains(&key.as_str()));
+
     // The images that drop their file do not start with these keys alone.
     let keeps_file = family.keeps_file() || (tag.is_none() && !old_keys.is_empty());
     if !properties.contains_key("advertised.listeners")
@@ -112,6 +116,7 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
         *listeners = listeners.replace("://0.0.0.0:", "://:");
     }
     listeners_of_advertised(&mut properties);
+
     let is_alone = container_files.file.is_none() && is_without_cluster(&properties);
     if is_alone {
         single_node(&mut properties);
@@ -124,7 +129,9 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
         lower_factors(&mut properties, brokers);
         has_guessed &= brokers == 1;
     }
+
     add_packaged(variables, container_files, &mut properties, &mut warnings);
+
     let mut client_properties = Pairs::new();
     if family == Family::Bitnami {
         let before = properties.len();
@@ -134,6 +141,7 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
                 .map_err(ConfigError::Invalid)?;
         has_guessed |= properties.len() > before;
     }
+
     if is_set(&properties, "process.roles") {
         add(&mut properties, "controller.listener.names", "CONTROLLER");
     }
@@ -145,6 +153,7 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
         // Its name before Kafka 3.0.
         *class = class.replace("auth.SimpleAclAuthorizer", "authorizer.AclAuthorizer");
     }
+
     let useless = without_effect(&properties)?;
     ignored.extend(useless.iter().filter_map(|key| sources.remove(key)));
     let is_zookeeper_mode = !is_set(&properties, "process.roles");
@@ -155,6 +164,7 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
         ignored.push("KAFKA_ENABLE_KRAFT".to_owned());
     }
     ignored.sort();
+
     let advice = family::advice(family, is_zookeeper_mode).filter(|_| tag.is_none() && has_guessed);
     Ok(Translation { properties, without_effect: ignored, client_properties, advice, warnings })
 }
@@ -227,7 +237,9 @@ fn add_packaged(
     properties: &mut Pairs,
     warnings: &mut Vec<String>,
 ) {
-    let (family, tag) = (Family::of(variables), Family::of_tag(variables));
+    let family = Family::of(variables);
+    let tag = Family::of_tag(variables);
+
     let is_zookeeper_mode = is_set(properties, "zookeeper.connect") && !is_set(properties, "process.roles");
     if family == Family::Confluent && is_zookeeper_mode {
         const KEY: &str = "zookeeper.connection.timeout.ms";
@@ -243,6 +255,7 @@ fn add_packaged(
             properties.insert(KEY.to_owned(), wait.to_string());
         }
     }
+
     if container_files.file.is_some() {
         return;
     }
@@ -253,6 +266,7 @@ fn add_packaged(
         // These images set the key also beside `log.dir`, so their data is here.
         add(properties, "log.dirs", &container_files.data_dir);
     }
+
     if family == Family::Bitnami && !is_zookeeper_mode && is_set(properties, "controller.quorum.voters") {
         // The image for Kafka 3.4 had these defaults, and its files for clusters rely on them.
         add(properties, "process.roles", "broker,controller");
@@ -333,17 +347,21 @@ fn named_listeners(properties: &mut Pairs) -> Vec<&'static str> {
     {
         return Vec::new();
     }
+
     let [outer, outer_host, outer_port, inner, host, port] =
         KEYS.map(|key| properties.remove(key).filter(|value| !value.trim().is_empty()));
     let [outer, outer_host, host] = [outer, outer_host, host].map(Option::unwrap_or_default);
-    let (inner, port) = (inner.unwrap_or_else(|| outer.clone()), port.unwrap_or_else(|| "9092".to_owned()));
+    let inner = inner.unwrap_or_else(|| outer.clone());
+    let port = port.unwrap_or_else(|| "9092".to_owned());
     let outer_port = outer_port.unwrap_or_else(|| port.clone());
+
     let mut listeners = format!("{inner}://{host}:{port}");
     let mut advertised = format!("{outer}://{outer_host}:{outer_port}");
     if inner != outer {
         advertised = format!("{advertised},{listeners}");
         listeners = format!("{outer}://:{outer_port},{listeners}");
     }
+
     add(properties, "listeners", &listeners);
     add(properties, "advertised.listeners", &advertised);
     if !properties.contains_key("security.inter.broker.protocol") {

@@ -165,12 +165,14 @@ pub(crate) fn meaning(name: &str, value: &str) -> Option<Meaning> {
         };
         return Some(if value.is_empty() { Meaning::Image } else { Meaning::Key(key, Rank::Bare) });
     }
+
     if OF_THE_IMAGE.contains(&name) || USER_VARIABLES.contains(&name) {
         return Some(Meaning::Image);
     }
     if let Some((_, fixed)) = FIXED.iter().find(|(other, _)| *other == name) {
         return Some(if value.trim_end_matches('/') == *fixed { Meaning::Image } else { Meaning::Useless });
     }
+
     let is_link = value.starts_with("tcp://") && matches("KAFKA_*PORT", name);
     if is_link || OF_SERVICES.iter().any(|pattern| matches(pattern, name)) {
         return Some(Meaning::Foreign);
@@ -178,6 +180,7 @@ pub(crate) fn meaning(name: &str, value: &str) -> Option<Meaning> {
     if properties::NOT_PROPERTIES.contains(&name) || FOR_JAVA.iter().any(|pattern| matches(pattern, name)) {
         return Some(Meaning::Java);
     }
+
     let rest = name.strip_prefix("KAFKA_").filter(|rest| !rest.is_empty())?;
     let key = match rest.strip_prefix("CFG_") {
         Some(rest) => bitnami_name(&property_name(&format!("KAFKA_{rest}"))?),
@@ -234,6 +237,7 @@ pub(crate) fn evaluate(
         {
             continue;
         }
+
         let output = match run(name, command) {
             Ok(output) => output,
             Err(e) => {
@@ -241,6 +245,7 @@ pub(crate) fn evaluate(
                 continue;
             }
         };
+
         if let Some(target) = target {
             if output.is_empty() {
                 tracing::warn!(target: "minikafka", "{name} has no effect, because it printed nothing");
@@ -255,6 +260,7 @@ pub(crate) fn evaluate(
             evaluated.values_mut().for_each(|value| *value = value.replace(&placeholder, &output));
         }
     }
+
     evaluated
 }
 

@@ -142,7 +142,8 @@ pub(crate) fn to_groups(options: &Options) -> Thrown<Admin> {
 
 /// Makes the client of a tool that can talk to controllers too, with `--bootstrap-controller`.
 pub(crate) fn to_either(options: &Options) -> Thrown<Admin> {
-    let (servers, controllers) = (options.value("bootstrap-server")?, options.value("bootstrap-controller")?);
+    let servers = options.value("bootstrap-server")?;
+    let controllers = options.value("bootstrap-controller")?;
     with_addresses(command_config(options)?, servers, controllers)
 }
 

@@ -47,12 +47,14 @@ impl Decoder {
     /// The key and the value of a record. `None`: there is nothing to show.
     pub(crate) fn show(self, key: Option<&[u8]>, value: Option<&[u8]>) -> (Option<String>, Option<String>) {
         let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+
         match self {
             Decoder::Text => (key.map(lossy), value.map(lossy)),
             Decoder::Metadata => {
                 let value = value.unwrap_or_default();
                 let json = Record::decode(value).map(|(record, version)| {
-                    let (kind, data) = (kind(record.name()), record.to_json(version));
+                    let kind = kind(record.name());
+                    let data = record.to_json(version);
                     format!("{{\"type\":\"{kind}\",\"version\":{version},\"data\":{data}}}")
                 });
                 (
@@ -69,6 +71,7 @@ impl Decoder {
                 {
                     data = data.map(|json| group.members.iter().fold(json, with_consumer));
                 }
+
                 let shown_key = match shown {
                     Some(fields) => format!("{{\"type\":\"{}\",\"data\":{fields}}}", number(key)),
                     None => format!("{{\"type\":\"{}\",\"data\":\"unknown\"}}", number(key)),
@@ -106,6 +109,7 @@ impl Decoder {
     /// The fields of the key and of the value. `None`: they cannot be read.
     fn parts(self, key: &[u8], value: Option<&[u8]>) -> (Option<String>, Option<String>) {
         let version = value.map_or(0, number);
+
         match self {
             Decoder::Offsets => {
                 let Ok(record) = OffsetsRecord::decode(key, value) else { return (None, None) };
@@ -154,6 +158,7 @@ fn with_consumer(json: String, member: &GroupMember) -> String {
     let bytes = |data: &Option<Bytes>| {
         data.as_ref().map_or_else(|| "null".to_owned(), |data| text(&STANDARD.encode(data)))
     };
+
     let mut fields = Vec::new();
     if let Some((version, subscription)) = read::<ConsumerProtocolSubscription>(&member.subscription) {
         let names = subscription.topics.iter().map(|topic| text(topic));
@@ -173,16 +178,19 @@ fn with_consumer(json: String, member: &GroupMember) -> String {
         }
         fields.push(("subscription", &member.subscription, shown + "}"));
     }
+
     if let Some((_, assignment)) = read::<ConsumerProtocolAssignment>(&member.assignment) {
         let assigned = assignment.assigned_partitions.iter();
         let assigned = assigned.map(|assigned| (assigned.topic.to_string(), &assigned.partitions)).collect();
-        let (assigned, data) = (topics(assigned), bytes(&assignment.user_data));
+        let assigned = topics(assigned);
+        let data = bytes(&assignment.user_data);
         fields.push((
             "assignment",
             &member.assignment,
             format!("{{\"assignedPartitions\":{assigned},\"userData\":{data}}}"),
         ));
     }
+
     fields.into_iter().fold(json, |json, (name, bytes, shown)| {
         let encoded = format!("\"{name}\":{}", text(&STANDARD.encode(bytes)));
         json.replacen(&encoded, &format!("\"{name}\":{shown}"), 1)

@@ -178,6 +178,7 @@ impl Znodes {
         }
         let (path, data) = first;
         multi.push(Operation::Create(path, data, CreateMode::Persistent));
+        // These errors mean that another writer came first, so the change is applied to its result.
         match self.client.multi(&multi).await.map_err(|failure| failure.error) {
             Ok(_) => Ok(true),
             Err(Error::NodeExists) => Ok(false),
@@ -201,6 +202,7 @@ impl Znodes {
             let decoded =
                 old.as_ref().map(|(data, _)| decode(data)).transpose().map_err(|error| failed(&error))?;
             let new = change(decoded)?;
+
             let operation = match (old, &new) {
                 (None, None) => return Ok(()),
                 (None, Some(data)) => {
@@ -210,16 +212,19 @@ impl Znodes {
                 (Some((_, version)), Some(data)) => Operation::SetData(path, data, Some(version)),
                 (Some((_, version)), None) => Operation::Delete(path, Some(version)),
             };
+
             let mut multi = vec![operation];
             if let Some((start, data)) = &notification {
                 self.create_parent(start).await?;
                 multi.push(Operation::Create(start, data, CreateMode::PersistentSequential));
             }
+
             match self.client.multi(&multi).await.map_err(|failure| failure.error) {
                 Err(Error::BadVersion | Error::NodeExists | Error::NoNode) => {}
                 done => return done.map(drop).map_err(|error| failed(&error)),
             }
         }
+
         Err(failed(&"too many concurrent modifications"))
     }
 

@@ -83,7 +83,8 @@ fn lines(command: String) -> mpsc::Receiver<String> {
 }
 
 async fn run_lines(address: &str, security: &Security, mut lines: mpsc::Receiver<String>) -> ExitCode {
-    let (mut session, mut code) = (None, ExitCode::SUCCESS);
+    let mut session = None;
+    let mut code = ExitCode::SUCCESS;
     while let Some(line) = lines.recv().await {
         match line.trim() {
             "" => {}

@@ -125,7 +125,8 @@ impl Acl {
     /// Reads an entry. A null scheme or id becomes an empty text, which no ACL may have.
     pub(crate) fn read(reader: &mut Reader) -> Result<Self, Malformed> {
         let permissions = reader.int()?;
-        let (scheme, id) = (reader.string()?, reader.string()?);
+        let scheme = reader.string()?;
+        let id = reader.string()?;
         Ok(Self { permissions, id: Id { scheme: scheme.unwrap_or_default(), id: id.unwrap_or_default() } })
     }
 

@@ -349,6 +349,7 @@ impl Client {
                 request::DELETE
             }
         };
+
         Ok((opcode, record))
     }
 
@@ -417,7 +418,9 @@ fn names_and_stat(mut response: Reader) -> Result<(Vec<String>, Stat), Error> {
 fn multi_results(mut response: Reader, count: usize) -> Result<Vec<Stat>, MultiError> {
     let mut stats = Vec::new();
     for index in 0..count {
-        let (opcode, _is_end, _error) = (response.int()?, response.boolean()?, response.int()?);
+        let opcode = response.int()?;
+        let _is_end = response.boolean()?;
+        let _error = response.int()?;
         match opcode {
             request::CHECK | request::DELETE => {}
             request::CREATE => drop(response.string()?),

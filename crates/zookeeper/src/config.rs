@@ -119,12 +119,14 @@ impl Config {
         let mut keys = Keys(properties);
         server_line(&mut keys)?;
         reject_authentication(&mut keys)?;
+
         let tick_time: u16 = keys.number("tickTime")?;
         let tick_time = i32::from(tick_time);
         let host = keys.text("clientPortAddress");
         let port = keys.number("clientPort")?;
         let max_frame = keys.number("jute.maxbuffer")?;
         let data = data(&mut keys)?;
+
         let mut settings = Settings {
             rules: Rules {
                 extended_types: keys.is_on("extendedTypesEnabled"),
@@ -140,6 +142,7 @@ impl Config {
                 .filter(|digest| !digest.is_empty()),
             description: String::new(),
         };
+
         IGNORED.iter().for_each(|key| drop(keys.0.remove(*key)));
         settings.description = describe(port, tick_time, data.as_ref(), &settings);
         Ok(Self { host, port, data, max_frame, settings, unused: keys.0.into_keys().collect() })
@@ -172,6 +175,7 @@ fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
         let why = "only standalone mode is supported. For an ensemble, use Apache ZooKeeper";
         return reject(second, &keys.text(second), why);
     }
+
     let Some(server) = servers.first() else { return Ok(()) };
     let line = keys.text(server);
     let Some((_, for_clients)) = line.split_once(';') else { return Ok(()) };
@@ -179,6 +183,7 @@ fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
     if port.parse::<u16>().is_err() {
         return reject(server, &line, "expected the client port, or address:port, after the semicolon");
     }
+
     let address = address.trim_start_matches('[').trim_end_matches(']');
     for (key, value) in [("clientPort", port), ("clientPortAddress", address)] {
         let existing =

@@ -103,8 +103,12 @@ async fn exchange(
     channels: &mut Channels,
 ) -> io::Result<()> {
     let mut received = BytesMut::new();
-    let (mut unanswered, mut is_first, mut is_open) = (0, true, true);
-    let (mut ready, mut gate) = (Vec::new(), None);
+    let mut unanswered = 0;
+    let mut is_first = true;
+    let mut is_open = true;
+    let mut ready = Vec::new();
+    let mut gate = None;
+
     loop {
         if is_first
             && gate.is_none()
@@ -119,6 +123,7 @@ async fn exchange(
         if let Some(gate) = &mut gate {
             gate.pass(stream).await?;
         }
+
         while unanswered < IN_FLIGHT_MAX
             && let Some(input) = next_input(&mut received, is_first, max_frame)?
         {
@@ -127,10 +132,12 @@ async fn exchange(
                 return Ok(());
             }
         }
+
         // `echo ruok | nc` closes its side before it reads the response.
         if !is_open && unanswered == 0 {
             return Ok(());
         }
+
         received.reserve(READ_SIZE);
         tokio::select! {
             biased;
@@ -163,7 +170,8 @@ fn next_input(received: &mut BytesMut, is_first: bool, max_frame: usize) -> io::
 
 /// Writes everything at once. Returns the number of answers.
 async fn write(stream: &mut TcpStream, ready: &mut Vec<Delivery>) -> io::Result<usize> {
-    let (mut responses, mut frames) = (0, Vec::with_capacity(ready.len()));
+    let mut responses = 0;
+    let mut frames = Vec::with_capacity(ready.len());
     for delivery in ready.drain(..) {
         match delivery {
             Delivery::Response(frame) => {

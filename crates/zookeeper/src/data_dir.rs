@@ -77,10 +77,12 @@ impl DataDir {
             // A killed server may have renamed a snapshot without syncing the folder.
             sync_dir(dir)?;
         }
+
         let lock = File::open(&settings.data_dir).map_err(DataError::of(&settings.data_dir))?;
         lock.try_lock().map_err(|_| {
             DataError::new(&settings.data_dir, "another server is using this directory. Stop it first")
         })?;
+
         let (database, replayed) = read(&settings)?;
         let is_new = files(&settings.data_dir, "snapshot")?.is_empty();
         if !is_new && files(&settings.log_dir, "log")?.is_empty() {
@@ -91,6 +93,7 @@ impl DataDir {
                 settings.log_dir.display()
             );
         }
+
         if is_new || replayed > 0 {
             write_snapshot(&settings, &database)?;
         }
@@ -165,6 +168,7 @@ pub(crate) fn write_snapshot(settings: &DataSettings, database: &Database) -> Re
     let superfluous = snapshots.len().saturating_sub(retained);
     let Some((oldest, _)) = snapshots.get(superfluous) else { return Ok(()) };
     let logs = files(&settings.log_dir, "log")?;
+    // Only the last log can end in an interrupted write.
     let needed = first_needed(&logs, *oldest);
     for (_, path) in snapshots[..superfluous].iter().chain(&logs[..needed]) {
         fs::remove_file(path).map_err(DataError::of(path))?;
@@ -210,6 +214,7 @@ fn read(settings: &DataSettings) -> Result<(Database, usize), DataError> {
             Err(e) => tracing::warn!("Skipping the incomplete snapshot {}: {e}", path.display()),
         }
     }
+
     let mut logs = files(&settings.log_dir, "log")?;
     let Some(mut database) = database else {
         return match logs.first() {
@@ -220,6 +225,7 @@ fn read(settings: &DataSettings) -> Result<(Database, usize), DataError> {
             )),
         };
     };
+
     let needed = first_needed(&logs, database.last_zxid);
     let last = logs.pop();
     let mut replayed = 0;
@@ -251,6 +257,7 @@ fn replay(path: &Path, database: &mut Database, on_torn_end: OnTornEnd) -> Resul
     let file = read_from_disk(path)?.into();
     let found = log_file::decode(&file)
         .map_err(|e| DataError::new(path, format!("it contains an unsupported transaction: {e}")))?;
+
     if found.is_torn && on_torn_end == OnTornEnd::Fail {
         return Err(DataError::new(
             path,
@@ -270,20 +277,25 @@ fn replay(path: &Path, database: &mut Database, on_torn_end: OnTornEnd) -> Resul
             .and_then(|()| durable::sync_all(&log, path))
             .map_err(DataError::of(path))?;
     }
+
     let mut replayed = 0;
     for (header, transaction) in &found.entries {
         if header.zxid <= database.last_zxid {
             continue;
         }
+
         let is_next = header.zxid == database.last_zxid + 1 || header.zxid >> 32 > database.last_zxid >> 32;
         if !is_next {
-            let (zxid, last) = (header.zxid, database.last_zxid);
+            let zxid = header.zxid;
+            let last = database.last_zxid;
             let reason =
                 format!("transactions are missing: 0x{zxid:x} follows 0x{last:x}. Restore the log before it");
             return Err(DataError::new(path, reason));
         }
+
         database.apply(header, transaction);
         replayed += 1;
     }
+
     Ok(replayed)
 }

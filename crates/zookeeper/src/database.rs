@@ -36,6 +36,7 @@ impl Database {
     pub(crate) fn apply(&mut self, header: &Header, transaction: &Transaction) -> Vec<Event> {
         self.last_zxid = header.zxid;
         let at = Moment { zxid: header.zxid, time: header.time };
+
         match transaction {
             Transaction::CreateSession(timeout) => {
                 self.sessions.insert(header.session, *timeout);

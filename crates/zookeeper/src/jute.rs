@@ -165,7 +165,8 @@ pub(crate) fn adler32(bytes: &[u8]) -> i64 {
     const BASE: u32 = 65_521;
     // The sums of this many bytes fit into 32 bits.
     const CHUNK: usize = 5552;
-    let (mut low, mut high) = (1_u32, 0_u32);
+    let mut low = 1_u32;
+    let mut high = 0_u32;
     for chunk in bytes.chunks(CHUNK) {
         for byte in chunk {
             low += u32::from(*byte);

@@ -27,7 +27,9 @@ impl Connect {
     pub(crate) fn read(frame: Bytes) -> Result<Self, Malformed> {
         let mut reader = Reader::new(frame);
         let _protocol_version = reader.int()?;
-        let (last_zxid, timeout, session) = (reader.long()?, reader.int()?, reader.long()?);
+        let last_zxid = reader.long()?;
+        let timeout = reader.int()?;
+        let session = reader.long()?;
         let password = reader.buffer()?.unwrap_or_default();
         Ok(Self { last_zxid, timeout, session, password, has_read_only: !reader.rest().is_empty() })
     }
@@ -294,7 +296,9 @@ fn read_part(opcode: i32, reader: &mut Reader) -> Result<(Read, String), Code> {
 fn multi<T>(reader: &mut Reader, part: impl Fn(i32, &mut Reader) -> Result<T, Code>) -> Result<Vec<T>, Code> {
     let mut parts = Vec::new();
     loop {
-        let (opcode, is_end, _error) = (reader.int()?, reader.boolean()?, reader.int()?);
+        let opcode = reader.int()?;
+        let is_end = reader.boolean()?;
+        let _error = reader.int()?;
         if is_end {
             return Ok(parts);
         }

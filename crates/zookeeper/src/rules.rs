@@ -54,8 +54,10 @@ pub(crate) fn prepare(tree: &Tree, write: Write, caller: Caller<'_>) -> Result<T
             let (lifetime, is_sequential) = kind(flags, ttl, caller)?;
             let above = path::parent(&path).filter(|_| !path.contains('\0')).ok_or(Code::BadArguments)?;
             let acl = acl::resolve(acl, caller.ids)?;
+
             let parent = tree.get(above).ok_or(Code::NoNode)?;
             caller.check(&parent.acl, acl::CREATE)?;
+
             let path = if is_sequential { format!("{path}{:010}", parent.creates) } else { path };
             check_new(tree, &path, parent)?;
             let parent_creates = parent.creates.wrapping_add(1);
@@ -66,12 +68,14 @@ pub(crate) fn prepare(tree: &Tree, write: Write, caller: Caller<'_>) -> Result<T
             let is_fixed =
                 matches!(path.as_str(), "/" | "/zookeeper" | "/zookeeper/config" | "/zookeeper/quota");
             let above = path::parent(&path).filter(|_| !is_fixed).ok_or(Code::BadArguments)?;
+
             caller.check(&tree.get(above).ok_or(Code::NoNode)?.acl, acl::DELETE)?;
             let node = tree.get(&path).ok_or(Code::NoNode)?;
             next_version(node.version, version)?;
             if node.children().len() > 0 {
                 return Err(Code::NotEmpty);
             }
+
             Ok(Transaction::Delete(path))
         }
         Write::SetData(path, data, version) => {

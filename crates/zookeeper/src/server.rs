@@ -226,6 +226,7 @@ impl Server {
     /// Ends expired sessions, connections without a session, and nodes that the server must delete.
     pub(crate) fn tick(&mut self, now: Now, out: &mut Output) {
         self.renew_sessions_of_slow_nodes(now);
+
         for session in self.deadlines.expired(now.monotonic) {
             tracing::info!("Expiring session 0x{session:x}, timeout exceeded");
             self.end_session(session, 0, now, out);
@@ -233,6 +234,7 @@ impl Server {
                 self.close(id, out);
             }
         }
+
         let is_silent =
             |c: &Connection| c.session == 0 && now.monotonic - c.since.monotonic >= HANDSHAKE_TIMEOUT_MS;
         let silent: Vec<ConnectionId> = self
@@ -244,6 +246,7 @@ impl Server {
         for id in silent {
             self.close(id, out);
         }
+
         if now.monotonic >= self.next_container_check {
             self.next_container_check = now.monotonic + self.settings.container_interval;
             for path in self.database.tree.outlived(now.wall) {
@@ -251,6 +254,7 @@ impl Server {
                 self.commit(header, Transaction::Delete(path), out);
             }
         }
+
         let of_connections = self
             .connections
             .values()
@@ -314,6 +318,7 @@ impl Server {
     /// Begins a session, or goes on with one.
     fn connect(&mut self, id: ConnectionId, frame: Bytes, now: Now, out: &mut Output) {
         let Ok(connect) = Connect::read(frame) else { return self.close(id, out) };
+        // Such a client would see the data go back in time.
         if connect.last_zxid > self.database.last_zxid {
             tracing::warn!(
                 "Refusing a client that has seen zxid 0x{:x}: the last zxid here is 0x{:x}",
@@ -322,6 +327,7 @@ impl Server {
             );
             return self.close(id, out);
         }
+
         let timeout =
             connect.timeout.min(self.settings.max_session_timeout).max(self.settings.min_session_timeout);
         let session = if connect.session == 0 {
@@ -338,6 +344,7 @@ impl Server {
             let session = is_right.then(|| self.database.sessions.get_mut(&connect.session)).flatten();
             session.map(|stored| *stored = timeout).map(|()| connect.session)
         };
+
         if let Some(session) = session {
             self.deadlines.set(session, timeout, now.monotonic);
             self.next_tick = self.next_tick.min(now.monotonic + i64::from(timeout));
@@ -346,6 +353,7 @@ impl Server {
                 self.owners.extend(connection.node.clone().map(|node| (session, node)));
             }
         }
+
         let response = responses::connected(session, timeout, connect.has_read_only);
         self.deliver(id, Delivery::Response(response), out);
         if session.is_none() {
@@ -364,6 +372,7 @@ impl Server {
     fn request(&mut self, id: ConnectionId, session: i64, frame: Bytes, now: Now, out: &mut Output) {
         let mut reader = Reader::new(frame);
         let (Ok(xid), Ok(opcode)) = (reader.int(), reader.int()) else { return self.close(id, out) };
+
         let response = match Request::read(opcode, &mut reader) {
             Ok(Request::Ping) => Response { xid: PING_XID, ..self.empty_response(xid) },
             Ok(Request::CloseSession) => {
@@ -406,6 +415,7 @@ impl Server {
             }
             Err(code) => self.error_response(xid, code),
         };
+
         self.deliver(id, Delivery::Response(response.encode()), out);
     }
 

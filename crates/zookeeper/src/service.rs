@@ -87,20 +87,24 @@ impl Service {
             }
             None => (None, in_memory(clock.now().wall)),
         };
+
         let listener = Listener::bind(&config.host, config.port).await?;
         let address = listener.address();
         tracing::info!("PrepRequestProcessor (sid:0) started, reconfigEnabled=false");
         let host = if config.host.is_empty() { "0.0.0.0" } else { &config.host };
         let ip = if address.ip().is_unspecified() { [0, 0, 0, 0].into() } else { address.ip() };
         tracing::info!("binding to port {host}/{ip}:{}", address.port());
+
         let tasks = Tasks::new();
         let (inbox, messages) = mpsc::channel(REQUEST_QUEUE_SIZE);
         let server = Server::new(config.settings, database, clock.now());
-        let (max_frame, last_id) = (config.max_frame, Arc::default());
+        let max_frame = config.max_frame;
+        let last_id = Arc::default();
         let addresses = listener.addresses().into();
         let acceptor = Acceptor { addresses, max_frame, last_id, inbox, tasks: tasks.clone() };
         let core =
             Core { server, data, clock, queues: HashMap::new(), port: acceptor.open(listener), acceptor };
+
         let (control, commands) = mpsc::channel(1);
         let server = tasks.spawn(core.run(messages, commands, tasks.cancelled()));
         Ok(Self { address, tasks, control: Control(control), server })
@@ -207,7 +211,8 @@ impl Core {
         let mut batch = Vec::new();
         loop {
             let next_tick = self.clock.moment(self.server.next_tick());
-            let (mut out, mut obeyed) = (Output::default(), None);
+            let mut out = Output::default();
+            let mut obeyed = None;
             tokio::select! {
                 biased;
                 () = cancelled.cancelled() => return Ok(()),
@@ -216,15 +221,19 @@ impl Core {
                 _ = messages.recv_many(&mut batch, REQUEST_QUEUE_SIZE) => {}
                 () = sleep_until(next_tick.into()), if self.is_up() => {}
             }
+
             let now = self.clock.now();
             let received: Vec<Instant> =
                 batch.drain(..).filter_map(|message| self.handle(message, now, &mut out)).collect();
             if now.monotonic >= self.server.next_tick() && self.is_up() && obeyed.is_none() {
                 self.server.tick(now, &mut out);
             }
+
+            // A change is written before any client hears of it.
             if !out.log.is_empty() {
                 self.write(out.log).await?;
             }
+
             received.iter().for_each(|at| self.server.record_latency(at.elapsed().as_millis() as i64));
             for (id, delivery) in out.deliveries {
                 self.deliver(id, delivery);

@@ -29,6 +29,8 @@ pub(crate) fn encode(database: &Database) -> Vec<u8> {
     for (session, timeout) in &database.sessions {
         writer.long(*session).int(*timeout);
     }
+
+    // Each distinct ACL is written once, and the znodes refer to it by number.
     let open: Arc<[Acl]> = [Acl::world(acl::ALL)].into();
     let mut numbers = HashMap::from([(open, OPEN_ACL_ID)]);
     let mut acls = Vec::new();
@@ -44,6 +46,7 @@ pub(crate) fn encode(database: &Database) -> Vec<u8> {
         writer.long(number);
         acl::write_all(acl, &mut writer);
     }
+
     for (path, node) in database.tree.nodes() {
         writer.string(if path == path::ROOT { "" } else { path }).buffer(node.data.as_deref());
         writer.long(numbers.get(&node.acl).copied().unwrap_or(OPEN_ACL_ID));
@@ -51,6 +54,7 @@ pub(crate) fn encode(database: &Database) -> Vec<u8> {
         writer.int(node.version).int(node.creates).int(node.aversion);
         writer.long(node.lifetime.owner()).long(node.pzxid);
     }
+
     writer.string(END);
     let checksum = adler32(writer.bytes());
     writer.long(checksum).string(END);
@@ -69,14 +73,17 @@ pub(crate) fn decode(file: Bytes, last_zxid: i64) -> Result<Database, Malformed>
         return Err(Malformed);
     }
     let _database_id = reader.long()?;
+
     let mut database = Database { tree: Tree::empty(), last_zxid, ..Database::default() };
     let sessions = reader.vector(|reader| Ok::<_, Malformed>((reader.long()?, reader.int()?)))?;
     database.sessions.extend(sessions.unwrap_or_default());
+
     let acl = |reader: &mut Reader| {
         Ok::<_, Malformed>((reader.long()?, reader.vector(Acl::read)?.unwrap_or_default().into()))
     };
     let mut acls: HashMap<i64, Arc<[Acl]>> = reader.vector(acl)?.unwrap_or_default().into_iter().collect();
     acls.insert(OPEN_ACL_ID, [Acl::world(acl::ALL)].into());
+
     loop {
         let path = reader.string()?.ok_or(Malformed)?;
         if path == END {
@@ -85,6 +92,7 @@ pub(crate) fn decode(file: Bytes, last_zxid: i64) -> Result<Database, Malformed>
         let node = read_node(&mut reader, &acls)?;
         database.tree.insert(if path.is_empty() { path::ROOT } else { &path }, node);
     }
+
     let checked = file.len() - reader.rest().len();
     if reader.long()? != adler32(&file[..checked]) || database.tree.get(path::ROOT).is_none() {
         return Err(Malformed);
@@ -96,9 +104,15 @@ fn read_node(reader: &mut Reader, acls: &HashMap<i64, Arc<[Acl]>>) -> Result<Nod
     // Without this copy, the node would keep the whole file in memory.
     let data = reader.buffer()?.map(|data| Bytes::copy_from_slice(&data));
     let acl = acls.get(&reader.long()?).ok_or(Malformed)?.clone();
-    let (czxid, mzxid, ctime, mtime) = (reader.long()?, reader.long()?, reader.long()?, reader.long()?);
-    let (version, creates, aversion) = (reader.int()?, reader.int()?, reader.int()?);
-    let (owner, pzxid) = (reader.long()?, reader.long()?);
+    let czxid = reader.long()?;
+    let mzxid = reader.long()?;
+    let ctime = reader.long()?;
+    let mtime = reader.long()?;
+    let version = reader.int()?;
+    let creates = reader.int()?;
+    let aversion = reader.int()?;
+    let owner = reader.long()?;
+    let pzxid = reader.long()?;
     let mut node = Node::new(data, acl, Lifetime::from_owner(owner), Moment { zxid: czxid, time: ctime });
     (node.mzxid, node.mtime, node.pzxid) = (mzxid, mtime, pzxid);
     (node.version, node.creates, node.aversion) = (version, creates, aversion);

@@ -181,13 +181,16 @@ impl Transaction {
 
     fn read(kind: i32, session: i64, reader: &mut Reader) -> Result<Self, Malformed> {
         let string = |reader: &mut Reader| Ok::<_, Malformed>(reader.string()?.unwrap_or_default());
+
         Ok(match kind {
             CREATE_SESSION => Self::CreateSession(reader.int()?),
             // Servers before 3.6 wrote no list.
             CLOSE_SESSION if reader.rest().is_empty() => Self::CloseSession(Vec::new()),
             CLOSE_SESSION => Self::CloseSession(reader.vector(string)?.unwrap_or_default()),
             CREATE | CREATE_2 | CREATE_CONTAINER | CREATE_TTL => {
-                let (path, data, acl) = (string(reader)?, reader.buffer()?, read_acl(reader)?);
+                let path = string(reader)?;
+                let data = reader.buffer()?;
+                let acl = read_acl(reader)?;
                 let is_ephemeral = matches!(kind, CREATE | CREATE_2) && reader.boolean()?;
                 let parent_creates = reader.int()?;
                 let lifetime = match kind {
@@ -205,7 +208,8 @@ impl Transaction {
             CHECK => Self::Check(string(reader)?, reader.int()?),
             MULTI => {
                 let part = |reader: &mut Reader| {
-                    let (kind, bytes) = (reader.int()?, reader.buffer()?.unwrap_or_default());
+                    let kind = reader.int()?;
+                    let bytes = reader.buffer()?.unwrap_or_default();
                     // A multi cannot contain another one. Nested ones could use up the stack.
                     if kind == MULTI {
                         Err(Malformed)
@@ -240,7 +244,10 @@ pub(crate) fn encode(header: &Header, transaction: &Transaction) -> Vec<u8> {
 /// The bytes are no transaction that this server knows.
 pub(crate) fn decode(entry: Bytes) -> Result<(Header, Transaction), Malformed> {
     let mut reader = Reader::new(entry);
-    let (session, xid) = (reader.long()?, reader.int()?);
-    let (zxid, time, kind) = (reader.long()?, reader.long()?, reader.int()?);
+    let session = reader.long()?;
+    let xid = reader.int()?;
+    let zxid = reader.long()?;
+    let time = reader.long()?;
+    let kind = reader.int()?;
     Ok((Header { session, xid, zxid, time }, Transaction::read(kind, session, &mut reader)?))
 }

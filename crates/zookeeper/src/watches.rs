@@ -91,7 +91,8 @@ impl Watches {
     /// The connections that must hear of an event. Each is in the list once. This removes their one-shot
     /// watches.
     pub(crate) fn fire(&mut self, event: &Event) -> Vec<ConnectionId> {
-        let (data, children) = (WatchKind::Data as Kinds, WatchKind::Children as Kinds);
+        let data = WatchKind::Data as Kinds;
+        let children = WatchKind::Children as Kinds;
         let once = match event.kind {
             EventKind::Created | EventKind::DataChanged => data,
             EventKind::Deleted => data | children,

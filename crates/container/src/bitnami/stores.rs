@@ -46,6 +46,7 @@ pub(super) fn add(variables: &mut Pairs, read: Read<'_>) -> Result<(), String> {
     let get = |name: &str| variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
     let exists = |path: &String| exists(path, read);
     let find = |file: &str| find(file, read);
+
     // The other type is used if there is no keystore of the named one.
     let has_own =
         variables.keys().any(|name| name.ends_with("_KEYSTORE_LOCATION") || name.ends_with("_KEYSTORE_KEY"));
@@ -54,9 +55,11 @@ pub(super) fn add(variables: &mut Pairs, read: Read<'_>) -> Result<(), String> {
         Some("PEM") => (!has_own && find("kafka.keystore.key").is_none(), true),
         _ => (true, true),
     };
+
     let text = |path: &str| read(path).map_err(|error| format!("{path}: {error}"));
     let named = get("KAFKA_TLS_TRUSTSTORE_FILE").map(|path| locate(path, read));
     let password = |key| variables.get("KAFKA_CERTIFICATE_PASSWORD").map(|password| (key, password.clone()));
+
     let mut found = Found::new();
     let mut trusted = named;
     if let Some(store) = find("kafka.keystore.jks").filter(|_| may_be_jks) {
@@ -72,9 +75,11 @@ pub(super) fn add(variables: &mut Pairs, read: Read<'_>) -> Result<(), String> {
         found.push(("KEYSTORE_CERTIFICATE_CHAIN", text(&chain)?));
         found.extend(password("KEY_PASSWORD"));
     }
+
     if !found.is_empty() && get("KAFKA_TLS_CLIENT_AUTH").is_none() {
         found.push(("CLIENT_AUTH", "required".to_owned()));
     }
+
     match trusted.map(|path| (text(&path), path)) {
         Some((Ok(pem), path)) if path.ends_with(".pem") || pem.contains("-----BEGIN") => {
             found.extend([("TRUSTSTORE_TYPE", "PEM".to_owned()), ("TRUSTSTORE_CERTIFICATES", pem)]);
@@ -85,6 +90,8 @@ pub(super) fn add(variables: &mut Pairs, read: Read<'_>) -> Result<(), String> {
         }
         None => {}
     }
+
+    // The user's own variables win over what was found.
     for (key, value) in found {
         if !variables.contains_key(&format!("KAFKA_CFG_SSL_{key}")) {
             variables.entry(format!("KAFKA_SSL_{key}")).or_insert(value);

@@ -133,6 +133,7 @@ enum Permission {
 pub fn run(args: Vec<OsString>) -> ExitCode {
     let name =
         args.first().and_then(|word| Path::new(word).file_name()).unwrap_or_default().display().to_string();
+
     let checked = match Cub::parse_from(args) {
         Cub::KafkaReady(kafka) => kafka.wait(),
         Cub::ZkReady { connect, seconds } => {
@@ -164,6 +165,7 @@ pub fn run(args: Vec<OsString>) -> ExitCode {
             args.first().map_or("", String::as_str)
         )),
     };
+
     checked.inspect_err(|why| eprintln!("{name}: {why}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 

@@ -97,7 +97,8 @@ pub fn run(args: Vec<OsString>) -> ExitCode {
         return ExitCode::from(NOT_SUPPORTED);
     }
 
-    let (body, mut code) = (curl.body(), ExitCode::SUCCESS);
+    let body = curl.body();
+    let mut code = ExitCode::SUCCESS;
     for url in &curl.urls {
         code = curl.report(body.clone().and_then(|body| curl.follow(url, body.as_deref())), &format);
         // As in curl, -o applies only to the first URL.
@@ -162,21 +163,25 @@ impl Curl {
             let is_late = matches!(e.kind(), io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock);
             (if is_late { TIMED_OUT } else { code }, format!("{} port {}: {e}", url.host, url.port))
         };
+
         let limit = self.max_time.filter(|limit| !limit.is_zero());
         let connect_timeout = self.connect_timeout.filter(|limit| !limit.is_zero()).or(limit);
         let stream = connect(&url.host, url.port, connect_timeout.unwrap_or(Duration::from_secs(300)));
+
         let method = match (&self.request, self.head, body) {
             (Some(method), ..) => method,
             (None, true, _) => "HEAD",
             (None, false, Some(_)) => "POST",
             (None, false, None) => "GET",
         };
+
         let mut headers = self.header.clone();
         headers.extend(self.user.as_deref().map(basic_login));
         // A login is only for the server that the user has named.
         if (url.is_https, &url.host, url.port) != (first.is_https, &first.host, first.port) {
             headers.retain(|line| header(line, "Authorization").or(header(line, "Cookie")).is_none());
         }
+
         let request = Request { method, url, headers, body };
         request
             .send(stream.map_err(|e| failed(NO_CONNECTION, e))?, &self.tls, limit)

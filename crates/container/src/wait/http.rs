@@ -131,6 +131,7 @@ impl Request<'_> {
         let path = path.replace('"', "%22").replace('<', "%3C").replace('>', "%3E").replace('`', "%60");
         let mut request =
             hyper::Request::builder().method(self.method).uri(path).header("Connection", "close");
+
         let mut defaults = vec![("Host", format!("{host}:{port}")), ("Accept", "*/*".to_owned())];
         defaults
             .extend(login.iter().map(|login| ("Authorization", format!("Basic {}", STANDARD.encode(login)))));
@@ -138,6 +139,7 @@ impl Request<'_> {
             defaults.push(("Content-Type", "application/x-www-form-urlencoded".to_owned()));
             defaults.push(("Content-Length", body.len().to_string()));
         }
+
         let lines = self.headers.iter().flat_map(|header| header.lines());
         for (name, value) in lines.filter_map(|line| line.split_once(':')) {
             // For example, quotes that no shell has removed. curl sends such a header, but hyper cannot.
@@ -148,6 +150,7 @@ impl Request<'_> {
             defaults.retain(|(default, _)| !default.eq_ignore_ascii_case(name.trim()));
             request = request.header(name.trim(), value.trim());
         }
+
         for (name, value) in defaults {
             request = request.header(name, value);
         }

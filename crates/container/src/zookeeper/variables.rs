@@ -132,7 +132,8 @@ pub(super) fn translate(
     file: Option<Pairs>,
     volumes: &Volumes<'_>,
 ) -> Result<Translation, String> {
-    let (mut properties, mut without_effect) = (Pairs::new(), Vec::new());
+    let mut properties = Pairs::new();
+    let mut without_effect = Vec::new();
     for (name, value) in own(variables) {
         let Some(rest) = without_prefix(name) else { continue };
         reject_security_settings(name, value)?;
@@ -145,10 +146,12 @@ pub(super) fn translate(
             (None, _) => without_effect.push(name.to_owned()),
         }
     }
+
     if file.is_none() {
         add_defaults(&mut properties, variables, volumes);
     }
     let mut properties = file.unwrap_or(properties);
+
     for options in JVM_OPTIONS.iter().filter_map(|name| variables.get(*name)) {
         let keys = options.split_whitespace().filter_map(|option| {
             let key = option.trim_matches(['"', '\'']).strip_prefix("-D")?;
@@ -158,6 +161,7 @@ pub(super) fn translate(
         });
         properties.extend(pairs(keys));
     }
+
     // ZooKeeper always answers this word, for `zkServer.sh status`.
     properties.entry(WHITELIST.to_owned()).and_modify(|commands| commands.push_str(",srvr"));
     Ok(Translation { properties, without_effect })

@@ -163,6 +163,7 @@ fn check(options: &Options) -> Result<(), Exit> {
         }
         _ => {}
     }
+
     if options.count(&ACTIONS) != 1 {
         return usage_error("Command must include exactly one action: --list, --add, --remove. ");
     }
@@ -171,6 +172,7 @@ fn check(options: &Options) -> Result<(), Exit> {
     for role in ["producer", "consumer"] {
         options.exclude(role, &["operation", "deny-principal", "deny-host"])?;
     }
+
     if options.has("principal") && !options.has("list") {
         return usage_error("The --principal option is only available if --list is set");
     }
@@ -214,6 +216,7 @@ async fn add(store: &Store, chosen: &Chosen) -> Result<(), Exit> {
                 continue;
             }
         };
+
         let creations = entries.iter().map(|entry| {
             AclCreation::default()
                 .with_resource_type(resource.kind)
@@ -224,12 +227,14 @@ async fn add(store: &Store, chosen: &Chosen) -> Result<(), Exit> {
                 .with_operation(entry.operation)
                 .with_permission_type(entry.permission)
         });
+
         let request = CreateAclsRequest::default().with_creations(creations.collect());
         let response = admin.call(changer(admin), &request).await?;
         for result in &response.results {
             Exception::check(result.error_code, result.error_message.as_deref())?;
         }
     }
+
     Ok(())
 }
 
@@ -245,6 +250,7 @@ async fn remove(store: &Store, options: &Options, chosen: &Chosen) -> Result<(),
                 lines(entries)
             ),
         };
+
         if !options.has("force") && !is_confirmed(&question)? {
             continue;
         }
@@ -255,6 +261,7 @@ async fn remove(store: &Store, options: &Options, chosen: &Chosen) -> Result<(),
                 continue;
             }
         };
+
         let filter = DeleteAclsFilter::default()
             .with_resource_type_filter(resource.kind)
             .with_resource_name_filter(Some(text(&resource.name)))
@@ -275,12 +282,14 @@ async fn remove(store: &Store, options: &Options, chosen: &Chosen) -> Result<(),
         if filters.is_empty() {
             filters.push(filter);
         }
+
         let request = DeleteAclsRequest::default().with_filters(filters);
         let response = admin.call(changer(admin), &request).await?;
         for result in &response.filter_results {
             Exception::check(result.error_code, result.error_message.as_deref())?;
         }
     }
+
     Ok(())
 }
 

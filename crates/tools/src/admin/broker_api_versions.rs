@@ -90,9 +90,11 @@ fn table(response: &ApiVersionsResponse, listener: Listener) -> String {
     let known: Vec<(i16, &str, i16)> =
         APIS.iter().filter_map(|api| Some((api.key, api.name, latest(api.key)?))).collect();
     let name = |key: i16| known.iter().find(|(known, ..)| *known == key).copied();
+
     let mut lines: Vec<(i16, String)> = Vec::new();
     for found in &response.api_keys {
-        let (min, max) = (found.min_version, found.max_version);
+        let min = found.min_version;
+        let max = found.max_version;
         let versions = if min == max { min.to_string() } else { format!("{min} to {max}") };
         lines.push((
             found.api_key,
@@ -102,6 +104,7 @@ fn table(response: &ApiVersionsResponse, listener: Listener) -> String {
             },
         ));
     }
+
     for (key, name, _) in &known {
         if range(Listener::Broker, *key).is_some()
             && !response.api_keys.iter().any(|found| found.api_key == *key)
@@ -109,6 +112,7 @@ fn table(response: &ApiVersionsResponse, listener: Listener) -> String {
             lines.push((*key, format!("{name}({key}): UNSUPPORTED")));
         }
     }
+
     lines.sort_unstable();
     let lines: Vec<String> = lines.into_iter().map(|(_, line)| line).collect();
     format!("(\n\t{}\n)", lines.join(",\n\t"))

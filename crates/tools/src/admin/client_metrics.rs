@@ -61,6 +61,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 /// Checks that the options fit together.
 fn check(options: &Options) -> Result<(), Exit> {
     let reject = |message: &str| Err(Exception::illegal_argument(message).into());
+
     if options.count(&ACTIONS) != 1 {
         let message = "Command must include exactly one action: --alter, --delete, --describe or --list.";
         return usage_error(message);
@@ -68,10 +69,12 @@ fn check(options: &Options) -> Result<(), Exit> {
     if !options.has("bootstrap-server") {
         return reject("--bootstrap-server must be specified.");
     }
+
     let changes = ["generate-name", "interval", "match", "metrics"];
     options.exclude("delete", &changes)?;
     options.exclude("describe", &changes)?;
     options.exclude("list", &["name", "generate-name", "interval", "match", "metrics"])?;
+
     if options.has("alter") {
         if options.has("name") == options.has("generate-name") {
             return reject("One of --name or --generate-name must be specified with --alter.");
@@ -81,6 +84,7 @@ fn check(options: &Options) -> Result<(), Exit> {
             return reject("Invalid interval value. Enter an integer, or leave empty to reset.");
         }
     }
+
     if options.has("delete") && !options.has("name") {
         return reject("A client metrics resource name must be specified with --delete.");
     }

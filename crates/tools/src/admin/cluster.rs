@@ -82,9 +82,11 @@ const CLIENT: &str = "org.apache.kafka.clients.admin.KafkaAdminClient";
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let parsed = COMMANDS.read(arguments)?;
     parsed.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
+
     let properties = connect::properties(parsed.value("--config"))?;
     let controllers = parsed.value("--bootstrap-controller");
     let admin = connect::with_addresses(properties, parsed.value("--bootstrap-server"), controllers)?;
+
     match parsed.command {
         "cluster-id" => {
             let cluster = admin.describe_cluster().await?;
@@ -117,6 +119,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
             list(&admin, &parsed).await?;
         }
     }
+
     Ok(())
 }
 

@@ -177,12 +177,15 @@ async fn alter(admin: &Admin, entities: &Entities, changes: &Changes) -> Thrown<
     if entities.kinds.len() != entities.names.len() {
         return Err(Exception::illegal_argument("An entity name must be specified for every entity type"));
     }
-    let (kind, name) = (entities.kinds[0], &entities.names[0]);
+
+    let kind = entities.kinds[0];
+    let name = &entities.names[0];
     match kind {
         Kind::User | Kind::Client | Kind::Ip => {
             let is_scram = |key: &String| scram::mechanism(key).is_some();
             let is_quota = |key: &String| quotas::is_quota(kind, key);
             let with_scram = entities.kinds == [Kind::User];
+
             let unexpected = |keys: &mut dyn Iterator<Item = &String>, done: &str| {
                 let keys: Vec<&str> = keys
                     .filter(|key| !(is_quota(key) || with_scram && is_scram(key)))
@@ -192,6 +195,7 @@ async fn alter(admin: &Admin, entities: &Entities, changes: &Changes) -> Thrown<
             };
             unexpected(&mut changes.added.keys(), "added")?;
             unexpected(&mut changes.deleted.iter(), "deleted")?;
+
             let credentials =
                 changes.added.keys().chain(&changes.deleted).filter(|key| is_scram(key)).count();
             if credentials == 0 {
@@ -212,6 +216,7 @@ async fn alter(admin: &Admin, entities: &Entities, changes: &Changes) -> Thrown<
         }
         _ => resources::alter(admin, kind, name, changes).await?,
     }
+
     screen::out(if name.is_empty() {
         format!("Completed updating default config for {} in the cluster.", kind.plural())
     } else {

@@ -189,6 +189,7 @@ fn print(tokens: &[DelegationToken], listing: &mut Listing) {
             &dates[2],
         ])
     };
+
     let value = |token: &DelegationToken| {
         json!({
             "tokenId": token.id,
@@ -201,6 +202,7 @@ fn print(tokens: &[DelegationToken], listing: &mut Listing) {
             "endsAt": token.ends_at,
         })
     };
+
     let head = ["TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE"];
     listing.all(
         || row(head) + &tokens.iter().map(line).collect::<String>(),

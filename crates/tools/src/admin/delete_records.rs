@@ -58,7 +58,8 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 
 /// Refuses a partition that occurs twice.
 fn offsets(before: Before) -> Thrown<BTreeMap<TopicPartition, i64>> {
-    let (mut offsets, mut repeated) = (BTreeMap::new(), Vec::new());
+    let mut offsets = BTreeMap::new();
+    let mut repeated = Vec::new();
     for BeforeOffset { topic, partition, offset } in before.partitions {
         let partition = TopicPartition::new(topic, partition);
         if offsets.insert(partition.clone(), offset).is_some() {

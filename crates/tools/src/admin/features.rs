@@ -131,6 +131,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 
 async fn act(arguments: &[String]) -> Result<(), Exit> {
     let parsed = COMMANDS.read(arguments)?;
+
     // These two need no cluster.
     match parsed.command {
         "version-mapping" => return Ok(print_mapping(parsed.value("--release-version"))?),
@@ -140,10 +141,13 @@ async fn act(arguments: &[String]) -> Result<(), Exit> {
         }
         _ => {}
     }
+
     parsed.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
     let properties = connect::properties(parsed.value("--command-config"))?;
-    let (servers, controllers) = (parsed.value("--bootstrap-server"), parsed.value("--bootstrap-controller"));
+    let servers = parsed.value("--bootstrap-server");
+    let controllers = parsed.value("--bootstrap-controller");
     let admin = connect::with_addresses(properties, servers, controllers)?;
+
     let is_unsafe =
         || if parsed.has("--unsafe") { FeatureChange::UnsafeDowngrade } else { FeatureChange::SafeDowngrade };
     match parsed.command {
@@ -157,6 +161,7 @@ async fn act(arguments: &[String]) -> Result<(), Exit> {
             update(&admin, &parsed, is_unsafe(), &once_each(levels)?).await?;
         }
     }
+
     Ok(())
 }
 
@@ -177,9 +182,11 @@ async fn describe(admin: &Admin, node: Target<'_>, mut listing: Listing) -> Thro
         .with_client_software_name(StrBytes::from_static_str("minikafka-tools"))
         .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
     let response = admin.call(node, &request).await?;
+
     let epoch = Some(response.finalized_features_epoch).filter(|epoch| *epoch >= 0);
     let mut supported = response.supported_features;
     supported.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+
     for found in supported {
         let finalized = response.finalized_features.iter().find(|finalized| finalized.name == found.name);
         let level = finalized.map_or(0, |finalized| finalized.max_version_level);
@@ -196,6 +203,7 @@ async fn describe(admin: &Admin, node: Target<'_>, mut listing: Listing) -> Thro
                       "finalizedVersionLevel": level, "epoch": epoch}),
         );
     }
+
     listing.end();
     Ok(())
 }
@@ -233,7 +241,8 @@ fn metadata_version(name: &str) -> Thrown<MetadataVersion> {
 
 /// Reads the levels that `upgrade` and `downgrade` are given.
 fn levels(parsed: &ParsedArgs, change: FeatureChange) -> Thrown<Levels> {
-    let (metadata, features) = (parsed.value("--metadata"), parsed.values("--feature"));
+    let metadata = parsed.value("--metadata");
+    let features = parsed.values("--feature");
     if let Some(release) = parsed.value("--release-version") {
         if metadata.is_some() || !features.is_empty() {
             return Err(failed("Can not specify `release-version` with other feature flags."));
@@ -256,7 +265,8 @@ fn levels(parsed: &ParsedArgs, change: FeatureChange) -> Thrown<Levels> {
 fn name_and_level(text: &str) -> Thrown<(String, i16)> {
     let unparsable = |why: &str| failed(format!("Can't parse feature=level string {text}: {why}"));
     let (name, level) = text.split_once('=').ok_or_else(|| unparsable("equals sign not found."))?;
-    let (name, level) = (name.trim(), level.trim());
+    let name = name.trim();
+    let level = level.trim();
     let number = level.parse().map_err(|_| unparsable(&format!("unable to parse {level} as a short.")))?;
     Ok((name.to_owned(), number))
 }
@@ -266,6 +276,7 @@ async fn update(admin: &Admin, parsed: &ParsedArgs, change: FeatureChange, level
     if levels.is_empty() {
         return Err(failed(format!("You must specify at least one feature to {command}")));
     }
+
     let updates = levels.iter().map(|(name, level)| {
         FeatureUpdateKey::default()
             .with_feature(StrBytes::from_string(name.clone()))
@@ -277,12 +288,14 @@ async fn update(admin: &Admin, parsed: &ParsedArgs, change: FeatureChange, level
         .with_feature_updates(updates.collect())
         .with_validate_only(is_dry_run);
     let response = admin.call(Target::Controller, &request).await?;
+
     let whole = Exception::check(response.error_code, response.error_message.as_deref());
     let mut failures = 0;
     for (name, level) in levels {
         let own = response.results.iter().find(|result| *result.feature == **name);
         let own = own.map_or(Ok(()), |own| Exception::check(own.error_code, own.error_message.as_deref()));
         let to_level = if command == "disable" { String::new() } else { format!(" to {level}") };
+
         match whole.clone().and(own) {
             Ok(()) => {
                 let verb = if is_dry_run { "can be" } else { "was" };
@@ -295,6 +308,7 @@ async fn update(admin: &Admin, parsed: &ParsedArgs, change: FeatureChange, level
             }
         }
     }
+
     if failures == 0 {
         Ok(())
     } else {

@@ -162,6 +162,7 @@ impl Rule {
 
 async fn print_offsets(options: &Options, rules: &[Rule], at: OffsetAt) -> Thrown<()> {
     let admin = connect::to_brokers(options)?;
+
     let with_internal = !options.has("exclude-internal-topics");
     let topics = admin.list_topics().await?;
     let topics = topics.iter().filter(|topic| with_internal || !is_internal(&topic.name));
@@ -171,6 +172,7 @@ async fn print_offsets(options: &Options, rules: &[Rule], at: OffsetAt) -> Throw
     if selected.is_empty() {
         return Err(Exception::terse("Could not match any topic-partitions with the specified filters"));
     }
+
     let mut all: Vec<(String, TopicPartition, i64)> = Vec::new();
     for (partition, found) in admin.list_offsets(selected.into_iter().map(|p| (p, at))).await {
         match found {
@@ -189,6 +191,7 @@ async fn print_offsets(options: &Options, rules: &[Rule], at: OffsetAt) -> Throw
         }
     }
     all.sort_unstable();
+
     let mut listing = Listing::new(options.has(JSON));
     for (_, TopicPartition { topic, partition }, offset) in all {
         listing.add(

@@ -120,8 +120,11 @@ async fn elect(admin: &Admin, election: Election, partitions: Option<&[TopicPart
     let results = admin.elect_leaders(election, partitions).await?;
     let mut results: Vec<_> = results.into_iter().collect();
     hash_order::sort(&mut results, hash_order::DEFAULT, |(partition, _)| partition.clone());
+
     let name = if election == Election::Preferred { "PREFERRED" } else { "UNCLEAN" };
-    let (mut elected, mut unchanged, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut elected = Vec::new();
+    let mut unchanged = Vec::new();
+    let mut failed = Vec::new();
     for (partition, result) in results {
         match result {
             Ok(()) => elected.push(partition.to_string()),
@@ -131,6 +134,7 @@ async fn elect(admin: &Admin, election: Election, partitions: Option<&[TopicPart
             Err(error) => failed.push((partition, Exception::from(error))),
         }
     }
+
     if !elected.is_empty() {
         let partitions = elected.join(", ");
         screen::out(format!("Successfully completed leader election ({name}) for partitions {partitions}"));
@@ -138,12 +142,15 @@ async fn elect(admin: &Admin, election: Election, partitions: Option<&[TopicPart
     if !unchanged.is_empty() {
         screen::out(format!("Valid replica already elected for partitions {}", unchanged.join(", ")));
     }
+
     if failed.is_empty() {
         return Ok(());
     }
+
     for (partition, error) in &failed {
         screen::out(format!("Error completing leader election ({name}) for partition: {partition}: {error}"));
     }
+
     let failure = Exception::command_failed(format!("{} replica(s) could not be elected", failed.len()));
     screen::err(failure.message());
     screen::err(&failure);

@@ -31,10 +31,12 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     options.require(&["bootstrap-server", "describe"])?;
     let admin = connect::to_brokers(&options)?;
+
     let list = |name| Thrown::Ok(options.text(name)?.split(',').filter(|x| !x.is_empty()));
     let topics: Vec<&str> = list("topic-list")?.collect();
     let broker_ids = list("broker-list")?.map(|id| id.parse().map_err(|_| Exception::number_format(id)));
     let broker_ids: Vec<i32> = broker_ids.collect::<Thrown<_>>()?;
+
     let all: Vec<i32> = admin.describe_cluster().await?.nodes.iter().map(|n| n.id).collect();
     let absent: Vec<i32> = broker_ids.iter().copied().filter(|id| !all.contains(id)).collect();
     if !absent.is_empty() {
@@ -43,6 +45,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
         return Err(Exit::Failed);
     }
     let brokers = if broker_ids.is_empty() { all } else { broker_ids };
+
     // Standard output has JSON anyway, but also two lines around it.
     let remarks = Listing::new(options.has(JSON));
     remarks.remark("Querying brokers for log directories information");
@@ -54,6 +57,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
             ("logDirs", json::array(dirs.iter().map(|(path, dir)| log_dir(path, dir, &topics)))),
         ]));
     }
+
     remarks.remark(format!("Received log directory information from brokers {}", id_list(&brokers)));
     screen::out(json::object([("version", "1".to_owned()), ("brokers", json::array(described))]));
     Ok(())

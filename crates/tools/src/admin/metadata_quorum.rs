@@ -73,7 +73,8 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let parsed = COMMANDS.read(arguments)?;
     parsed.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
     let properties = connect::properties(parsed.value("--command-config"))?;
-    let (servers, controllers) = (parsed.value("--bootstrap-server"), parsed.value("--bootstrap-controller"));
+    let servers = parsed.value("--bootstrap-server");
+    let controllers = parsed.value("--bootstrap-controller");
     let admin = || connect::with_addresses(properties.clone(), servers, controllers);
     match parsed.command {
         "describe" => match (parsed.has("--status"), parsed.has("--replication")) {
@@ -167,6 +168,7 @@ fn replication(quorum: &Quorum, parsed: &ParsedArgs) -> Thrown<()> {
         let observers = quorum.observers.iter().map(|observer| (observer, "Observer"));
         [(leader, "Leader")].into_iter().chain(followers).chain(observers)
     };
+
     let now = Timestamp::now().as_millisecond();
     let is_relative = parsed.has("--human-readable");
     let time = |time: Option<i64>| {
@@ -174,6 +176,7 @@ fn replication(quorum: &Quorum, parsed: &ParsedArgs) -> Thrown<()> {
         let text = if is_relative && time >= 0 { format!("{} ms ago", now - time) } else { time.to_string() };
         Shown(text, time)
     };
+
     let mut table = Table::default();
     table.column("NodeId", 0, rows().map(|(replica, _)| replica.id));
     table.column("DirectoryId", 0, rows().map(|(replica, _)| base64_id(replica.directory)));
@@ -182,6 +185,7 @@ fn replication(quorum: &Quorum, parsed: &ParsedArgs) -> Thrown<()> {
     table.column("LastFetchTimestamp", 0, rows().map(|(replica, _)| time(replica.last_fetch)));
     table.column("LastCaughtUpTimestamp", 0, rows().map(|(replica, _)| time(replica.last_caught_up)));
     table.column("Status", 0, rows().map(|(_, status)| status));
+
     let mut listing = Listing::new(parsed.has(JSON_OPTION));
     listing.table("", &table, "\t");
     listing.end();
@@ -218,6 +222,7 @@ async fn remove(parsed: &ParsedArgs, admin: impl FnOnce() -> Thrown<Admin>) -> R
     let Some(directory_id) = parse_base64_id(directory) else {
         return terse(format!("Failed to parse --controller-directory-id: {directory} is not a valid UUID"));
     };
+
     let unregisters = parsed.has("--unregister");
     if parsed.has("--dry-run") {
         screen::out(format!("DRY RUN of removing  KRaft controller {id} with directory id {directory}"));
@@ -226,6 +231,7 @@ async fn remove(parsed: &ParsedArgs, admin: impl FnOnce() -> Thrown<Admin>) -> R
         }
         return Ok(());
     }
+
     let admin = admin()?;
     let failed = |what: &str, exception: Exception| {
         Exit::Terse(format!(
@@ -244,6 +250,7 @@ async fn remove(parsed: &ParsedArgs, admin: impl FnOnce() -> Thrown<Admin>) -> R
         removed => removed?,
     }
     screen::out(format!("Removed  KRaft controller {id} with directory id {directory}"));
+
     if unregisters {
         cluster::unregister_controller(&admin, id)
             .await

@@ -179,7 +179,8 @@ async fn list(admin: &Admin, mut listing: Listing) -> Thrown<()> {
         let part = |name: &str, ids: &[i32]| {
             if ids.is_empty() { String::new() } else { format!(" {name}: {}.", id_list(ids)) }
         };
-        let (adding, removing) = (part("adding", &change.adding), part("removing", &change.removing));
+        let adding = part("adding", &change.adding);
+        let removing = part("removing", &change.removing);
         let replicas = id_list(&change.replicas);
         listing.add(format!("{partition}: replicas: {replicas}.{adding}{removing}"), || {
             json!({"topic": partition.topic, "partition": partition.partition, "replicas": change.replicas,

@@ -83,8 +83,10 @@ impl Verification {
         options.require(&["broker-list"])?;
         let servers = options.text("broker-list")?;
         connect::check_servers(servers)?;
+
         let filter = TopicFilter::new(options.value("topics-include")?.unwrap_or(".*"))?;
         let ms = |option| Thrown::Ok(Duration::from_millis(options.number(option)?.unwrap_or_default()));
+
         let admin = connect::with_addresses(connect::Properties::new(), Some(servers), None)?;
         let topics = admin.list_topics().await?;
         let chosen = topics.iter().filter(|topic| filter.fits(&topic.name));
@@ -100,6 +102,7 @@ impl Verification {
             screen::log_error(format!("No topics found. [topics-include] {why}"), CLASS);
             return Err(Exit::Failed);
         }
+
         let at = match options.number::<i64>("time")? {
             None | Some(-1) => OffsetAt::Latest,
             Some(-2) => OffsetAt::Earliest,
@@ -108,6 +111,7 @@ impl Verification {
         let queries = replicas.keys().map(|partition| (partition.clone(), at));
         let found = admin.list_offsets(queries.collect::<Vec<_>>()).await.all()?;
         let offsets = found.into_iter().filter_map(|(partition, found)| Some((partition, found.offset?)));
+
         Ok(Self {
             offsets: offsets.collect(),
             fetch_size: options.number("fetch-size")?.unwrap_or_default(),
@@ -130,6 +134,7 @@ impl Verification {
                 }
             }
         }
+
         let requests = brokers.iter().map(async |(broker, from)| {
             (*broker, self.admin.read_replicas(*broker, from, self.fetch_size, self.max_wait).await)
         });
@@ -141,6 +146,7 @@ impl Verification {
                 }
             }
         }
+
         let mut lag = (-1, None);
         for (partition, replicas) in read {
             let end = replicas.iter().map(|replica| replica.high_watermark).max().unwrap_or(-1);
@@ -165,6 +171,7 @@ impl Verification {
                 lag = (end - offset, Some((partition, offset)));
             }
         }
+
         if self.reported_at.elapsed() > self.report_interval {
             self.reported_at = Instant::now();
             let (max, position) = lag;
@@ -203,17 +210,21 @@ impl Replica {
 /// is damaged. Replicas with other offsets have another history: that is an error.
 fn compare(replicas: &[Replica]) -> Result<(Option<i64>, Vec<String>), String> {
     let [first, others @ ..] = replicas else { return Ok((None, Vec::new())) };
-    let (mut next, mut damaged) = (None, Vec::new());
+    let mut next = None;
+    let mut damaged = Vec::new();
     for (at, (offset, crc)) in first.batches.iter().enumerate() {
         let committed = |replica: &Replica| {
             replica.batches.get(at).copied().filter(|(offset, _)| *offset < replica.high_watermark)
         };
+
         if replicas.iter().any(|replica| committed(replica).is_none()) {
             break;
         }
+
         for other in others {
             let (other_offset, other_crc) = committed(other).unwrap_or_default();
-            let (one, another) = (first.broker, other.broker);
+            let one = first.broker;
+            let another = other.broker;
             if other_offset != *offset {
                 return Err(format!(
                     "replica {one}'s offset {offset} doesn't match replica {another}'s offset {other_offset}"
@@ -226,8 +237,10 @@ fn compare(replicas: &[Replica]) -> Result<(Option<i64>, Vec<String>), String> {
                 ));
             }
         }
+
         next = Some(offset + 1);
     }
+
     Ok((next, damaged))
 }
 

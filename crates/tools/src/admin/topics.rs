@@ -126,17 +126,20 @@ fn check(options: &Options) -> Result<(), Exit> {
             "Command must include exactly one action: --list, --describe, --create, --alter or --delete";
         return usage_error(message);
     }
+
     if options.has("delete-config") && !options.has("zookeeper") {
         screen::err(
             "delete-config option is no longer supported and deprecated since version 4.0. The config will be fully \
              removed in future releases.",
         );
     }
+
     if options.has("zookeeper") {
         check_for_zookeeper(options)?;
     } else if !options.has("bootstrap-server") {
         return Err(Exception::illegal_argument("--bootstrap-server must be specified").into());
     }
+
     if options.has("describe")
         && options.has("if-exists")
         && !options.has("topic")
@@ -148,6 +151,7 @@ fn check(options: &Options) -> Result<(), Exit> {
     if !options.has("list") && !options.has("describe") {
         options.require(&["topic"])?;
     }
+
     if options.has("alter") && !options.has("zookeeper") {
         if options.has("config") {
             let options = "Option combination \"[[bootstrap-server], [config]]\"";
@@ -156,6 +160,7 @@ fn check(options: &Options) -> Result<(), Exit> {
         }
         options.require(&["partitions"])?;
     }
+
     check_actions(options)
 }
 
@@ -249,7 +254,9 @@ fn page_size(options: &Options) -> Thrown<i32> {
 async fn create(options: &Options, admin: &Admin) -> Thrown<()> {
     let name = options.text("topic")?;
     let assignment = assignment(options)?;
-    let (partitions, replicas) = (options.number("partitions")?, options.number("replication-factor")?);
+    let partitions = options.number("partitions")?;
+    let replicas = options.number("replication-factor")?;
+
     if name.contains(['.', '_']) {
         screen::out(COLLISION);
     }
@@ -260,10 +267,12 @@ async fn create(options: &Options, admin: &Admin) -> Thrown<()> {
     if partitions.is_some_and(|partitions: i32| partitions < 1) {
         return Err(Exception::illegal_argument("The partitions must be greater than 0"));
     }
+
     let replicas = replicas.and_then(|replicas| i16::try_from(replicas).ok()).unwrap_or(-1);
     let mut topic = NewTopic::new(name, partitions.unwrap_or(-1), replicas);
     topic.assignment = (0..).zip(assignment).collect();
     topic.configs = configs(options)?;
+
     match admin.create_topics(&[topic]).await?.all() {
         Ok(_) => screen::out(format!("Created topic {name}.")),
         Err(error) => {
@@ -273,6 +282,7 @@ async fn create(options: &Options, admin: &Admin) -> Thrown<()> {
             }
         }
     }
+
     Ok(())
 }
 
@@ -289,7 +299,8 @@ fn of_config(exception: Exception) -> Exception {
 fn configs(options: &Options) -> Thrown<BTreeMap<String, String>> {
     let configs = options.values("config").into_iter().map(|pair| {
         let (key, value) = key_and_value(pair);
-        let (key, value) = (key.trim(), value.trim());
+        let key = key.trim();
+        let value = value.trim();
         if value.is_empty() || value.contains('=') {
             return Err(Exception::illegal_argument(
                 "requirement failed: Invalid topic config: all configs to be added must be in the format \"key=val\".",

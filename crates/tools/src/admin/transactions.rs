@@ -281,7 +281,8 @@ fn partition(parsed: &ParsedArgs) -> Result<TopicPartition, Exit> {
 }
 
 async fn describe_producers(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
-    let (broker, partition) = (parsed.number("--broker-id")?, partition(parsed)?);
+    let broker = parsed.number("--broker-id")?;
+    let partition = partition(parsed)?;
     let whom = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
     let what = format!("Failed to describe producers for partition {partition} on {whom}");
     let found = producers(&partition, broker, admin).await.map_err(failed(what))?;
@@ -309,6 +310,7 @@ async fn abort(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
     let partition = partition(parsed)?;
     let start: Option<i64> = parsed.number("--start-offset")?;
     let producer_id: Option<i64> = parsed.number("--producer-id")?;
+
     let (producer_id, producer_epoch, coordinator_epoch): (i64, i16, i32) = match (start, producer_id) {
         (Some(start), _) => {
             let what = format!("Failed to validate producer state for partition {partition}");
@@ -337,7 +339,9 @@ async fn abort(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
             );
         }
     };
-    let (name, partition_indexes) = (partition.topic.to_string(), vec![partition.partition]);
+
+    let name = partition.topic.to_string();
+    let partition_indexes = vec![partition.partition];
     let marker = WritableTxnMarker {
         producer_id,
         producer_epoch,
@@ -348,12 +352,14 @@ async fn abort(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
         ..WritableTxnMarker::default()
     };
     let request = WriteTxnMarkersRequest { markers: vec![marker] };
+
     let written = async {
         let response = admin.call(Target::Leader(&partition.topic, partition.partition), &request).await?;
         let topics = response.markers.iter().flat_map(|marker| &marker.topics);
         let codes = topics.flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
         codes.into_iter().try_for_each(|code| Exception::check(code, None))
     };
+
     let spec = format!(
         "AbortTransactionSpec(topicPartition={partition}, producerId={producer_id}, producerEpoch={producer_epoch}, \
          coordinatorEpoch={})",
@@ -369,7 +375,8 @@ struct Open {
 }
 
 async fn find_hanging(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
-    let (broker, topic) = (parsed.number::<i32>("--broker-id")?, parsed.value("--topic"));
+    let broker = parsed.number::<i32>("--broker-id")?;
+    let topic = parsed.value("--topic");
     if topic.is_none() && broker.is_none() {
         return terse(
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search",
@@ -379,11 +386,13 @@ async fn find_hanging(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
     if partition.is_some() && topic.is_none() {
         return terse("The --partition argument requires --topic to be provided");
     }
+
     let limit_ms = i64::from(parsed.number::<i32>("--max-transaction-timeout")?.unwrap_or(15)) * 60_000;
     let partitions = match (topic, partition) {
         (Some(topic), Some(partition)) => vec![TopicPartition::new(topic, partition)],
         _ => searched(topic, broker, admin).await?,
     };
+
     let now = Timestamp::now().as_millisecond();
     let mut open = Vec::new();
     for partition in partitions {
@@ -394,6 +403,7 @@ async fn find_hanging(parsed: &ParsedArgs, admin: &Admin) -> Result<(), Exit> {
             }
         }
     }
+
     let hanging = hanging(open, admin).await?;
     let column = |cell: &dyn Fn(&Open) -> Value| hanging.iter().map(cell).collect();
     let columns = vec![

@@ -42,7 +42,8 @@ impl TopicFilter {
 /// `[\w-.]`.
 fn from_java(text: &str) -> String {
     let unquoted = |text: &str| text.replace(r"\w-", r"[\w]-").replace(r"\d-", r"[\d]-");
-    let (mut ours, mut rest) = (String::new(), text);
+    let mut ours = String::new();
+    let mut rest = text;
     while let Some((before, quotation)) = rest.split_once(r"\Q") {
         let (quoted, after) = quotation.split_once(r"\E").unwrap_or((quotation, ""));
         ours.push_str(&unquoted(before));

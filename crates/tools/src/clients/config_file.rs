@@ -74,6 +74,7 @@ async fn look_up(client: &Client, id: &str, state: State<'_>) -> Thrown<Lookup> 
             State::Transaction => admin.describe_transaction(id).await.map(|_| true)?,
         })
     };
+
     match Box::pin(is_used).await {
         Ok(true) => Ok(Lookup::Used),
         Ok(false) => Ok(Lookup::Unused),

@@ -97,7 +97,8 @@ pub(super) async fn run_as(usage: Usage, formatter: Option<&str>, arguments: &[S
         Exit::Failed
     })?;
 
-    let (mut output, mut count) = (Output::default(), 0);
+    let mut output = Output::default();
+    let mut count = 0;
     let code = tokio::select! {
         code = task.print(&mut consumer, &mut output, &mut count) => code,
         code = signals::end() => code,
@@ -203,12 +204,14 @@ impl Task {
                     return code;
                 }
             };
+
             *count += 1;
             output.record_start(&record);
             let formatted = self.formatter.write(&record, None, &mut output.bytes).await;
             if (formatted.is_err() || output.bytes.len() >= OUTPUT_SIZE) && !output.write(consumer) {
                 return 0;
             }
+
             if let Err(exception) = formatted {
                 let what = if self.skips_errors {
                     "Error processing message, skipping this message: "
@@ -222,6 +225,7 @@ impl Task {
                 }
             }
         }
+
         output.write(consumer);
         0
     }
@@ -411,6 +415,7 @@ fn consumer_properties(options: &Options, file: Properties) -> Result<Properties
     if group.is_some() && options.has("partition") {
         return usage_error("Options group and partition cannot be specified together.");
     }
+
     let mut properties = file;
     properties.extend(extra);
     let reset = if options.has("from-beginning") { "earliest" } else { "latest" };
@@ -422,11 +427,13 @@ fn consumer_properties(options: &Options, file: Properties) -> Result<Properties
         ));
         return Err(Exit::Failed);
     }
+
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
     set("bootstrap.servers", options.text("bootstrap-server")?);
     if options.has("isolation-level") {
         set("isolation.level", options.text("isolation-level")?);
     }
+
     let mut default = |key: &str, value: &str| {
         properties.entry(key.to_owned()).or_insert_with(|| value.to_owned());
     };
@@ -436,6 +443,7 @@ fn consumer_properties(options: &Options, file: Properties) -> Result<Properties
         // Nobody needs the offsets of a group that nobody knows.
         default("enable.auto.commit", "false");
     }
+
     let group =
         group.unwrap_or_else(|| format!("console-consumer-{}", getrandom::u32().unwrap_or(0) % 100_000));
     properties.insert("group.id".to_owned(), group);

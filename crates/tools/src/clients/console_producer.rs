@@ -173,6 +173,7 @@ impl Task {
         let mut input = input::read(self.client.config().buffer_memory);
         let mut signal = std::pin::pin!(signals::end());
         let mut code = 0;
+
         loop {
             tokio::select! {
                 biased;
@@ -224,6 +225,7 @@ impl Task {
             Piece::Warning(message) => screen::log("WARN", message, LINE_READER),
             Piece::Unreadable(message) => return Err(Exception::new("java.io.IOException", message)),
         }
+
         Ok(())
     }
 
@@ -282,7 +284,9 @@ impl Task {
         progress.failed += 1;
         let size =
             |size: Option<usize>| size.map_or_else(|| "null".to_owned(), |size| format!("{size} bytes"));
-        let (topic, key, value) = (&self.topic, size(sent.key), size(sent.value));
+        let topic = &self.topic;
+        let key = size(sent.key);
+        let value = size(sent.value);
         let message = format!(
             "Error when sending message to topic {topic} with key: {key}, value: {value} with error:"
         );
@@ -349,6 +353,7 @@ const MERGED: [(&str, &str); 8] = [
 fn producer_properties(options: &Options) -> Thrown<Properties> {
     let mut properties = connect::properties(options.value("producer.config")?)?;
     properties.extend(options.values("producer-property").into_iter().map(owned_pair));
+
     let servers = options.text("bootstrap-server")?;
     let codec = match options.value("compression-codec")?.filter(|codec| !codec.is_empty()) {
         Some(codec) => codec,
@@ -358,6 +363,7 @@ fn producer_properties(options: &Options) -> Thrown<Properties> {
     properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
     properties.insert("compression.type".to_owned(), codec.to_owned());
     properties.entry("client.id".to_owned()).or_insert_with(|| "console-producer".to_owned());
+
     for (option, key) in MERGED.into_iter().chain([("max-block-ms", "max.block.ms")]) {
         if let Some(value) = options.value(option)?
             && (options.has(option) || !properties.contains_key(key))
@@ -365,6 +371,7 @@ fn producer_properties(options: &Options) -> Thrown<Properties> {
             properties.insert(key.to_owned(), value.to_owned());
         }
     }
+
     // These options have no default. Apache Kafka's tool retries three times, which does not outlast an
     // election.
     for (option, key) in

@@ -94,6 +94,7 @@ impl Task {
             return usage_error("--topic is a required argument");
         }
         options.require(&["bootstrap-server"])?;
+
         let how = match (options.has("reject"), options.has("release")) {
             (true, true) => {
                 let message = "At most one of --reject and --release may be specified.";
@@ -103,11 +104,13 @@ impl Task {
             (false, true) => Acknowledge::Release,
             (false, false) => Acknowledge::Accept,
         };
+
         let file = ConfigFile::read(options.value("consumer-config")?)?;
         let properties = properties(&options, file.properties.clone())?;
         let formatter = Formatter::new(options.text("formatter")?, &formatter_properties(&options)?);
         let limit = options.number::<i32>("max-messages")?;
         let timeout = options.number::<i32>("timeout-ms")?.and_then(|ms| u64::try_from(ms).ok());
+
         let topic = options.text("topic")?;
         let client = file.connect(&properties, State::ShareOffsets(topic)).await?;
         Ok(Self {
@@ -134,13 +137,16 @@ impl Task {
                     return code;
                 }
             };
+
             *count += 1;
             let formatted =
                 self.formatter.write(&shared.record, Some(shared.delivery_count), &mut output).await;
+
             // An acknowledgement cannot be taken back, so the record is printed first.
             if !written(&mut output) {
                 return 0;
             }
+
             match formatted {
                 Ok(()) => self.consumer.acknowledge(&shared, self.how),
                 Err(exception) if self.rejects_errors => {
@@ -155,6 +161,7 @@ impl Task {
                 }
             }
         }
+
         0
     }
 

@@ -75,6 +75,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
             "minikafka's kafka-consumer-perf-test does not support --{option} yet."
         )));
     }
+
     let milliseconds =
         |option| Thrown::Ok(Duration::from_millis(options.number(option)?.unwrap_or_default()));
     let task = Task {
@@ -86,13 +87,16 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if task.interval.is_zero() {
         return Err(Exception::illegal_argument("Reporting interval must be greater than 0.").into());
     }
+
     if !options.has("hide-header") {
         let first = if task.is_detailed { "time, threadId" } else { "start.time, end.time" };
         screen::out(format!("{first}, {COLUMNS}"));
     }
+
     let mut consumer = consumer(&options).await?;
     let total = task.consume(&mut consumer).await?;
     consumer.close().await?;
+
     if !task.is_detailed {
         screen::out(total);
     }
@@ -137,11 +141,15 @@ async fn consumer(options: &Options) -> Thrown<Consumer> {
 impl Task {
     /// Reads the records. Returns the line about all of them.
     async fn consume(&self, consumer: &mut Consumer) -> Thrown<String> {
-        let (began, start) = (Timestamp::now(), Instant::now());
+        let began = Timestamp::now();
+        let start = Instant::now();
         let mut read = Read::default();
         let mut progress = Progress::new(self.count);
-        let (mut joined, mut last_record) = (None, start);
-        let (mut last_report, mut reported) = (start, Read::default());
+        let mut joined = None;
+        let mut last_record = start;
+        let mut last_report = start;
+        let mut reported = Read::default();
+
         while read.records < self.count && last_record.elapsed() <= self.timeout {
             // Short waits at the beginning show when the partitions came.
             let poll_timeout =
@@ -150,15 +158,18 @@ impl Task {
             if joined.is_none() && consumer.assignment().next().is_some() {
                 joined = Some(start.elapsed());
             }
+
             if records.is_empty() {
                 continue;
             }
+
             last_record = Instant::now();
             for record in records {
                 let parts = [record.key, record.value].into_iter().flatten();
                 read.records += 1;
                 read.bytes += parts.map(|part| part.len() as u64).sum::<u64>();
             }
+
             progress.at(read.records);
             if last_report.elapsed() >= self.interval {
                 if self.is_detailed {
@@ -171,6 +182,7 @@ impl Task {
                 (last_report, reported) = (Instant::now(), read);
             }
         }
+
         progress.clear();
         if read.records < self.count {
             screen::mark_failed();
@@ -180,6 +192,7 @@ impl Task {
                 self.timeout.as_millis()
             ));
         }
+
         let times = format!("{}, {}", time::perf_time(began), time::perf_time(Timestamp::now()));
         Ok(line(&times, read, Read::default(), start.elapsed(), joined.unwrap_or_default()))
     }
@@ -195,9 +208,10 @@ struct Read {
 /// A line about everything so far, and about the speed since `before`.
 fn line(begin: &str, read: Read, before: Read, elapsed: Duration, joining: Duration) -> String {
     let megabytes = |bytes: u64| bytes as f64 / (1024.0 * 1024.0);
-    let (new_megabytes, new_records) =
-        (megabytes(read.bytes - before.bytes), (read.records - before.records) as f64);
-    let (seconds, fetching) = (elapsed.as_secs_f64(), elapsed.saturating_sub(joining));
+    let new_megabytes = megabytes(read.bytes - before.bytes);
+    let new_records = (read.records - before.records) as f64;
+    let seconds = elapsed.as_secs_f64();
+    let fetching = elapsed.saturating_sub(joining);
     let of_fetching = fetching.as_secs_f64();
     format!(
         "{begin}, {:.4}, {:.4}, {}, {:.4}, {}, {}, {:.4}, {:.4}",

@@ -101,7 +101,8 @@ impl Task {
             [servers, topic, count, acks, size, file] => (servers, topic, count, acks, size, Some(file)),
             _ => return Err(Exit::Terse(POSITIONAL_USAGE.to_owned())),
         };
-        let (count, sizes) = (number(count)?, Sizes { value: number(size)?, ..Sizes::default() });
+        let count = number(count)?;
+        let sizes = Sizes { value: number(size)?, ..Sizes::default() };
         if !ACKS.contains(&acks.as_str()) {
             let message = "Latency testing requires synchronous acknowledgement. Please use 1 or all";
             return Err(Exception::illegal_argument(message).into());
@@ -114,12 +115,14 @@ impl Task {
     fn of_options(arguments: &[String]) -> Result<Self, Exit> {
         let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
         options.require(&["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"])?;
+
         let text = |name| Thrown::Ok(options.text(name)?.to_owned());
         let acks = text("producer-acks")?;
         if !ACKS.contains(&acks.as_str()) {
             let why = "Latency testing requires synchronous acknowledgement. Please use '1' or 'all'.";
             return usage_error(format!("Invalid value for --producer-acks. {why}"));
         }
+
         let at_least = |name, least, what| match options.number::<i32>(name)?.unwrap_or_default() {
             number if number >= least => Ok(usize::try_from(number).ok()),
             _ => usage_error(format!("Value for --{name} must be a {what}.")),
@@ -137,6 +140,7 @@ impl Task {
             )?,
             headers: size("num-headers")?,
         };
+
         let file = options.value("command-config")?.map(str::to_owned);
         Ok(Self { servers: text("bootstrap-server")?, topic: text("topic")?, count, acks, file, sizes })
     }
@@ -204,18 +208,21 @@ impl Path<'_> {
     async fn send(&mut self, letter: u8, sizes: &Sizes) -> Thrown<Duration> {
         let failed = |message: String| Exception::runtime(message);
         let filled = |size| vec![letter; size];
-        let (message, key) =
-            (&filled(sizes.value)[..], Some(filled(sizes.key)).filter(|key| !key.is_empty()));
+        let message = &filled(sizes.value)[..];
+        let key = Some(filled(sizes.key)).filter(|key| !key.is_empty());
         let header = (filled(sizes.header_key), sizes.header_value.map(filled));
         let headers = vec![(&header.0[..], header.1.as_deref()); sizes.headers];
+
         let mut record = Record::to(self.topic).value(message).headers(&headers);
         if let Some(key) = &key {
             record = record.key(key);
         }
+
         let begin = Instant::now();
         self.producer.send(record).await?.await?;
         let records = self.consumer.poll(RECORD_TIMEOUT).await?;
         let latency = begin.elapsed();
+
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         match &records[..] {
             [] => {

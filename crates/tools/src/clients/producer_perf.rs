@@ -81,6 +81,7 @@ const TRANSACTION_MS: u64 = 3_000;
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let help = ["--help".to_owned()];
     let parsed = COMMANDS.read(if arguments.is_empty() { &help } else { arguments })?;
+
     let topic = parsed.required("--topic")?;
     let count: u64 = parsed.required_number("--num-records")?;
     let throughput: f64 = parsed.required_number("--throughput")?;
@@ -88,11 +89,13 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if count == 0 {
         return Err(parsed.usage_failure("--num-records should be greater than zero"));
     }
+
     let warmup = warmup(&parsed, count)?;
     let interval = Duration::from_millis(positive(&parsed, "--reporting-interval")?.unwrap_or(INTERVAL_MS));
     let seed = parsed.number("--random-seed")?.unwrap_or_default();
     let mut keys = Keys::new(&parsed, seed)?;
     let mut payloads = Payloads::new(&parsed, first_random(seed))?;
+
     let file = ConfigFile::read(parsed.value("--producer.config"))?;
     let mut properties = properties(&parsed, file.properties.clone())?;
     let mut transactions = Transactions::new(&parsed, &mut properties)?;
@@ -100,42 +103,52 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if transactions.is_some() {
         producer.init_transactions().await?;
     }
+
     if warmup > 0 {
         screen::out(format!(
             "Warmup first {warmup} records. Steady state results will print after the complete test summary."
         ));
     }
+
     let (sender, results) = mpsc::unbounded_channel();
     let counting = net::tasks::spawn(count_results(results, Progress::new(count), warmup, interval));
     let start = Instant::now();
+
     for number in 0..count {
-        let (key, payload) = (keys.next(number), payloads.next(number));
+        let key = keys.next(number);
+        let payload = payloads.next(number);
         let sent_at = Instant::now();
         if let Some(transactions) = &mut transactions {
             transactions.roll_if_due(&producer, sent_at).await?;
         }
+
         let mut record = Record::to(topic).value(payload);
         if let Some(key) = &key {
             record = record.key(key);
         }
+
         let delivery = producer.send(record).await;
         // The task ends after the sender, so it takes every result.
         let _ = sender.send(Sent { delivery, at: sent_at, bytes: payload.len() });
+
         if throughput > 0.0 {
             let due = start + Duration::from_secs_f64((number + 1) as f64 / throughput);
             tokio::time::sleep_until(due.into()).await;
         }
     }
+
     drop(sender);
     producer.flush().await;
     if transactions.is_some() {
         producer.commit().await?;
     }
+
     let (all, steady_state) = counting.await.map_err(|error| Exception::runtime(error.to_string()))?;
     screen::out(all.total(start.elapsed()));
     if let Some((steady_state, since)) = steady_state {
         screen::out(steady_state.total(since.elapsed()).replacen(" records", " steady state records", 1));
     }
+
     if parsed.has("--print-metrics") {
         let message = "minikafka's kafka-producer-perf-test does not support --print-metrics, because its client \
              collects no metrics.";
@@ -164,7 +177,8 @@ fn positive(parsed: &ParsedArgs, option: &str) -> Result<Option<u64>, Exit> {
 }
 
 fn properties(parsed: &ParsedArgs, mut properties: Properties) -> Result<Properties, Exit> {
-    let (file, pairs) = (parsed.value("--producer.config"), parsed.values("--producer-props"));
+    let file = parsed.value("--producer.config");
+    let pairs = parsed.values("--producer-props");
     let servers = parsed.value("--bootstrap-server");
     if file.is_none() && pairs.is_empty() && servers.is_none() {
         return Err(parsed.usage_failure("Either --producer-props or --producer.config must be specified."));
@@ -347,17 +361,23 @@ async fn count_results(
     warmup: u64,
     interval: Duration,
 ) -> (Latencies, Option<(Latencies, Instant)>) {
-    let (mut all, mut window, mut since) = (Latencies::default(), Latencies::default(), Instant::now());
-    let (mut count, mut steady_state) = (0, None);
+    let mut all = Latencies::default();
+    let mut window = Latencies::default();
+    let mut since = Instant::now();
+    let mut count = 0;
+    let mut steady_state = None;
+
     while let Some(Sent { delivery, at, bytes }) = results.recv().await {
         let result = match delivery {
             Ok(delivery) => delivery.await,
             Err(error) => Err(error),
         };
+
         if warmup > 0 && count == warmup {
             steady_state = Some((Latencies::default(), at));
             (window, since) = (Latencies::default(), at);
         }
+
         count += 1;
         progress.at(count);
         if let Err(error) = result {
@@ -366,12 +386,14 @@ async fn count_results(
             screen::err(Exception::from(error).unwrapped().trace());
             continue;
         }
+
         let latency = u32::try_from(at.elapsed().as_millis()).unwrap_or(u32::MAX);
         all.add(latency, bytes);
         window.add(latency, bytes);
         if let Some((steady_state, _)) = &mut steady_state {
             steady_state.add(latency, bytes);
         }
+
         if since.elapsed() >= interval {
             progress.clear();
             if steady_state.as_ref().is_some_and(|(_, began)| *began == since) {
@@ -381,6 +403,7 @@ async fn count_results(
             (window, since) = (Latencies::default(), Instant::now());
         }
     }
+
     (all, steady_state)
 }
 
@@ -424,20 +447,25 @@ impl Latencies {
 
     /// `100 records sent, 50.0 records/sec (0.01 MB/sec)`.
     fn speed(&self, elapsed: Duration) -> String {
-        let (count, seconds) = (self.count(), elapsed.as_secs_f64());
+        let count = self.count();
+        let seconds = elapsed.as_secs_f64();
         let megabytes = self.bytes as f64 / seconds / (1024.0 * 1024.0);
         format!("{count} records sent, {:.1} records/sec ({megabytes:.2} MB/sec)", count as f64 / seconds)
     }
 
     fn window(&self, elapsed: Duration) -> String {
-        let (speed, average, max) = (self.speed(elapsed), self.average(), self.max());
+        let speed = self.speed(elapsed);
+        let average = self.average();
+        let max = self.max();
         format!("{speed}, {average:.1} ms avg latency, {max:.1} ms max latency.")
     }
 
     fn total(&self, elapsed: Duration) -> String {
         let parts = [(0.5, "50th"), (0.95, "95th"), (0.99, "99th"), (0.999, "99.9th")];
         let parts = parts.map(|(part, name)| format!("{} ms {name}", self.percentile(part))).join(", ");
-        let (speed, average, max) = (self.speed(elapsed), self.average(), self.max());
+        let speed = self.speed(elapsed);
+        let average = self.average();
+        let max = self.max();
         format!("{speed}, {average:.2} ms avg latency, {max:.2} ms max latency, {parts}.")
     }
 }

@@ -27,7 +27,8 @@ impl SubjectStrategy {
         let class = properties.get(&format!("{part}.subject.name.strategy")).map(|class| class_name(class));
         let option =
             |name: &str| properties.get(&format!("subject.name.strategy.{name}")).map(|text| text.trim());
-        let (cluster_id, fallback) = (option("kafka.cluster.id"), option("fallback.type"));
+        let cluster_id = option("kafka.cluster.id");
+        let fallback = option("fallback.type");
 
         // Associations are the default of recent serializers, so their options alone select them.
         let uses_associations = match class {

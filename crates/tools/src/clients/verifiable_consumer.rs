@@ -70,8 +70,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if arguments.is_empty() {
         return Err(Exit::Output(COMMANDS.help()));
     }
+
     let mut task = Task::new(arguments).map_err(Exit::failing_help)?;
     events::print("startup_complete", &[]);
+
     let code = tokio::select! {
             ended = task.consume() => {
                 if let Err(exception) = ended {
@@ -83,6 +85,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
             }
             code = signals::end() => code,
         };
+
     let owned = std::mem::take(&mut task.owned);
     // Like Apache Kafka's consumer, it gives up without an error when the time is over.
     if let Ok(Err(error)) = tokio::time::timeout(task.close_timeout, task.consumer.close()).await {
@@ -90,6 +93,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
         screen::log_error("The last offsets could not be committed", CLASS);
         screen::err(Exception::from(error));
     }
+
     if !owned.is_empty() {
         events::print("partitions_revoked", &[("partitions", partitions(&owned))]);
     }
@@ -163,8 +167,10 @@ impl Task {
     /// Tells of records. Returns the offsets to commit.
     fn received(&mut self, records: Vec<Received>) -> Vec<(TopicPartition, i64)> {
         let total = records.len();
-        let (mut parts, mut offsets) = (Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut offsets = Vec::new();
         let by_partition = records.chunk_by(|a, b| (&a.topic, a.partition) == (&b.topic, b.partition));
+
         for records in by_partition {
             let left = self.limit.map_or(usize::MAX, |limit| limit - self.count);
             let records = &records[..records.len().min(left)];
@@ -173,6 +179,7 @@ impl Task {
             if self.is_verbose {
                 records.iter().for_each(print_record);
             }
+
             parts.push(format!(
                 "{{\"topic\":{},\"partition\":{},\"count\":{},\"minOffset\":{},\"maxOffset\":{}}}",
                 text(&first.topic),
@@ -184,6 +191,7 @@ impl Task {
             offsets.push((TopicPartition::new(&*first.topic, first.partition), last.offset + 1));
             self.count += records.len();
         }
+
         events::print("records_consumed", &[("count", total.to_string()), ("partitions", array(parts))]);
         offsets
     }

@@ -60,19 +60,23 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if arguments.is_empty() {
         return Err(Exit::Output(COMMANDS.help()));
     }
+
     let task = Task::new(arguments).map_err(Exit::failing_help)?;
     let start = Instant::now();
     let (results, sent) = mpsc::channel(MAX_PENDING_RECORDS);
     let telling = net::tasks::spawn(print_results(sent));
+
     let mut count = 0;
     let code = tokio::select! {
         () = task.send(&results, &mut count) => 0,
         code = signals::end() => code,
     };
+
     drop(results);
     task.producer.flush().await;
     // Only a panic has no number.
     let acked = telling.await.unwrap_or_default();
+
     events::print("shutdown_complete", &[]);
     let speed = acked as f64 / start.elapsed().as_secs_f64();
     events::print(
@@ -120,6 +124,7 @@ impl Task {
                 "argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"
             )));
         }
+
         let servers = parsed.required("--bootstrap-server")?;
         let mut properties = connect::Properties::new();
         properties.insert("acks".to_owned(), acks.to_string());
@@ -127,6 +132,7 @@ impl Task {
         properties.insert("retries".to_owned(), "0".to_owned());
         properties.extend(connect::properties(parsed.value("--producer.config"))?);
         properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
+
         let limit = parsed.number::<i32>("--max-messages")?.unwrap_or(-1);
         let created_at: i64 = parsed.number("--message-create-time")?.unwrap_or(-1);
         Ok(Self {
@@ -143,10 +149,12 @@ impl Task {
     /// Sends all records. What becomes of them is told elsewhere.
     async fn send(&self, results: &mpsc::Sender<Sent>, count: &mut u64) {
         events::print("startup_complete", &[]);
-        let (start, began_at) = (Instant::now(), Timestamp::now().as_millisecond());
+        let start = Instant::now();
+        let began_at = Timestamp::now().as_millisecond();
         while self.limit.is_none_or(|limit| *count < limit) {
             // The receiver ends after the sender.
             let Ok(permit) = results.reserve().await else { return };
+
             let key = self.keys.map(|keys| (*count % keys.max(1)).to_string());
             let value = self.prefix.map_or_else(|| count.to_string(), |prefix| format!("{prefix}.{count}"));
             let mut record = Record::to(&self.topic).value(&value);
@@ -156,9 +164,11 @@ impl Task {
             if let Some(created_at) = self.created_at {
                 record = record.timestamp(created_at + Timestamp::now().as_millisecond() - began_at);
             }
+
             let delivery = self.producer.send(record).await;
             *count += 1;
             permit.send(Sent { key, value, topic: self.topic.clone(), delivery });
+
             match u32::try_from(self.throughput) {
                 Ok(0) => std::future::pending().await,
                 Ok(throughput) => {
@@ -175,11 +185,13 @@ impl Task {
 async fn print_results(mut sent: mpsc::Receiver<Sent>) -> u64 {
     let mut acked = 0;
     while let Some(Sent { key, value, topic, delivery }) = sent.recv().await {
-        let (key, value) = (text_or_null(key.as_deref().map(str::as_bytes)), text(&value));
+        let key = text_or_null(key.as_deref().map(str::as_bytes));
+        let value = text(&value);
         let result = match delivery {
             Ok(delivery) => delivery.await,
             Err(error) => Err(error),
         };
+
         match result {
             Ok(position) => {
                 acked += 1;
@@ -206,5 +218,6 @@ async fn print_results(mut sent: mpsc::Receiver<Sent>) -> u64 {
             }
         }
     }
+
     acked
 }

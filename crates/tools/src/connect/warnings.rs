@@ -79,11 +79,13 @@ fn warning(left_out: &ConfigError) -> Option<String> {
              to a multi-line secret. To continue a value on the next line, end the line with a backslash.";
         return Some(text.to_owned());
     }
+
     let usual = key.to_lowercase().replace(['_', '-'], ".");
     let usual = usual.strip_prefix("kafka.").unwrap_or(&usual);
     // Files of Kafka Connect and of frameworks have the keys of clients behind a prefix.
     let behind = |known: &&str| usual.strip_suffix(*known).is_some_and(|prefix| prefix.ends_with('.'));
     let near = Config::names().find(|known| *known == usual).or_else(|| nearest(usual, Config::names()));
+
     let hint = match (OF_LIBRDKAFKA.iter().find(|(theirs, _)| *theirs == usual), near) {
         (Some((_, ours)), _) => format!(" It is a librdkafka property. Use {ours}."),
         (None, near) => {

@@ -64,9 +64,11 @@ impl Columns {
 ///
 /// A line is no such row. The text names the file and the line.
 pub(crate) fn read(text: &str, path: &str, only: Option<&str>) -> Result<Plan, String> {
-    let (mut plan, mut header) = (Plan::new(), None);
+    let mut plan = Plan::new();
+    let mut header = None;
     // A line before the first row is a title only if a header follows it.
     let mut wrong = None;
+
     for (number, line) in lines(text).filter(|(_, line)| counts(line)) {
         let found = SEPARATORS.into_iter().find_map(|separator| row(&fields(line, separator)?, header, only));
         if let Some((group, partition, offset)) = found {
@@ -81,10 +83,12 @@ pub(crate) fn read(text: &str, path: &str, only: Option<&str>) -> Result<Plan, S
         } else {
             wrong = wrong.or(Some((number, line)));
         }
+
         if wrong.is_some() && (header.is_some() || !plan.is_empty()) {
             break;
         }
     }
+
     let Some((number, line)) = wrong else { return Ok(plan) };
     let form = if only.is_some() { "topic,partition,offset" } else { "group,topic,partition,offset" };
     let shown: String = line.chars().take(300).map(|c| if c.is_control() { ' ' } else { c }).collect();

@@ -79,7 +79,8 @@ impl GroupTool {
         unknown: &str,
     ) -> Thrown<(Vec<&'a str>, BTreeMap<String, Exception>)> {
         let known = self.all(admin).await?;
-        let (mut empty, mut failed) = (Vec::new(), BTreeMap::new());
+        let mut empty = Vec::new();
+        let mut failed = BTreeMap::new();
         for group in groups {
             let reason = match known.iter().find(|known| known.id == *group) {
                 Some(known) if known.state == "Empty" => {
@@ -141,6 +142,7 @@ impl GroupTool {
         };
         let names = requested.split(',').filter(|_| !requested.is_empty());
         let states = names.map(find).collect::<Thrown<Vec<_>>>()?;
+
         let mut groups = self.all(admin).await?;
         let mut listing = Listing::new(options.has(JSON));
         if !options.has("state") {
@@ -148,6 +150,7 @@ impl GroupTool {
             listing.end();
             return Ok(());
         }
+
         groups.retain(|group| states.is_empty() || states.contains(&group.state.as_str()));
         let mut table = Table::default();
         table.column("GROUP", 15, groups.iter().map(|group| &group.id));

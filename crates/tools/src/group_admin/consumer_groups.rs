@@ -124,6 +124,7 @@ fn check(options: &Options) -> Result<(), Exit> {
     if !options.has("validate-regex") {
         options.require(&["bootstrap-server"])?;
     }
+
     let has_group = options.has("group") || options.has("all-groups");
     for action in ["describe", "delete", "reset-offsets"] {
         if action == "reset-offsets" && options.has(action) {
@@ -136,6 +137,7 @@ fn check(options: &Options) -> Result<(), Exit> {
         }
     }
     check_describe(options)?;
+
     if options.has("delete") && options.has("topic") {
         let message = "The consumer does not support topic-specific offset deletion from a consumer group.";
         return usage_error(message);
@@ -143,6 +145,7 @@ fn check(options: &Options) -> Result<(), Exit> {
     if options.has("delete-offsets") && !(options.has("group") && options.has("topic")) {
         return usage_error("Option [delete-offsets] takes the following options: [topic], [group]");
     }
+
     options.exclude("group", &["all-groups", "list"])?;
     options.exclude("topic", &["describe", "list"])?;
     if options.count(&ACTIONS) != 1 {
@@ -168,15 +171,18 @@ async fn act(options: &Options) -> Result<(), Exit> {
         validate(expression);
         return Ok(());
     }
+
     let admin = connect::to_groups(options)?;
     if options.has("list") {
         return Ok(list(options, &admin).await?);
     }
+
     let groups = if options.has("all-groups") {
         consumer_groups(&admin).await?.into_iter().map(|group| group.id).collect()
     } else {
         options.values("group").into_iter().map(str::to_owned).collect::<Vec<_>>()
     };
+
     if options.has("describe") {
         describe::describe(options, &admin, &groups).await?;
     } else if options.has("delete") {
@@ -224,20 +230,24 @@ async fn consumer_groups(admin: &Admin) -> Thrown<Vec<GroupListing>> {
 }
 
 async fn list(options: &Options, admin: &Admin) -> Thrown<()> {
-    let (with_type, with_state) = (options.has("type"), options.has("state"));
+    let with_type = options.has("type");
+    let with_state = options.has("state");
     let kinds = chosen(options, "type", "types", &group_type::OF_CONSUMERS)?;
     let states = chosen(options, "state", "state", TOOL.states)?;
     let is_selected = |filter: &[&str], value: &str| filter.is_empty() || filter.contains(&value);
+
     let mut groups = consumer_groups(admin).await?;
     groups.retain(|group| {
         is_selected(&kinds, group_type::name(&group.kind)) && is_selected(&states, state_name(&group.state))
     });
+
     let mut listing = Listing::new(options.has(JSON));
     if !with_type && !with_state {
         listing.names(groups.iter().map(|group| &group.id));
         listing.end();
         return Ok(());
     }
+
     let mut table = Table::default();
     let longest = groups.iter().map(|group| group.id.len()).max().unwrap_or_default();
     table.column("GROUP", longest.max(15) + 10, groups.iter().map(|group| &group.id));
@@ -247,6 +257,7 @@ async fn list(options: &Options, admin: &Admin) -> Thrown<()> {
     if with_state {
         table.column("STATE", 20, groups.iter().map(|group| state_name(&group.state)));
     }
+
     listing.table("", &table, " ");
     listing.end();
     Ok(())

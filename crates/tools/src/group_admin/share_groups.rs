@@ -89,11 +89,13 @@ fn check(options: &Options) -> Result<(), Exit> {
     options.only_with(&["members", "offsets", "verbose"], &["describe"])?;
     options.only_with(&["state"], &["describe", "list"])?;
     options.require(&["bootstrap-server"])?;
+
     let has_group = options.has("group") || options.has("all-groups");
     if options.has("describe") && !has_group {
         return usage_error("Option [describe] takes one of these options: [all-groups], [group]");
     }
     check_describe(options)?;
+
     if options.has("delete") {
         if !has_group {
             return usage_error("Option [delete] takes the options [group] or [all-groups]");
@@ -105,12 +107,14 @@ fn check(options: &Options) -> Result<(), Exit> {
             return usage_error("Option [delete] does not take the option: [topic]");
         }
     }
+
     if options.has("delete-offsets") && !(options.has("group") && options.has("topic")) {
         return usage_error("Option [delete-offsets] takes the following options: [topic], [group]");
     }
     if options.has("reset-offsets") {
         check_reset(options)?;
     }
+
     options.exclude("group", &["all-groups", "list"])?;
     options.exclude("topic", &["describe", "list"])?;
     if options.count(&ACTIONS) != 1 {
@@ -169,6 +173,7 @@ async fn describe(options: &Options, admin: &Admin, groups: &[String]) -> Thrown
     let ids: Vec<&str> = groups.iter().map(String::as_str).collect();
     let groups: BTreeMap<String, GroupDescription> =
         admin.describe_share_groups(&ids).await.all()?.into_iter().collect();
+
     let is_verbose = options.has("verbose");
     let mut listing = Listing::new(options.has(JSON));
     if options.has("members") {
@@ -190,6 +195,7 @@ async fn describe(options: &Options, admin: &Admin, groups: &[String]) -> Thrown
         for group in groups.values() {
             let starts = admin.share_starts(&group.id).await?;
             let rows = || starts.iter();
+
             let mut table = Table::default();
             table.column("GROUP", 15, rows().map(|_| &group.id));
             table.column("TOPIC", 15, rows().map(|(partition, _)| &partition.topic));
@@ -204,6 +210,7 @@ async fn describe(options: &Options, admin: &Admin, groups: &[String]) -> Thrown
             listing.table("\n", &table, " ");
         }
     }
+
     listing.end();
     Ok(())
 }

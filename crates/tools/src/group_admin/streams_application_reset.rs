@@ -145,16 +145,19 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
         screen::out("WARN: `--intermediate-topics` is deprecated and will be removed in a future release");
     }
     let intermediate = options.listed("intermediate-topics");
+
     if input.is_empty() && intermediate.is_empty() {
         screen::out("No input or intermediate topics specified. Skipping seek.");
         return Ok(true);
     }
+
     if !input.is_empty() {
         screen::out(format!("Reset-offsets for input topics [{}]", input.join(", ")));
     }
     if !intermediate.is_empty() {
         screen::out(format!("Seek-to-end for intermediate topics [{}]", intermediate.join(", ")));
     }
+
     let mut all_exist = true;
     for (topics, what, label) in [(&input, "input", "Topic: "), (&intermediate, "intermediate", "Topic:")] {
         let missing: Vec<&&str> = topics.iter().filter(|topic| !known.contains(*topic)).collect();
@@ -167,6 +170,7 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
             }
         }
     }
+
     let exists = |topic: &&&str| known.contains(*topic);
     let (input, intermediate) = (partitions(admin, input.iter().filter(exists)).await?, {
         let only = intermediate.iter().filter(exists).filter(|topic| !input.contains(topic));
@@ -175,6 +179,7 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
     if input.is_empty() && intermediate.is_empty() {
         return Ok(all_exist);
     }
+
     let group = options.text("application-id")?;
     let mut offsets: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     if !input.is_empty() {
@@ -185,6 +190,7 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
             screen::out(format!("Topic: {topic} Partition: {index} Offset: {offset}"));
         }
     }
+
     if !intermediate.is_empty() {
         screen::out(format!(
             "Following intermediate topics offsets will be reset to end (for consumer group {group})"
@@ -192,6 +198,7 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
         intermediate.iter().for_each(|partition| screen::out(format!("Topic: {}", partition.topic)));
         offsets.extend(found(admin, &intermediate, OffsetAt::Latest).await?);
     }
+
     if !options.has("dry-run") {
         let offsets = offsets.into_iter().map(|(partition, offset)| (partition, Committed::from(offset)));
         admin.alter_offsets(group, &offsets.collect()).await.and_then(Each::all)?;
@@ -233,6 +240,7 @@ async fn target_offsets(options: &Options, admin: &Admin, input: &[TopicPartitio
         (None, Some(duration)) => Some(ago(Timestamp::now(), duration)?),
         (None, None) => None,
     };
+
     if let Some(time) = time {
         let mut offsets = found(admin, input, OffsetAt::Time(time.as_millisecond())).await?;
         let ends = found(admin, input, OffsetAt::Latest).await?;
@@ -247,6 +255,7 @@ async fn target_offsets(options: &Options, admin: &Admin, input: &[TopicPartitio
         }
         return Ok(offsets);
     }
+
     let targets: Offsets = if let Some(offset) = options.number::<i64>("to-offset")? {
         input.iter().map(|partition| (partition.clone(), offset)).collect()
     } else if let Some(count) = options.number::<i64>("shift-by")? {
@@ -265,10 +274,12 @@ async fn target_offsets(options: &Options, admin: &Admin, input: &[TopicPartitio
         let at = if options.has("to-latest") { OffsetAt::Latest } else { OffsetAt::Earliest };
         return found(admin, input, at).await;
     };
-    let (starts, ends) =
-        (found(admin, input, OffsetAt::Earliest).await?, found(admin, input, OffsetAt::Latest).await?);
+
+    let starts = found(admin, input, OffsetAt::Earliest).await?;
+    let ends = found(admin, input, OffsetAt::Latest).await?;
     let targets = targets.into_iter().filter_map(|(partition, offset)| {
-        let (start, end) = (*starts.get(&partition)?, *ends.get(&partition)?);
+        let start = *starts.get(&partition)?;
+        let end = *ends.get(&partition)?;
         Some((partition, limited(offset, start, end)))
     });
     Ok(targets.collect())
@@ -324,6 +335,7 @@ async fn delete_internal(options: &Options, admin: &Admin, known: &[&str]) -> Th
     let is_own = |topic: &&str| !named.contains(topic) && topic.starts_with(&prefix) && is_internal(topic);
     let mut inferred: Vec<&str> = known.iter().copied().filter(is_own).collect();
     inferred.sort_unstable();
+
     let specified = options.listed("internal-topics");
     let (what, chosen) = if specified.is_empty() {
         ("inferred", inferred)
@@ -336,6 +348,7 @@ async fn delete_internal(options: &Options, admin: &Admin, known: &[&str]) -> Th
              deleted.",
         ));
     };
+
     screen::out(format!("Deleting {what} internal topics [{}]", chosen.join(", ")));
     if !options.has("dry-run") && !chosen.is_empty() {
         let mut is_done = true;
@@ -351,6 +364,7 @@ async fn delete_internal(options: &Options, admin: &Admin, known: &[&str]) -> Th
             return Err(Exception::runtime(message));
         }
     }
+
     screen::out("Done.");
     Ok(())
 }

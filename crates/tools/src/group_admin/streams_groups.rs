@@ -104,6 +104,7 @@ fn check(options: &Options) -> Result<(), Exit> {
     options.only_with(&["members", "offsets", "topology", "verbose"], &["describe"])?;
     options.only_with(&["state"], &["describe", "list"])?;
     options.require(&["bootstrap-server"])?;
+
     let has_group = options.has("group") || options.has("all-groups");
     let has_topic = options.has("input-topic") || options.has("all-input-topics");
     for action in ["describe", "delete", "reset-offsets"] {
@@ -114,6 +115,7 @@ fn check(options: &Options) -> Result<(), Exit> {
         }
     }
     check_describe(options)?;
+
     if options.has("delete") && has_topic {
         return usage_error(
             "Kafka Streams does not support topic-specific offset deletion from a streams group.",
@@ -134,6 +136,7 @@ fn check(options: &Options) -> Result<(), Exit> {
             ));
         }
     }
+
     check_reset(options)?;
     options.exclude("group", &["all-groups", "list"])?;
     options.exclude("input-topic", &["describe", "list"])?;
@@ -146,7 +149,8 @@ fn check(options: &Options) -> Result<(), Exit> {
 }
 
 fn check_reset(options: &Options) -> Result<(), Exit> {
-    let (resets, executes) = (options.has("reset-offsets"), options.has("execute"));
+    let resets = options.has("reset-offsets");
+    let executes = options.has("execute");
     if resets && options.has("dry-run") == executes {
         return usage_error(match executes {
             true => "Option [reset-offsets] only accepts one of [execute] and [dry-run]",
@@ -156,6 +160,7 @@ fn check_reset(options: &Options) -> Result<(), Exit> {
     if !resets && (executes || options.has("dry-run")) {
         return usage_error("Only Option [reset-offsets] accepts [execute] or [dry-run]");
     }
+
     options.exclusive(&SCENARIOS)?;
     if options.has("delete-all-internal-topics") && !options.has("delete") && !(resets && executes) {
         return usage_error(match resets {

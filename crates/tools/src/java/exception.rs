@@ -188,6 +188,7 @@ impl From<Error> for Exception {
             wrapper: Some(OF_NODES),
             remedy: None,
         };
+
         let exception = match &error {
             Error::Config(error) => {
                 Self::new("org.apache.kafka.common.config.ConfigException", error.to_string())
@@ -208,6 +209,7 @@ impl From<Error> for Exception {
             }
             _ => Self::new("org.apache.kafka.common.KafkaException", error.to_string()),
         };
+
         Self { remedy: remedy::of(&error), ..exception }
     }
 }

@@ -77,6 +77,7 @@ fn dump(arguments: &[String]) -> Result<(), Exit> {
     if let Some(option) = NOT_YET.into_iter().find(|option| options.has(option)) {
         return Err(Exit::Terse(format!("minikafka's kafka-dump-log does not support --{option} yet.")));
     }
+
     let decoder = Decoder::new(&options);
     let with_content = options.has("print-data-log") || decoder != Decoder::Text;
     let dump = Dump {
@@ -86,6 +87,7 @@ fn dump(arguments: &[String]) -> Result<(), Exit> {
         with_metadata: !options.has("skip-record-metadata"),
         limit: options.number("max-bytes")?.unwrap_or(i32::MAX),
     };
+
     let mut complaints = String::new();
     for file in options.values("files").into_iter().flat_map(parts) {
         screen::out(format!("Dumping {file}"));
@@ -101,6 +103,7 @@ fn dump(arguments: &[String]) -> Result<(), Exit> {
             }
         }
     }
+
     if !complaints.is_empty() {
         screen::err(complaints.trim_end_matches('\n'));
     }
@@ -123,6 +126,7 @@ fn producers(file: &str) -> Thrown<()> {
     states.load_snapshot(&read(file)?, base_offset(file)?, 0).map_err(corrupt)?;
     let mut producers = states.producers();
     producers.sort_unstable_by_key(|(id, _)| *id);
+
     for (id, producer) in producers {
         let first = producer.current_txn_first_offset;
         let first =
@@ -137,6 +141,7 @@ fn producers(file: &str) -> Thrown<()> {
                 last.timestamp
             )
         });
+
         screen::out(format!(
             "producerId: {id} producerEpoch: {} coordinatorEpoch: {} currentTxnFirstOffset: {first} lastTimestamp: {} {}",
             producer.producer_epoch,
@@ -145,6 +150,7 @@ fn producers(file: &str) -> Thrown<()> {
             last.unwrap_or_default()
         ));
     }
+
     Ok(())
 }
 
@@ -177,9 +183,12 @@ impl Dump {
             None if file.ends_with("bootstrap.checkpoint") => "KRaft bootstrap snapshot".to_owned(),
             None => format!("Log starting offset: {}", base_offset(file)?),
         });
+
         let bytes = read(file)?;
         let limit = usize::try_from(self.limit).unwrap_or_default().min(bytes.len());
-        let (mut last, mut complaints) = (None::<i64>, String::new());
+
+        let mut last = None::<i64>;
+        let mut complaints = String::new();
         let mut batches = batch::batches(&bytes[..limit]);
         for batch in batches.by_ref() {
             let Ok(batch) = batch else { break };
@@ -195,6 +204,7 @@ impl Dump {
             }
             screen::out_text(&text);
         }
+
         if batches.trailing() > 0 && self.limit == i32::MAX {
             let name = Path::new(file).file_name().unwrap_or_default().to_string_lossy();
             screen::mark_failed();
@@ -219,6 +229,7 @@ impl Dump {
             let record = record.map_err(corrupt)?;
             let offset = header.base_offset + i64::from(record.offset_delta);
             see_offset(offset);
+
             if self.with_metadata {
                 text.push('|');
                 let size = |part: Option<&[u8]>| {
@@ -241,6 +252,7 @@ impl Dump {
                     text.push_str(&format!(" sequence: {sequence} headerKeys: [{}]", keys.join(",")));
                 }
             }
+
             if header.is_control() && !self.with_metadata {
                 // Apache Kafka's tool counts what they say as metadata.
             } else if header.is_control() {
@@ -261,6 +273,7 @@ impl Dump {
                     }
                 }
             }
+
             text.push('\n');
         }
         Ok(())
@@ -286,6 +299,7 @@ fn control_text(control: &ControlRecord, value: &[u8]) -> String {
         let comma = if json == "{}" { "" } else { "," };
         format!("{{\"version\":{version}{comma}{}", &json[1..]).replace("\"kraft", "\"kRaft")
     };
+
     match control {
         ControlRecord::Abort(marker) => {
             format!(" endTxnMarker: ABORT coordinatorEpoch: {}", marker.coordinator_epoch)
@@ -311,6 +325,7 @@ fn batch_line(batch: &RawBatch<'_>, header: &BatchHeader) -> String {
     let horizon =
         horizon.map_or_else(|| "OptionalLong.empty".to_owned(), |time| format!("OptionalLong[{time}]"));
     let codec = header.codec().map_or_else(|| "unknown".to_owned(), |codec| codec.name().to_owned());
+
     let front = if header.magic < batch::MAGIC {
         format!("offset: {}", header.last_offset())
     } else {
@@ -329,6 +344,7 @@ fn batch_line(batch: &RawBatch<'_>, header: &BatchHeader) -> String {
             header.is_control(),
         )
     };
+
     let is_valid = verify_crc(batch.bytes).inspect_err(|_| screen::mark_failed()).is_ok();
     format!(
         "{front} position: {} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: {is_valid}\n",

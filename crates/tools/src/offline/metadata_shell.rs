@@ -58,15 +58,18 @@ fn act(arguments: &[String]) -> Result<(), Exit> {
     let parsed = COMMANDS.read(arguments)?;
     let path = Path::new(parsed.required("--snapshot")?);
     let _lock = lock(path)?;
+
     if parsed.args.is_empty() {
         screen::out("Loading...");
     }
     let image = load(path)?;
     let mut shell = Shell::new(&image);
+
     if !parsed.args.is_empty() {
         screen::out_text(&shell.run(&parsed.args, commands::Mode::Alone));
         return Ok(());
     }
+
     screen::out("Starting...\n[ Kafka Metadata Shell ]");
     loop {
         screen::out_text(PROMPT);
@@ -75,6 +78,7 @@ fn act(arguments: &[String]) -> Result<(), Exit> {
             Ok(1..) => {}
             _ => return Ok(()),
         }
+
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         if args.first().is_some_and(|word| word == "exit") {
             return Ok(());
@@ -110,8 +114,10 @@ fn load(path: &Path) -> Thrown<MetadataImage> {
     let corrupt = |error: &dyn ToString| {
         Exception::new("org.apache.kafka.common.errors.CorruptRecordException", error.to_string())
     };
+
     let bytes =
         fs::read(path).map_err(|error| Exception::file(&path.to_string_lossy(), &error).asynchronous())?;
+
     let mut loader = Loader::new(MetadataImage::empty());
     for batch in batch::batches(&bytes) {
         let batch = batch.map_err(|error| corrupt(&error))?;
@@ -119,12 +125,13 @@ fn load(path: &Path) -> Thrown<MetadataImage> {
         if header.is_control() {
             continue;
         }
+
         let mut scratch = Vec::new();
         let records = batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), &mut scratch);
         for record in records.map_err(|error| corrupt(&error))? {
             let record = record.map_err(|error| corrupt(&error))?;
-            let (offset, time) =
-                (header.base_offset + i64::from(record.offset_delta), header.timestamp_of(&record));
+            let offset = header.base_offset + i64::from(record.offset_delta);
+            let time = header.timestamp_of(&record);
             let (metadata, _) =
                 Record::decode(record.value.unwrap_or_default()).map_err(|error| corrupt(&error))?;
             loader
@@ -132,5 +139,6 @@ fn load(path: &Path) -> Thrown<MetadataImage> {
                 .map_err(|error| corrupt(&error))?;
         }
     }
+
     Ok(loader.image().clone())
 }

@@ -28,7 +28,8 @@ pub(crate) fn did_you_mean<'a>(wrong: &str, known: impl IntoIterator<Item = &'a 
 
 /// Notes a line to print at the end.
 pub(crate) fn note(text: impl Into<String>) {
-    let (text, mut pending) = (text.into(), PENDING.lock());
+    let text = text.into();
+    let mut pending = PENDING.lock();
     if !pending.contains(&text) {
         pending.push(text);
     }

@@ -42,12 +42,14 @@ impl<'a> Command<'a> {
             "removewatches" => (Action::RemoveWatches, ""),
             _ => return None,
         };
+
         let mut flags = String::new();
         while let Some(option) = rest.strip_prefix('-') {
             let (letters, after) = first_word(option);
             flags.push_str(letters);
             rest = after;
         }
+
         let (path, data) = first_word(rest);
         // `get PATH true` and `get PATH watch` are the forms of ZooKeeper 3.4.
         if known.contains('w') && matches!(data, "true" | "watch" | "-w") {
@@ -57,6 +59,7 @@ impl<'a> Command<'a> {
             .iter()
             .find_map(|quote| data.strip_prefix(*quote)?.strip_suffix(*quote))
             .unwrap_or(data);
+
         flags.chars().all(|flag| known.contains(flag)).then_some(Self { action, path, data, flags })
     }
 

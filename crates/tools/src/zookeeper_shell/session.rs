@@ -60,7 +60,8 @@ impl Session {
 
     /// Runs a command.
     pub(super) async fn run(&mut self, command: &Command<'_>) -> Result<(), String> {
-        let (path, result) = (command.path, self.execute(command).await);
+        let path = command.path;
+        let result = self.execute(command).await;
         // The events that the command has caused are printed before the next one runs.
         yield_now().await;
         result.map_err(|error| match error {
@@ -87,11 +88,13 @@ impl Session {
                 "path has an empty or relative name, or an unsupported character",
             ));
         }
+
         let details = |stat: Stat| {
             if command.has('s') {
                 print_stat(&stat);
             }
         };
+
         match command.action {
             Action::List if command.has('R') => self.tree(path, watches).await?.iter().for_each(screen::out),
             Action::List => {
@@ -126,6 +129,7 @@ impl Session {
                 let _ = self.client.remove_watches(path).await;
             }
         }
+
         Ok(())
     }
 
@@ -164,7 +168,8 @@ impl Session {
 
     /// The path and all paths below it. Parents come before their children.
     async fn tree(&mut self, path: &str, watches: bool) -> Result<Vec<String>, Error> {
-        let (mut paths, mut next) = (vec![path.to_owned()], 0);
+        let mut paths = vec![path.to_owned()];
+        let mut next = 0;
         while let Some(parent) = paths.get(next).cloned() {
             let (names, _) = self.children(&parent, watches).await?;
             paths.extend(names.iter().map(|name| format!("{}/{name}", parent.trim_end_matches('/'))));
@@ -212,7 +217,8 @@ fn print_stat(stat: &Stat) {
         num_children,
         ..
     } = stat;
-    let (ctime, mtime) = (time::date(stat.ctime), time::date(stat.mtime));
+    let ctime = time::date(stat.ctime);
+    let mtime = time::date(stat.mtime);
     screen::out(format!(
         "cZxid = {czxid:#x}\nctime = {ctime}\nmZxid = {mzxid:#x}\nmtime = {mtime}\npZxid = {pzxid:#x}\n\
          cversion = {cversion}\ndataVersion = {version}\naclVersion = {aversion}\n\

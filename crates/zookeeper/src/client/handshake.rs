@@ -126,7 +126,8 @@ impl Connection {
         let mut response = exchange(&mut *self.stream, frame.bytes(), RESPONSE_MAX_BYTES).await?;
 
         let mut read_header = || {
-            let (_xid, _zxid) = (response.int()?, response.long()?);
+            let _xid = response.int()?;
+            let _zxid = response.long()?;
             Error::check(response.int()?)
         };
         Ok(read_header().map(|()| response))

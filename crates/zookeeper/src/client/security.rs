@@ -219,7 +219,8 @@ impl Settings<'_> {
     /// The value that an `ssl.*` property of a listener would have with the same effect.
     fn as_listener_property(&self, key: &str) -> Option<String> {
         let own = || self.get(&format!("zookeeper.{key}"));
-        let (is_pem_keystore, is_pem_truststore) = (self.is_pem("keystore"), self.is_pem("truststore"));
+        let is_pem_keystore = self.is_pem("keystore");
+        let is_pem_truststore = self.is_pem("truststore");
         match key {
             "ssl.keystore.type" => is_pem_keystore.then(|| "PEM".to_owned()),
             "ssl.truststore.type" => is_pem_truststore.then(|| "PEM".to_owned()),
@@ -271,8 +272,8 @@ impl Settings<'_> {
 
         // As in ZooKeeper's client, any login module with these two options will do.
         let credentials = entries.iter().find_map(|entry: &JaasEntry| {
-            let (user, password) =
-                (entry.option("username").filter(|user| !user.is_empty())?, entry.option("password")?);
+            let user = entry.option("username").filter(|user| !user.is_empty())?;
+            let password = entry.option("password")?;
             Some(Credentials { user: user.to_owned(), password: password.to_owned() })
         });
         // An empty user name is an unset variable in a template, and asks for no login.

@@ -194,11 +194,13 @@ impl Servers {
     ) -> Result<Connection, Error> {
         let first = server.attempt.load(Ordering::Relaxed);
         let mut failure = Error::NoHosts;
+
         for attempt in first..first + addresses.len() {
             server.attempt.store(attempt + 1, Ordering::Relaxed);
             let address = addresses[attempt % addresses.len()];
             // Boxed, because TLS makes this future large.
             let opening = Box::pin(self.open(server, address, request));
+
             match within(self.attempt_timeout(addresses.len()), opening).await {
                 Ok(Ok(connection)) => {
                     server.attempt.store(0, Ordering::Relaxed);
@@ -212,6 +214,7 @@ impl Servers {
                 Err(error) => server.warn(&address.to_string(), &error),
             }
         }
+
         Err(failure)
     }
 
@@ -232,7 +235,8 @@ impl Servers {
         };
 
         let login = connection.log_in(credentials).await?;
-        let (name, user) = (&server.name, &credentials.user);
+        let name = &server.name;
+        let user = &credentials.user;
         let failure = match login {
             Login::Accepted => {
                 self.has_logged_in.store(true, Ordering::Relaxed);

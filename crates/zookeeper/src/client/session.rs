@@ -129,15 +129,19 @@ impl SessionTask {
         // This leaves most of the session timeout for finding another server.
         let read_timeout = session_timeout * 2 / 5;
         let ping_interval = PING_INTERVAL_MAX.min(read_timeout * 3 / 8);
+
         let (mut reader, mut writer) = tokio::io::split(stream);
         let mut received = BytesMut::new();
         let mut unsent = BytesMut::new();
         for (opcode, record) in self.watches.restore_requests(self.last_zxid) {
             append_request(&mut unsent, SET_WATCHES_XID, opcode, &record);
         }
+
         self.last_received = Instant::now();
         let mut next_ping = self.last_received + ping_interval;
-        let (mut is_closing, mut is_flushed) = (false, true);
+        let mut is_closing = false;
+        let mut is_flushed = true;
+
         loop {
             received.reserve(READ_SIZE);
             tokio::select! {
@@ -170,16 +174,21 @@ impl SessionTask {
     }
 
     fn receive(&mut self, mut frame: Reader) -> Result<(), Error> {
-        let (xid, zxid, result) = (frame.int()?, frame.long()?, Error::check(frame.int()?));
+        let xid = frame.int()?;
+        let zxid = frame.long()?;
+        let result = Error::check(frame.int()?);
         if matches!(result, Err(Error::SessionExpired | Error::AuthFailed | Error::LoginRequired)) {
             return result;
         }
+
         match xid {
             PING_XID => {}
             // Without its watches, the client would miss changes unnoticed.
             SET_WATCHES_XID => result?,
             EVENT_XID => {
-                let (kind, _state, path) = (frame.int()?, frame.int()?, frame.string()?);
+                let kind = frame.int()?;
+                let _state = frame.int()?;
+                let path = frame.string()?;
                 if let (Some(kind), Some(path)) = (EventKind::from_code(kind), path) {
                     self.watches.fire(kind, &path, self.servers.chroot());
                 }
@@ -190,6 +199,7 @@ impl SessionTask {
                 if call.opcode == request::CLOSE_SESSION {
                     return Err(Error::ClientClosed);
                 }
+
                 self.last_zxid = self.last_zxid.max(zxid);
                 if let Some((path, watch)) = call.watch {
                     self.watches.add(path, watch, result.clone());
@@ -198,6 +208,7 @@ impl SessionTask {
                 let _ = call.respond.send(result.map(|()| frame));
             }
         }
+
         Ok(())
     }
 }

@@ -29,7 +29,8 @@ const COMMANDS: &[(&str, Response)] = &[
     ("envi", |_, _| format!("Environment:\nzookeeper.version={VERSION}\n")),
     ("dump", |server, _| server.dump()),
     ("wchs", |server, _| {
-        let (connections, paths) = (server.watches.by_connection().count(), server.watches.by_path().len());
+        let connections = server.watches.by_connection().count();
+        let paths = server.watches.by_path().len();
         format!("{connections} connections watching {paths} paths\nTotal watches:{}\n", server.watch_count())
     }),
     ("wchc", |server, _| {
@@ -113,7 +114,8 @@ impl Server {
     }
 
     fn monitor(&mut self, now: Now) -> String {
-        let (tree, totals) = (&self.database.tree, &self.totals);
+        let tree = &self.database.tree;
+        let totals = &self.totals;
         let size = |(path, node): (&str, &Node)| path.len() + node.data.as_ref().map_or(0, |data| data.len());
         let ephemerals: usize = tree.owners().map(|(_, count)| count).sum();
         let values: &[(&str, &dyn std::fmt::Display)] = &[

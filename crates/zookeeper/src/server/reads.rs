@@ -74,6 +74,7 @@ impl Server {
             }
             _ => return Err(Code::Unimplemented),
         }
+
         Ok(record)
     }
 
@@ -134,6 +135,7 @@ impl Server {
             (&watches.exists, Watched::Missing),
             (&watches.children, Watched::Children),
         ];
+
         for (paths, watched) in lists {
             for path in paths {
                 match watched.missed(tree.get(path), watches.since) {
@@ -142,12 +144,14 @@ impl Server {
                 }
             }
         }
+
         for path in &watches.persistent {
             self.watches.add(id, path, WatchKind::Persistent);
         }
         for path in &watches.recursive {
             self.watches.add(id, path, WatchKind::Recursive);
         }
+
         for (kind, path) in missed {
             self.deliver(id, Delivery::Event(responses::event(-1, kind, path)), out);
         }

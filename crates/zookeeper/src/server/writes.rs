@@ -48,8 +48,12 @@ impl Server {
         writes: Vec<Write>,
         out: &mut Output,
     ) -> Response {
-        let (count, mut changed) = (writes.len(), self.database.clone());
-        let (mut parts, mut events, mut results) = (Vec::new(), Vec::new(), Writer::new());
+        let count = writes.len();
+        let mut changed = self.database.clone();
+        let mut parts = Vec::new();
+        let mut events = Vec::new();
+        let mut results = Writer::new();
+
         for write in writes {
             let form = write.response();
             match rules::prepare(&changed.tree, write, self.caller(id)) {
@@ -66,10 +70,12 @@ impl Server {
                 }
             }
         }
+
         changed.last_zxid = header.zxid;
         self.database = changed;
         out.log.push((header, Transaction::Multi(parts)));
         self.notify(&events, header.zxid, out);
+
         write_end(&mut results);
         self.response_with(header.xid, results)
     }

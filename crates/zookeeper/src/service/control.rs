@@ -85,6 +85,7 @@ impl Control {
 impl Core {
     pub(super) async fn obey(&mut self, command: ControlCommand, out: &mut Output) -> io::Result<Vec<u8>> {
         let now = self.clock.now();
+
         match (command, &mut self.port) {
             (ControlCommand::Down, Port::Open(accepting)) => {
                 accepting.abort();
@@ -110,6 +111,7 @@ impl Core {
                 self.server.replace(database, out);
             }
         }
+
         Ok(Vec::new())
     }
 }

@@ -49,6 +49,7 @@ impl Tree {
         if self.get(TOP).is_none_or(|top| top.children().len() == 0) {
             return;
         }
+
         if let Some(quota) = path.strip_prefix(TOP) {
             // The node with the numbers was created or changed by a client: count all existing nodes.
             if let Some(counted) = quota.strip_suffix(STATS).and_then(|top| top.strip_suffix('/'))
@@ -60,6 +61,7 @@ impl Tree {
             }
             return;
         }
+
         let stats = path::upwards(path).map(|top| format!("{TOP}{top}/{STATS}"));
         if let Some((stats, used)) = stats
             .filter_map(|stats| {

@@ -68,7 +68,8 @@ impl Entry {
 
 impl fmt::Display for Resource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (kind, pattern) = (self.kind_name(), self.pattern_name());
+        let kind = self.kind_name();
+        let pattern = self.pattern_name();
         write!(f, "ResourcePattern(resourceType={kind}, name={}, patternType={pattern})", self.name)
     }
 }
@@ -114,6 +115,7 @@ pub(super) fn to_remove(options: &Options) -> Result<Chosen, Exit> {
                        --delegation-token <Delegation Token ID>";
         return usage_error(message);
     }
+
     let mut chosen = Chosen::new();
     let mut choose = |kinds: &[ResourceType], operations: &[i8]| -> Thrown<()> {
         let entries = entries(options, operations)?;
@@ -122,6 +124,7 @@ pub(super) fn to_remove(options: &Options) -> Result<Chosen, Exit> {
         }
         Ok(())
     };
+
     let codes = |operations: &[Operation]| operations.iter().map(|o| o.code()).collect::<Vec<_>>();
     use Operation::{Create, Describe, IdempotentWrite, Read, Write};
     if options.has("producer") {
@@ -139,6 +142,7 @@ pub(super) fn to_remove(options: &Options) -> Result<Chosen, Exit> {
         let named = options.values("operation").into_iter().map(|name| operation(name.trim()));
         choose(ResourceType::ALL_WORDS, &named.collect::<Vec<_>>())?;
     }
+
     check_operations(&chosen)?;
     Ok(chosen)
 }

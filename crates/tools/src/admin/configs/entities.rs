@@ -65,7 +65,9 @@ impl Entities {
             return usage_error(message);
         }
         options.exclude("describe", &["alter", "add-config", "delete-config"])?;
+
         let entities = Self::read(options)?;
+
         options.exclude("zookeeper", &["bootstrap-server", "bootstrap-controller"])?;
         match (options.has("bootstrap-server"), options.has("bootstrap-controller")) {
             (false, false) if !options.has("zookeeper") => {
@@ -76,6 +78,7 @@ impl Entities {
             }
             _ => {}
         }
+
         entities.check_names()?;
         if options.has("describe") {
             entities.check_describe(options)?
@@ -98,12 +101,14 @@ impl Entities {
             };
             kinds.push(*kind);
         }
+
         let mut names: Vec<String> = Vec::new();
         let mut entity_names = options.values("entity-name").into_iter();
         for option in options.order(&["entity-name", "entity-default"]) {
             let name = if option == "entity-name" { entity_names.next() } else { None };
             names.push(name.unwrap_or_default().to_owned());
         }
+
         let is_general = !kinds.is_empty() || !names.is_empty();
         for (kind, _, one, default) in KINDS {
             if options.has(one) {
@@ -115,6 +120,7 @@ impl Entities {
                 names.push(String::new());
             }
         }
+
         let is_short = KINDS.iter().any(|(_, _, one, default)| {
             options.has(one) || default.is_some_and(|default| options.has(default))
         });
@@ -123,6 +129,7 @@ impl Entities {
                 "--entity-{type,name,default} should not be used in conjunction with specific entity flags",
             );
         }
+
         match kinds[..] {
             [] => reject("At least one entity type must be specified"),
             [first, second] if first == second => {

@@ -33,6 +33,7 @@ pub(super) async fn act(options: &Options, entities: &Entities, address: &str) -
         let what = if options.has("all") { "--all" } else { entities.kinds[0].plural() };
         return Err(Exception::illegal_argument(format!("--bootstrap-server must be specified for {what}")));
     }
+
     if options.has("describe") {
         return describe(
             &Znodes::connect(address, tls_file).await?,
@@ -41,6 +42,7 @@ pub(super) async fn act(options: &Options, entities: &Entities, address: &str) -
         )
         .await;
     }
+
     if entities.kinds.len() != entities.names.len() {
         return Err(Exception::illegal_argument("An entity name must be specified for every entity type"));
     }
@@ -51,11 +53,14 @@ pub(super) async fn act(options: &Options, entities: &Entities, address: &str) -
     if entities.kinds[0] == Kind::Broker {
         znodes::check_broker_config(&added, !entities.names[0].is_empty())?;
     }
-    let (znodes, entity) = (Znodes::connect(address, tls_file).await?, entity(entities));
+
+    let znodes = Znodes::connect(address, tls_file).await?;
+    let entity = entity(entities);
     let is_topic = entities.kinds[0] == Kind::Topic;
     if is_topic && znodes.read(&TopicZnode::path(&entities.names[0]), TopicZnode::decode).await?.is_none() {
         return Err(Exception::operation(format!("Topic '{}' does not exist.", entities.names[0])));
     }
+
     let check = |keys: &Properties| if is_topic { check_topic_config(keys) } else { Ok(()) };
     znodes.change_config(&entity.entity_path().unwrap_or_default(), (&added, &deleted), check).await?;
     screen::out(format!("Completed updating config for entity: {}.", title(&entity)));
@@ -129,7 +134,8 @@ fn name_of(entity: &ConfigEntity, (kind, type_name, _): (Kind, &str, &str)) -> O
 
 fn title(entity: &ConfigEntity) -> String {
     let parts = KINDS.into_iter().filter_map(|kind| {
-        let (name, word) = (name_of(entity, kind)?, kind.2);
+        let name = name_of(entity, kind)?;
+        let word = kind.2;
         Some(if name.is_empty() { format!("default {word}") } else { format!("{word} '{name}'") })
     });
     parts.collect::<Vec<_>>().join(", ")
@@ -164,6 +170,7 @@ fn stored(entities: &Entities, key: &str, value: &str) -> Thrown<String> {
         }
         _ => {}
     }
+
     Ok(value.to_owned())
 }
 

@@ -69,6 +69,7 @@ pub(super) async fn describe(
         }
         None => all(admin, kind).await?,
     };
+
     for name in names {
         let title = if name.is_empty() {
             format!("Default configs for {} in the cluster are:", kind.plural())
@@ -76,6 +77,7 @@ pub(super) async fn describe(
             let what = if with_all { "All" } else { "Dynamic" };
             format!("{what} configs for {} {name} are:", kind.singular())
         };
+
         let source = own_source(kind, &name).filter(|_| !with_all);
         let entries = entries(admin, kind, &name, source).await?;
         listing.all(
@@ -83,6 +85,7 @@ pub(super) async fn describe(
             || entries.iter().map(|entry| value(kind, &name, entry)).collect(),
         );
     }
+
     Ok(())
 }
 
@@ -151,6 +154,7 @@ async fn all(admin: &Admin, kind: Kind) -> Thrown<Vec<String>> {
             }
         }
     };
+
     names.sort_unstable();
     names.dedup();
     Ok(names)

@@ -27,11 +27,13 @@ pub(super) async fn describe(admin: &Admin, users: &[String], listing: &mut List
     let request = DescribeUserScramCredentialsRequest::default().with_users(Some(users.collect()));
     let response = admin.call(Target::Any, &request).await?;
     Exception::check(response.error_code, response.error_message.as_deref())?;
+
     for user in response.results {
         // A user without credentials is nothing to report.
         if user.error_code == ErrorCode::RESOURCE_NOT_FOUND.code() {
             continue;
         }
+
         let name = &*user.user;
         if user.error_code != 0 {
             screen::mark_failed();
@@ -40,6 +42,7 @@ pub(super) async fn describe(admin: &Admin, users: &[String], listing: &mut List
             listing.remark(format!("{message} '{name}': {}: {}", error.short_class(), error.message()));
             continue;
         }
+
         let infos = user.credential_infos.iter().map(|info| {
             (
                 ScramMechanism::from_code(info.mechanism).map_or("UNKNOWN", ScramMechanism::name),
@@ -53,6 +56,7 @@ pub(super) async fn describe(admin: &Admin, users: &[String], listing: &mut List
             json!({"entity": {"user": name}, "scramIterations": iterations.collect::<Map<_, _>>()})
         });
     }
+
     Ok(())
 }
 
@@ -68,11 +72,13 @@ pub(super) async fn alter(admin: &Admin, user: &str, changes: &Changes) -> Throw
             .with_salt(salt.to_vec().into())
             .with_salted_password(password.into()))
     });
+
     let deletions = changes.deleted.iter().map(|key| {
         ScramCredentialDeletion::default()
             .with_name(name())
             .with_mechanism(mechanism(key).unwrap_or_default())
     });
+
     let request = AlterUserScramCredentialsRequest::default()
         .with_deletions(deletions.collect())
         .with_upsertions(upsertions.collect::<Thrown<_>>()?);

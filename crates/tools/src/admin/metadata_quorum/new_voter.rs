@@ -38,7 +38,8 @@ pub(super) fn describe(request: &AddRaftVoterRequest) -> String {
         .iter()
         .map(|listener| endpoint(&listener.name, &listener.host, listener.port))
         .collect();
-    let (id, directory) = (request.voter_id, base64_id(request.voter_directory_id));
+    let id = request.voter_id;
+    let directory = base64_id(request.voter_directory_id);
     format!("controller {id} with directory id {directory} and endpoints: {}", endpoints.join(", "))
 }
 

@@ -64,10 +64,12 @@ impl Assignment {
         if self.replicas.iter().any(|(_, replicas)| replicas.is_empty()) {
             return reject("Partition replica list cannot be empty".to_owned());
         }
+
         let repeated = repeated(self.replicas.iter().map(|(partition, _)| partition));
         if !repeated.is_empty() {
             return reject(format!("Partition reassignment contains duplicate topic partitions: {repeated}"));
         }
+
         let repeated = self.replicas.iter().filter_map(|(partition, replicas)| {
             let repeated = self::repeated(replicas);
             (!repeated.is_empty()).then(|| format!("{partition} contains multiple entries for {repeated}"))
@@ -79,6 +81,7 @@ impl Assignment {
                 "Partition replica lists may not contain duplicate entries: {partitions}"
             ));
         }
+
         Ok(())
     }
 
@@ -126,7 +129,8 @@ pub(super) fn to_json(
 ) -> String {
     let partitions = replicas.iter().map(|(key @ TopicPartition { topic, partition }, replicas)| {
         let dir = |broker| dirs.get(&Replica { broker, partition: key.clone() }).map_or(ANY, String::as_str);
-        let (topic, dirs) = (json::text(topic), json::array(replicas.iter().map(|id| json::text(dir(*id)))));
+        let topic = json::text(topic);
+        let dirs = json::array(replicas.iter().map(|id| json::text(dir(*id))));
         let replicas = id_list(replicas);
         format!(r#"{{"topic":{topic},"partition":{partition},"replicas":[{replicas}],"log_dirs":{dirs}}}"#)
     });

@@ -57,14 +57,18 @@ pub(super) async fn execute(admin: &Admin, assignment: &Assignment, how: &Execut
     if !how.is_additional && !moving.is_empty() {
         return Err(Exception::terse(IS_MOVING));
     }
+
     check_brokers(admin, assignment).await?;
     let current = current_replicas(admin, assignment).await?;
     check_partitions(assignment, &after_moves(&current, &moving), how.keeps_count)?;
+
     screen::out(format!(
         "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during \
          rollback",
         to_json(&current, &moves::current_dirs(admin, &current).await?)
     ));
+
+    // The throttles are set before the moves start, so that no replica is copied at full speed.
     if how.rate.is_some() || how.dirs_rate.is_some() {
         screen::out(MUST_VERIFY);
     }
@@ -75,11 +79,13 @@ pub(super) async fn execute(admin: &Admin, assignment: &Assignment, how: &Execut
         let brokers = assignment.dirs.keys().map(|replica| replica.broker).collect();
         throttles::limit_dirs(admin, brokers, rate).await?;
     }
+
     let targets =
         assignment.replicas.iter().map(|(partition, replicas)| (partition.clone(), Some(replicas.clone())));
     alter(admin, &targets.collect(), "Error reassigning partition(s):").await?;
     let (ending, partitions) = named(current.keys());
     screen::out(format!("Successfully started partition reassignment{ending} for {partitions}"));
+
     moves::start(admin, assignment.dirs.clone(), how.timeout).await
 }
 
@@ -185,7 +191,8 @@ fn check_partitions(
             return Err(Exception::of_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(&message)));
         };
         if keeps_count && current.len() != replicas.len() {
-            let (old, new) = (current.len(), replicas.len());
+            let old = current.len();
+            let new = replicas.len();
             return Err(Exception::terse(format!(
                 "Error reassigning partition(s):\n{partition}: The replication factor is changed from {old} to {new}"
             )));

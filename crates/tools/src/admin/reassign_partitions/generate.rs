@@ -33,6 +33,7 @@ pub(super) async fn generate(options: &Options, admin: &Admin) -> Thrown<()> {
     if !twice.is_empty() {
         return Err(Exception::command_failed(format!("Broker list contains duplicate entries: [{twice}]")));
     }
+
     let file: ToMove = json::file(options.text("topics-to-move-json-file")?)?;
     let topics: Vec<&str> = file.topics.iter().map(|topic| topic.topic.as_str()).collect();
     let twice = repeated(&topics);
@@ -40,10 +41,13 @@ pub(super) async fn generate(options: &Options, admin: &Admin) -> Thrown<()> {
         let message = format!("List of topics to reassign contains duplicate entries: [{twice}]");
         return Err(Exception::command_failed(message));
     }
+
     let mut nodes = admin.describe_cluster().await?.nodes;
     nodes.retain(|node| brokers.contains(&node.id));
     let brokers = with_racks(&nodes, !options.has("disable-rack-aware"))?;
-    let (mut current, mut proposed) = (BTreeMap::new(), BTreeMap::new());
+
+    let mut current = BTreeMap::new();
+    let mut proposed = BTreeMap::new();
     let start = usize::from(getrandom::u32().unwrap_or_default() as u16);
     for (name, topic) in admin.describe_topics(&topics).await?.all()? {
         let count = topic.partitions.first().map_or(0, |first| first.replicas.len());
@@ -63,6 +67,7 @@ pub(super) async fn generate(options: &Options, admin: &Admin) -> Thrown<()> {
             current.insert(key, partition.replicas);
         }
     }
+
     let dirs = moves::current_dirs(admin, &current).await?;
     screen::out(format!("Current partition replica assignment\n{}\n", to_json(&current, &dirs)));
     screen::out(format!(

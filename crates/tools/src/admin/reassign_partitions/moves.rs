@@ -124,6 +124,7 @@ pub(super) async fn start(
                 "Successfully started moving log directory to {dir} for replica {partition} with broker {broker} "
             ));
         }
+
         if dirs.is_empty() {
             return Ok(());
         }
@@ -134,6 +135,7 @@ pub(super) async fn start(
                 format!("Timed out before log directory move{ending} could be started for: {replicas}");
             return Err(Exception::terse(message));
         }
+
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
 }

@@ -89,6 +89,7 @@ pub(super) async fn limit_moves(
     rate: i64,
 ) -> Thrown<()> {
     let traffic = traffic(moving, current, targets);
+
     let mut topics: BTreeMap<&str, [BTreeSet<String>; 2]> = BTreeMap::new();
     for (TopicPartition { topic, partition }, Traffic { from, to }) in &traffic {
         let ends = topics.entry(topic).or_default();
@@ -96,12 +97,14 @@ pub(super) async fn limit_moves(
             end.extend(brokers.iter().map(|id| format!("{partition}:{id}")));
         }
     }
+
     let changes = topics.into_iter().map(|(topic, ends)| {
         let values = ends.map(|end| Alteration::Set(end.into_iter().collect::<Vec<_>>().join(",")));
         let keys = OF_TOPIC.map(str::to_owned);
         (Resource::Topic(topic.to_owned()), keys.into_iter().zip(values).collect())
     });
     admin.alter_configs(&changes.collect::<Vec<_>>()).await?.all()?;
+
     let brokers = traffic.values().flat_map(|Traffic { from, to }| from.union(to).copied()).collect();
     set(admin, brokers, &OF_BROKER[..2], rate).await?;
     screen::out(format!("The inter-broker throttle limit was set to {rate} B/s"));

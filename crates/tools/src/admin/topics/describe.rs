@@ -58,6 +58,7 @@ pub(super) async fn by_name(admin: &Admin, names: &[String], page_size: i32) -> 
     let mut request = DescribeTopicPartitionsRequest::default()
         .with_topics(names.iter().map(|name| TopicRequest::default().with_name(topic_name(name))).collect())
         .with_response_partition_limit(page_size);
+
     while !request.topics.is_empty() {
         let response = match admin.call(Target::Any, &request).await {
             Ok(response) => response,
@@ -67,6 +68,7 @@ pub(super) async fn by_name(admin: &Admin, names: &[String], page_size: i32) -> 
             }
             Err(error) => return Err(error.into()),
         };
+
         for topic in response.topics {
             Exception::check(topic.error_code, None)?;
             let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
@@ -78,11 +80,13 @@ pub(super) async fn by_name(admin: &Admin, names: &[String], page_size: i32) -> 
             });
             described.partitions.extend(topic.partitions.iter().map(partition));
         }
+
         let Some(next) = response.next_cursor else { break };
         request.topics.retain(|topic| topic.name >= next.topic_name);
         let cursor = Cursor::default().with_topic_name(next.topic_name);
         request.cursor = Some(cursor.with_partition_index(next.partition_index));
     }
+
     Ok(in_order(topics.into_values().collect()))
 }
 
@@ -133,10 +137,12 @@ pub(super) async fn print(options: &Options, admin: &Admin, topics: &[Described]
         topic.partitions.iter().map(move |p| TopicPartition::new(name.clone(), p.index)).collect::<Vec<_>>()
     };
     let partitions: Vec<TopicPartition> = topics.iter().flat_map(all).collect();
+
     if topics.is_empty() {
         Listing::new(options.has(JSON)).end();
         return Ok(());
     }
+
     let (configs, cluster, moves) = tokio::join!(
         admin.describe_configs(&resources),
         admin.describe_cluster(),
@@ -148,6 +154,7 @@ pub(super) async fn print(options: &Options, admin: &Admin, topics: &[Described]
         moves: known_moves(moves)?,
         with_elr: true,
     };
+
     let mut all: Vec<_> = topics.iter().zip(configs?.all()?.into_iter().map(|(_, config)| config)).collect();
     for (_, config) in &mut all {
         hash_order::sort(config, hash_order::DEFAULT, |entry| entry.name.clone());
@@ -162,15 +169,19 @@ pub(super) async fn print_stored(options: &Options, znodes: &Znodes, names: &[St
     let live = znodes.brokers().await?.into_keys().collect();
     let mut shown =
         Shown { selection: Selection::from_options(options), live, moves: BTreeMap::new(), with_elr: false };
-    let (mut topics, mut configs) = (Vec::new(), Vec::new());
+
+    let mut topics = Vec::new();
+    let mut configs = Vec::new();
     for name in names {
         let Some(topic) = znodes.read(&TopicZnode::path(name), TopicZnode::decode).await? else { continue };
+
         let mut partitions = Vec::new();
         for (index, assigned) in topic.partitions {
             let state =
                 znodes.read(&PartitionStateZnode::path(name, index), PartitionStateZnode::decode).await?;
             let leader = state.as_ref().map(|state| state.leader).filter(|leader| *leader >= 0);
-            let (replicas, isr) = (assigned.replicas, state.map(|state| state.isr).unwrap_or_default());
+            let replicas = assigned.replicas;
+            let isr = state.map(|state| state.isr).unwrap_or_default();
             if !assigned.adding.is_empty() || !assigned.removing.is_empty() {
                 let moved = Reassignment::new(replicas.clone(), assigned.adding, assigned.removing);
                 shown.moves.insert(TopicPartition::new(name.clone(), index), moved);
@@ -178,6 +189,7 @@ pub(super) async fn print_stored(options: &Options, znodes: &Znodes, names: &[St
             partitions.push(Partition { index, leader, replicas, isr, elr: None, last_known_elr: None });
         }
         topics.push(Described { name: name.clone(), id: topic.topic_id.unwrap_or_default(), partitions });
+
         let entries = znodes.config(&format!("topics/{name}")).await?.into_iter().map(|(name, value)| {
             let mut entry = ConfigEntry::default();
             entry.name = name;
@@ -187,6 +199,7 @@ pub(super) async fn print_stored(options: &Options, znodes: &Znodes, names: &[St
         });
         configs.push(entries.collect());
     }
+
     shown.print(options, &topics.iter().zip(configs).collect::<Vec<_>>());
     Ok(())
 }
@@ -286,9 +299,11 @@ impl Shown {
             })
         });
         let partitions: Vec<Value> = partitions.collect();
+
         let configs = config.iter().filter(|entry| is_set(entry));
         let configs: Map<String, Value> =
             configs.map(|entry| (entry.name.clone(), entry.value.clone().into())).collect();
+
         let first = topic.partitions.first()?;
         (self.has_topic_line(config) || !partitions.is_empty()).then(|| {
             json!({
@@ -375,6 +390,7 @@ fn partition_line(
 ) -> String {
     let known = |ids: &Option<Vec<i32>>| ids.as_deref().map_or_else(|| "N/A".to_owned(), id_list);
     let leader = partition.leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string());
+
     let moving = moved.map(|moved| {
         format!(
             "\tAdding Replicas: {}\tRemoving Replicas: {}",
@@ -385,6 +401,7 @@ fn partition_line(
     let elr = with_elr.then(|| {
         format!("\tElr: {}\tLastKnownElr: {}", known(&partition.elr), known(&partition.last_known_elr))
     });
+
     format!(
         "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{}{}\n",
         partition.index,

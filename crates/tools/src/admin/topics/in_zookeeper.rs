@@ -32,12 +32,14 @@ pub(super) async fn act(options: &Options) -> Thrown<()> {
     if options.has("create") {
         return create(options, &znodes, &all).await;
     }
+
     let chosen = split(options, all)?;
     if options.has("list") {
         let deleted = znodes.children(DELETIONS).await?;
         print_names(options, &chosen.0, &deleted);
         return Ok(());
     }
+
     let names = existing(options, chosen)?;
     if options.has("describe") {
         return describe::print_stored(options, &znodes, &names).await;
@@ -57,6 +59,7 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
     if name.contains(['.', '_']) {
         screen::out(COLLISION);
     }
+
     let exists = || match options.has("if-not-exists") {
         true => Ok(()),
         false => reject("TopicExistsException", format!("Topic '{name}' already exists.")),
@@ -64,6 +67,7 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
     if others.iter().any(|other| other == name) {
         return exists();
     }
+
     if name == CLUSTER_METADATA {
         return reject(
             "InvalidRequestException",
@@ -77,8 +81,10 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
             format!("Topic '{name}' collides with existing topics: {other}"),
         );
     }
+
     let keys = configs(options)?;
     check_topic_config(&keys)?;
+
     let mut replicas = assignment(options)?;
     // A broker may come later, but none can have such an id.
     if let Some(id) = replicas.iter().flatten().find(|id| **id < 0) {
@@ -89,22 +95,26 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
         let brokers = with_racks(&znodes.brokers().await?, options)?;
         replicas = place_replicas(&brokers, &[], partition_count(options)?, factor)?;
     }
+
     let mut id = [0; 16];
     getrandom::fill(&mut id).map_err(|error| Exception::runtime(error.to_string()))?;
     // The text of an id must not begin with a dash.
     id[0] &= 0x7f;
     let topic_id: Uuid = uuid::Builder::from_random_bytes(id).into_uuid();
+
     let topic = TopicZnode {
         topic_id: Some(topic_id),
         partitions: (0..).zip(replicas.into_iter().map(stable_assignment)).collect(),
     };
-    let (topic, config) = (topic.encode(), ConfigZnode(keys.into_iter().collect()).encode());
+    let topic = topic.encode();
+    let config = ConfigZnode(keys.into_iter().collect()).encode();
     if !znodes
         .create((&TopicZnode::path(name), &topic), &[(&format!("/config/topics/{name}"), &config)])
         .await?
     {
         return exists();
     }
+
     screen::out(format!("Created topic {name}."));
     Ok(())
 }
@@ -165,6 +175,7 @@ async fn alter(options: &Options, znodes: &Znodes, name: &str) -> Thrown<()> {
         znodes.change_config(&entity_path, (&configs(options)?, &deleted), check_topic_config).await?;
         screen::out(format!("Updated config for topic {name}."));
     }
+
     if !options.has("partitions") {
         return Ok(());
     }
@@ -173,7 +184,9 @@ async fn alter(options: &Options, znodes: &Znodes, name: &str) -> Thrown<()> {
             "The number of partitions for the internal topic {name} cannot be changed."
         )));
     }
-    let (count, manual_assignment) = (partition_count(options)?, assignment(options)?);
+
+    let count = partition_count(options)?;
+    let manual_assignment = assignment(options)?;
     let brokers = with_racks(&znodes.brokers().await?, options)?;
     let grow = |topic: Option<TopicZnode>| {
         let Some(topic) = topic else {
@@ -181,6 +194,7 @@ async fn alter(options: &Options, znodes: &Znodes, name: &str) -> Thrown<()> {
         };
         grown(topic, count, &manual_assignment, &brokers).map(|topic| Some(topic.encode()))
     };
+
     znodes.change(&TopicZnode::path(name), TopicZnode::decode, None, grow).await?;
     screen::out("Adding partitions succeeded!");
     Ok(())
@@ -198,6 +212,7 @@ fn grown(
         let message = format!("The topic has {old} partitions, {count} would not be an increase.");
         return reject("InvalidPartitionsException", message);
     }
+
     let first = topic.partitions.values().next().cloned().unwrap_or_default();
     let factor = first.replicas.len().saturating_sub(first.adding.len());
     let is_broker = |id: &i32| brokers.iter().any(|(known, _)| known == id);
@@ -214,6 +229,7 @@ fn grown(
             format!("The assignment must have {count} partitions, each new one on {factor} live brokers.");
         return reject("InvalidReplicaAssignmentException", message);
     };
+
     topic.partitions.extend((0..).skip(old).zip(new.into_iter().map(stable_assignment)));
     Ok(topic)
 }

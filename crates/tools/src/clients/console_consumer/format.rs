@@ -141,7 +141,8 @@ impl Formatter {
 fn old_offset_line(record: &Received) -> Option<String> {
     let json = Decoder::Offsets.message(&(0..=1), record.key.as_deref()?, record.value.as_deref())?;
     let json: Value = serde_json::from_str(&json).ok()?;
-    let (key, value) = (&json["key"]["data"], &json["value"]["data"]);
+    let key = &json["key"]["data"];
+    let value = &json["value"]["data"];
     let key = format!("[{},{},{}]", key["group"].as_str()?, key["topic"].as_str()?, key["partition"]);
     if value.is_null() {
         return Some(format!("{key}::NULL\n"));
@@ -183,10 +184,12 @@ impl Parts {
     fn write(&self, record: &Received, delivery_count: Option<i16>, output: &mut Vec<u8>) -> Thrown<()> {
         let or_absent =
             |count: Option<i16>| count.map_or_else(|| "NOT_PRESENT".to_owned(), |count| count.to_string());
+
         for (at, column) in self.columns.iter().enumerate() {
             if at > 0 {
                 output.extend(self.key_separator.as_bytes());
             }
+
             match column {
                 Column::Timestamp => {
                     let kind = if record.is_append_time { "LogAppendTime" } else { "CreateTime" };
@@ -209,6 +212,7 @@ impl Parts {
                 Column::Value => self.write_part(self.value, record.value.as_deref(), output)?,
             }
         }
+
         if !self.columns.is_empty() {
             output.extend(self.line_separator.as_bytes());
         }
@@ -300,6 +304,7 @@ impl Deserializer {
                 .and_then(|text| Uuid::parse_str(text).ok())
                 .map(|id| id.to_string()),
         };
+
         let failed = || {
             let message =
                 format!("{} bytes are not a valid value for the {self:?} deserializer", bytes.len());

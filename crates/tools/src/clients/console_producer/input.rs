@@ -151,7 +151,8 @@ impl Cutter {
     }
 
     fn end_line(&mut self) {
-        let (line, size) = (take(&mut self.line), take(&mut self.size));
+        let line = take(&mut self.line);
+        let size = take(&mut self.size);
         self.count += 1;
         if size > self.longest {
             self.pieces.push(Piece::TooLong(size));

@@ -99,7 +99,9 @@ impl LineFormat {
             None if self.ignores_errors => Ok((None, rest)),
             None => Err(failed(format!("No {name} found on line number {number}: '{}'", shown(line)))),
         };
-        let (mut headers, mut key, mut rest) = (None, None, line);
+        let mut headers = None;
+        let mut key = None;
+        let mut rest = line;
         if self.has_headers {
             (headers, rest) = part(rest, &self.headers_delimiter, "headers delimiter")?;
         }

@@ -16,13 +16,15 @@ struct Outcome {
 
 /// Deletes the offsets of a group for these topics, and prints a line for each partition.
 pub(crate) async fn delete_offsets(admin: &Admin, group: &str, topics: &[&str]) -> Thrown<()> {
-    let (mut partitions, mut whole) = (Vec::new(), Vec::new());
+    let mut partitions = Vec::new();
+    let mut whole = Vec::new();
     for topic in topics {
         match partitions_of(topic)? {
             Some(named) => partitions.extend(named),
             None => whole.push(*topic),
         }
     }
+
     let mut outcomes = Vec::new();
     if !whole.is_empty() {
         for (topic, described) in admin.describe_topics(&whole).await? {
@@ -35,6 +37,7 @@ pub(crate) async fn delete_offsets(admin: &Admin, group: &str, topics: &[&str]) 
             }
         }
     }
+
     let outcome =
         |TopicPartition { topic, partition }, result| Outcome { topic, partition: Some(partition), result };
     let deleted: Vec<Outcome> = match admin.delete_offsets(group, &partitions).await {
@@ -43,11 +46,13 @@ pub(crate) async fn delete_offsets(admin: &Admin, group: &str, topics: &[&str]) 
             partitions.into_iter().map(|partition| outcome(partition, Err(error.clone()))).collect()
         }
     };
+
     report(group, deleted.iter().find_map(|outcome| outcome.result.as_ref().err()));
     outcomes.extend(deleted);
     if outcomes.iter().any(|outcome| outcome.result.is_err()) {
         screen::mark_failed();
     }
+
     outcomes.sort_by_key(|outcome| format!("{}{}", outcome.topic, outcome.partition.unwrap_or(-1)));
     let mut table = Table::default();
     table.column("TOPIC", 15, outcomes.iter().map(|outcome| &outcome.topic));

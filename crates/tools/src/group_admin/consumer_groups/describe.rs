@@ -21,6 +21,7 @@ pub(super) async fn describe(options: &Options, admin: &Admin, groups: &[String]
     let ids: Vec<&str> = groups.iter().map(String::as_str).collect();
     let groups: BTreeMap<String, GroupDescription> =
         admin.describe_groups(&ids).await.all()?.into_iter().collect();
+
     let is_verbose = options.has("verbose");
     let mut listing = Listing::new(options.has(JSON));
     if options.has("members") {
@@ -45,6 +46,7 @@ pub(super) async fn describe(options: &Options, admin: &Admin, groups: &[String]
             }
         }
     }
+
     listing.end();
     Ok(())
 }
@@ -82,11 +84,14 @@ impl<'a> Offsets<'a> {
         let mut committed = admin.committed(&group.id, None).await?;
         let members = group.members.iter().flat_map(|member| &member.partitions);
         let all: BTreeSet<TopicPartition> = committed.keys().chain(members).cloned().collect();
+
         let offline = leaders::offline(admin, &all).await?;
         let ends = all.difference(&offline).map(|partition| (partition.clone(), OffsetAt::Latest));
         let ends: BTreeMap<TopicPartition, _> = admin.list_offsets(ends).await.all()?.into_iter().collect();
+
         let mut members: Vec<&GroupMember> = group.members.iter().collect();
         members.sort_by_key(|member| Reverse(member.partitions.len()));
+
         let mut rows = Vec::new();
         let mut add = |mut partitions: Vec<(TopicPartition, Option<Committed>)>, member| {
             partitions.sort_by_key(|(partition, _)| partition.partition);
@@ -96,6 +101,7 @@ impl<'a> Offsets<'a> {
                 Row { partition, committed, end, member }
             }));
         };
+
         for member in members {
             let partitions = member.partitions.iter().map(|p| (p.clone(), committed.remove(p)));
             add(partitions.collect(), Some(member));

@@ -156,7 +156,8 @@ impl Topics {
         if options.has(all) {
             return Ok(Topics::Committed);
         }
-        let (mut whole, mut single) = (Vec::new(), Vec::new());
+        let mut whole = Vec::new();
+        let mut single = Vec::new();
         for topic in options.values(one) {
             match partitions_of(topic)? {
                 Some(partitions) => single.extend(partitions),
@@ -207,6 +208,7 @@ impl To {
             let text = files::text(path).map_err(Exception::unexpected)?;
             return Ok(To::Plan(plan::read(&text, path, only)?));
         }
+
         if options.has("to-earliest") {
             Ok(To::Found(OffsetAt::Earliest))
         } else if options.has("to-latest") {
@@ -262,9 +264,11 @@ impl Reset<'_> {
                 return Ok(Offsets::new());
             }
         }
+
         if self.kind == Kind::Share {
             self.check_existence(&partitions).await?;
         }
+
         match &self.to {
             To::Offset(offset) => self.limited(partitions.into_iter().map(|p| (p, *offset)).collect()).await,
             To::Shift(count) => {

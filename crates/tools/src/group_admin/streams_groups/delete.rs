@@ -21,11 +21,13 @@ pub(super) async fn delete(options: &Options, admin: &Admin, groups: &[String]) 
         let described = admin.describe_streams_groups(&deletable).await.all()?.into_iter();
         internal.extend(described.map(|(id, group)| (id, internal_topics(&group))));
     }
+
     let deleted = TOOL.delete(admin, &deletable, failed).await;
     internal.retain(|group, topics| deleted.contains(group) && !topics.is_empty());
     if internal.is_empty() {
         return Ok(());
     }
+
     let mut left = Vec::new();
     for (group, topics) in &internal {
         if let Err(failed) = delete_topics(admin, topics).await {
@@ -34,6 +36,7 @@ pub(super) async fn delete(options: &Options, admin: &Admin, groups: &[String]) 
             ));
         }
     }
+
     if left.is_empty() {
         let groups = quoted(internal.keys());
         screen::out(format!(

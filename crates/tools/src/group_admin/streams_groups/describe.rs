@@ -13,6 +13,7 @@ use crate::output::table::{Shown, Table};
 pub(super) async fn describe(options: &Options, admin: &Admin, groups: &[String]) -> Thrown<()> {
     let is_verbose = options.has("verbose");
     let mut listing = Listing::new(options.has(JSON));
+
     for id in groups {
         for (_, group) in admin.describe_streams_groups(&[id]).await.all()? {
             let table = if options.has("members") {
@@ -28,6 +29,7 @@ pub(super) async fn describe(options: &Options, admin: &Admin, groups: &[String]
             } else {
                 Some(offsets(admin, &group, is_verbose).await?)
             };
+
             if let Some(table) = table {
                 if group.state == "Empty" {
                     let group = &group.id;
@@ -37,6 +39,7 @@ pub(super) async fn describe(options: &Options, admin: &Admin, groups: &[String]
             }
         }
     }
+
     listing.end();
     Ok(())
 }
@@ -114,12 +117,14 @@ async fn offsets(admin: &Admin, group: &StreamsGroupDescription, is_verbose: boo
         let offsets = admin.list_offsets(queries).await.all()?.into_iter();
         found.push(offsets.filter_map(|(partition, found)| Some((partition, found.offset?))).collect());
     }
+
     let committed = admin.committed(&group.id, None).await?;
     let rows = || partitions.iter();
     let offset = |partition: &TopicPartition| committed.get(partition).map(|committed| committed.offset);
     let end = |partition: &TopicPartition| found[1].get(partition).copied().unwrap_or_default();
     let start = |partition: &TopicPartition| found[0].get(partition).copied().unwrap_or_default();
     let lag = |partition| end(partition) - offset(partition).unwrap_or_else(|| start(partition));
+
     let mut table = Table::default();
     table.column("GROUP", 15, rows().map(|_| &group.id));
     table.column("TOPIC", 15, rows().map(|partition| &partition.topic));

@@ -29,6 +29,7 @@ pub(super) async fn describe(client: &Client, groups: &[String], mut listing: Li
             let message = "The broker cannot describe topologies. That needs Apache Kafka 4.4.";
             return Err(Exception::of_code(ErrorCode::UNSUPPORTED_VERSION, Some(message)));
         }
+
         let group = response.body.groups.into_iter().next().unwrap_or_default();
         Exception::check(group.error_code, group.error_message.as_deref())?;
         has_all &= group.topology_description.is_some();
@@ -41,6 +42,7 @@ pub(super) async fn describe(client: &Client, groups: &[String], mut listing: Li
             None => error(format!("No topology description is stored for streams group '{id}'.")),
         }
     }
+
     // With `--json`, a failure prints an object in the place of the array.
     if has_all {
         listing.end();

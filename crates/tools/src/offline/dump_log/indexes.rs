@@ -80,7 +80,8 @@ fn check_time_index(path: &str, base: i64, bytes: &[u8]) -> Result<(), String> {
 
 /// The offset and the position of each entry of an `.index` file.
 fn offset_entries(file: &str) -> Thrown<Vec<(i64, usize)>> {
-    let (base, bytes) = (base_offset(file)?, read(file)?);
+    let base = base_offset(file)?;
+    let bytes = read(file)?;
     let entries = bytes.as_chunks::<8>().0.iter().map(|entry| {
         let (offset, position) = entry.split_at(4);
         let number = |bytes: &[u8]| u32::from_be_bytes(bytes.try_into().unwrap_or_default());
@@ -105,7 +106,8 @@ fn batches_from(log: &[u8], position: usize) -> impl Iterator<Item = RawBatch<'_
 
 /// Prints an `.index` file. Returns where it does not fit its log.
 pub(super) fn offsets(file: &str, options: &Options) -> Thrown<String> {
-    let (entries, log) = (offset_entries(file)?, log_of(file)?);
+    let entries = offset_entries(file)?;
+    let log = log_of(file)?;
     if entries.is_empty() {
         screen::out(format!("{file} is empty."));
         return Ok(String::new());
@@ -136,14 +138,18 @@ pub(super) fn offsets(file: &str, options: &Options) -> Thrown<String> {
 
 /// Prints a `.timeindex` file. Returns where it does not fit its log.
 pub(super) fn times(file: &str, options: &Options) -> Thrown<String> {
-    let (base, bytes, log) = (base_offset(file)?, read(file)?, log_of(file)?);
+    let base = base_offset(file)?;
+    let bytes = read(file)?;
+    let log = log_of(file)?;
     let positions = offset_entries(&file.replace(".timeindex", ".index"))?;
     let entries = bytes.as_chunks::<12>().0;
     if options.has("index-sanity-check") {
         return sanity_check(file, check_time_index);
     }
 
-    let (mut unknown, mut different, mut unordered) = (String::new(), String::new(), String::new());
+    let mut unknown = String::new();
+    let mut different = String::new();
+    let mut unordered = String::new();
     let mut before = -1;
     for (at, entry) in entries.iter().enumerate() {
         let (time, offset) = entry.split_at(8);

@@ -214,6 +214,7 @@ impl<'a> Shell<'a> {
                 parts.push(part);
             }
         }
+
         let mut found = vec![Found { path: Vec::new(), node: root(self.image) }];
         for part in parts.into_iter().map(Part::new) {
             let inside = found.into_iter().flat_map(|Found { path, node }| {
@@ -228,6 +229,7 @@ impl<'a> Shell<'a> {
             });
             found = inside.collect();
         }
+
         found
     }
 
@@ -282,7 +284,9 @@ impl<'a> Shell<'a> {
 
     /// Files first, and then what is in each folder.
     fn list(&self, targets: &[String]) -> String {
-        let (mut text, mut files, mut dirs) = (String::new(), Vec::new(), Vec::new());
+        let mut text = String::new();
+        let mut files = Vec::new();
+        let mut dirs = Vec::new();
         for target in targets {
             let found = self.find(target);
             if found.is_empty() {
@@ -299,8 +303,10 @@ impl<'a> Shell<'a> {
                 }
             }
         }
+
         let lines = |names: &[String]| names.iter().map(|name| format!("{name}\n")).collect::<String>();
         text.push_str(&lines(&files));
+
         let has_titles = !files.is_empty() || dirs.len() > 1;
         let mut is_first = files.is_empty();
         for (name, children) in dirs {

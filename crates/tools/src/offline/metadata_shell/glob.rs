@@ -28,7 +28,9 @@ impl Part {
 
 /// The regular expression for a pattern. `None`: it has no special character, or is not valid.
 fn expression(glob: &str) -> Option<String> {
-    let (mut text, mut is_pattern, mut in_group) = ("^(?:".to_owned(), false, false);
+    let mut text = "^(?:".to_owned();
+    let mut is_pattern = false;
+    let mut in_group = false;
     let mut chars = glob.chars();
     while let Some(c) = chars.next() {
         is_pattern |= matches!(c, '?' | '*' | '{');
