@@ -23,7 +23,7 @@ async fn with_faults(builder: Builder) -> Cluster {
     cluster.call("PUT", "topics/orders", json!({})).await.unwrap();
     cluster.reset().await.unwrap();
     cluster.call("PUT", "topics/orders", json!({})).await.unwrap();
-    cluster.call("POST", "topics/orders/records", json!({"records": [{}]})).await.unwrap();
+    cluster.call("POST", "topics/orders/records", json!([{}])).await.unwrap();
 
     cluster.call("POST", "rules", json!({"then": {"hold": true}, "between": true})).await.unwrap();
     cluster.node(3).cut_off().await.unwrap();

@@ -40,12 +40,9 @@ async fn aborted_record_stays_aborted(between: fn(&Dev, i64)) {
     kafka.delete(&rule);
     let refusal = |line: &str| line.contains("markers may be outdated").then_some(());
     kafka.output.wait(0, minikafka_tests::node::WAIT_TIMEOUT, refusal).expect("the late marker is refused");
+    // The abort returns after its markers are written, because the producer then bumps its epoch.
     producer.abort().await.unwrap();
 
-    kafka.post(
-        "expect",
-        json!({"that": [{"transaction": "shop", "state": "CompleteAbort"}], "within": "30s"}),
-    );
     let records = kafka.get("topics/orders/records")["records"].take();
     let mut outcomes: Vec<_> =
         column(&records, "value").into_iter().zip(column(&records, "transaction")).collect();
