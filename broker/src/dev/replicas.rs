@@ -28,6 +28,18 @@ impl BrokerService {
         }
     }
 
+    /// Whether the metadata names this broker as the leader, but its replica does not lead yet. A new controller
+    /// in ZooKeeper mode sends UpdateMetadata before LeaderAndIsr.
+    pub fn awaits_leader_role(&self, topic_id: Uuid, partition: i32) -> bool {
+        let leader = self.image().topics.partition(topic_id, partition).and_then(|state| state.leader());
+        let Ok(replica) = self.ctx.replicas.by_id(topic_id, partition) else { return false };
+
+        leader == Some(self.ctx.config.node_id)
+            && replica
+                .lock_unless_stalled()
+                .is_some_and(|state| matches!(state.role, Role::Follower | Role::None))
+    }
+
     /// If this broker follows the partition, makes its fetcher retry now instead of finishing its backoff.
     pub fn follow_at_once(&self, topic_id: Uuid, partition: i32) {
         if let Ok(partition) = self.ctx.replicas.by_id(topic_id, partition) {

@@ -280,6 +280,7 @@ impl Cluster {
         let epoch = topic.partition(partition).map(|state| state.leader_epoch);
         let is_behind = |broker: &BrokerService| {
             broker.image().topics.partition(topic.id, partition).map(|state| state.leader_epoch) < epoch
+                || broker.awaits_leader_role(topic.id, partition)
         };
         let is_learning = || {
             let mut brokers = self.brokers();
