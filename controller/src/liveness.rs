@@ -43,13 +43,13 @@ pub const SUSPECT_TIMEOUT_MS: i64 = 200;
 /// The process that has made a registration.
 pub(crate) fn incarnation(broker: &BrokerRegistration) -> Incarnation {
     match broker.incarnation_id.as_u128() {
-        0 => incarnation_in_zookeeper(broker.id, broker.epoch),
+        0 => incarnation_of_epoch(broker.id, broker.epoch),
         id => Incarnation { node_id: broker.id, id },
     }
 }
 
 /// A registration in ZooKeeper has no incarnation id, so its broker epoch stands in.
-pub(crate) fn incarnation_in_zookeeper(node_id: i32, epoch: i64) -> Incarnation {
+pub(crate) fn incarnation_of_epoch(node_id: i32, epoch: i64) -> Incarnation {
     Incarnation { node_id, id: epoch.unsigned_abs().into() }
 }
 

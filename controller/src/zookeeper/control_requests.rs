@@ -312,7 +312,7 @@ impl BrokerSender {
                         self.send_heartbeat().await;
                         return connection;
                     }
-                    Err(error) => self.warn(&error),
+                    Err(refusal) => self.warn(&refusal),
                 }
             } else {
                 self.warn(&"it has no such listener");

@@ -130,6 +130,11 @@ pub(crate) struct DevCluster {
     _temporary: Option<(TemporaryDir, LogDir)>,
 }
 
+/// Creates a runtime with one worker thread.
+fn own_thread(name: &str) -> Result<Runtime, NodeError> {
+    Ok(Builder::new_multi_thread().worker_threads(1).thread_name(name).enable_all().build()?)
+}
+
 impl DevCluster {
     /// Validates the plan and prepares the data directory, without starting any node.
     pub(crate) fn new(mut plan: Plan) -> Result<Self, StartError> {
@@ -183,15 +188,8 @@ impl DevCluster {
 
         // These runtimes belong to no node, so the control API stays reachable while a node is frozen or
         // down.
-        let thread = |name: &str| {
-            Builder::new_multi_thread()
-                .worker_threads(1)
-                .thread_name(name)
-                .enable_all()
-                .build()
-                .map_err(NodeError::from)
-        };
-        let (runtime, ports) = (thread("minikafka-dev")?, thread("minikafka-ports")?);
+        let runtime = own_thread("minikafka-dev")?;
+        let ports = own_thread("minikafka-ports")?;
         let setup = Setup {
             racks: racks::of_nodes(setup.nodes.iter().map(|(id, _)| *id), &plan.racks, &plan.properties),
             client_mechanism: scram,

@@ -283,6 +283,20 @@ fn has_fallen_out(ctx: &Context, partition: &Partition, leader: i32) -> bool {
         || ctx.replicas.leader_contacts.is_lost(leader, limit_ms, net::monotonic_ms())
 }
 
+/// Records that a consumer waits at this replica, or sends it back to the leader if no more records will come.
+fn let_consumer_wait(
+    ctx: &Context,
+    partition: &Arc<Partition>,
+    state: &PartitionState,
+) -> Result<(), ErrorCode> {
+    if state.role.is_follower() && has_fallen_out(ctx, partition, state.leader) {
+        return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    }
+
+    ctx.awaited_commits.record_consumer(partition, state);
+    Ok(())
+}
+
 fn read_one(
     ctx: &Context,
     partition: &Arc<Partition>,
@@ -356,10 +370,7 @@ fn read_one(
     // know to be committed. In that case, record that a consumer is waiting for its high watermark to
     // advance.
     if slice.len == 0 && limits.follower.is_none() {
-        if state.role.is_follower() && has_fallen_out(ctx, partition, state.leader) {
-            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        }
-        ctx.awaited_commits.record_consumer(partition, &state);
+        let_consumer_wait(ctx, partition, &state)?;
     }
 
     // A read_committed consumer needs the aborted transactions to filter the records.

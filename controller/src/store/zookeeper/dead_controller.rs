@@ -13,7 +13,7 @@ use net::reach::lifeline::EndedProcesses;
 use tokio::sync::watch;
 use zookeeper::client::{Client, Error};
 
-use crate::liveness::incarnation_in_zookeeper;
+use crate::liveness::incarnation_of_epoch;
 use crate::store::zookeeper::session::Sessions;
 
 /// A node that takes part in the controller election.
@@ -52,7 +52,7 @@ async fn monitor(client: &Client, candidate: &Candidate, controller: i32) -> Res
     loop {
         if candidate.ended.contains_node(controller) {
             let registration = client.exists(&BrokerZnode::path(controller)).await?;
-            let process = registration.map(|stat| incarnation_in_zookeeper(controller, stat.czxid));
+            let process = registration.map(|stat| incarnation_of_epoch(controller, stat.czxid));
             if process.is_some_and(|process| candidate.ended.contains(process)) {
                 return Ok(());
             }

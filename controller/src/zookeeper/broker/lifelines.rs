@@ -11,19 +11,19 @@ use tokio::sync::watch;
 use zookeeper::client::{Client, Error, Watcher};
 
 use super::ZkBroker;
-use crate::liveness::incarnation_in_zookeeper;
+use crate::liveness::incarnation_of_epoch;
 
 impl ZkBroker {
     /// Runs until the node ends. `listener` is the one that a controller uses to reach brokers.
     pub(crate) async fn keep_lifelines(self, id: i32, listener: String, limits: Arc<ClientLimits>) {
         let mut epoch = self.epoch();
         let Ok(first) = epoch.wait_for(|epoch| *epoch >= 0).await.map(|epoch| *epoch) else { return };
-        let own = watch::Sender::new(incarnation_in_zookeeper(id, first));
+        let own = watch::Sender::new(incarnation_of_epoch(id, first));
         let peers = watch::Sender::default();
 
         let follow_epoch = async {
             while epoch.changed().await.is_ok() {
-                own.send_replace(incarnation_in_zookeeper(id, *epoch.borrow()));
+                own.send_replace(incarnation_of_epoch(id, *epoch.borrow()));
             }
         };
         let follow_peers = async {

@@ -108,7 +108,7 @@ fn hashed_form(text: &str) -> Vec<u8> {
 }
 
 fn hex_md5(bytes: &[u8]) -> String {
-    hex::encode(&Md5::digest(bytes))
+    hex::encode(Md5::digest(bytes))
 }
 
 #[cfg(test)]
