@@ -56,7 +56,10 @@ class Chart(unittest.TestCase):
             {"topics": None},
             {"brokers": 1, "controllers": {"count": 1}, "serviceMonitor": {"enabled": True}},
             {"controllers": {"dedicated": True}, "external": {"type": "NodePort"}, **SECURED},
-            {"zookeeperConnect": "a:2181,b:2181/k", "external": {**BALANCER, "loadBalancerSourceRanges": ["10.0.0.0/8"]}},
+            {
+                "zookeeperConnect": "a:2181,b:2181/k",
+                "external": {**BALANCER, "loadBalancerSourceRanges": ["10.0.0.0/8"]},
+            },
             {"zookeeperConnect": "a:2281", "zookeeper": ZOOKEEPER, "networkPolicy": {"enabled": True}},
             {"dev": {"enabled": True}, "topics": [{"name": "t"}]},
         ]

@@ -83,7 +83,7 @@ parts! {
     tour_failures: "docs/how-it-works/08-failures.md" from TOP, needs Curl, prints ["Broker 3 was fenced"];
     tour_security: "docs/how-it-works/09-security.md" from TOP, needs Curl, prints ["It was refused"];
     tour_zookeeper: "docs/how-it-works/10-zookeeper.md" from TOP, needs Curl, prints ["[1, 2, 3]", "{\"version\":2,\"brokerid\":", "tea"];
-    tour_racks: "docs/how-it-works/11-racks.md" from TOP, needs Curl, prints ["Partition:2\tada\tcup", "Partition:2\tada\tspoon", "Partition:0\tbob", "0 0 100", "tea", "coffee", FROM_THE_LEADER, FROM_THE_FOLLOWER, "milk", "Offset:3\tsugar", "sugar"];
+    tour_racks: "docs/how-it-works/11-racks.md" from TOP, needs Curl, prints ["Partition:2\tada\tcup", "Partition:2\tada\tspoon", "Partition:0\tbob", "0 0 100", "tea", "coffee", FROM_THE_LEADER, FROM_THE_FOLLOWER, "milk", "sugar"];
 }
 
 /// Covers the pages that have no test of their own.

@@ -89,7 +89,7 @@ fn secured_with(change: impl FnOnce(&Node, &Authority)) -> Secured {
             node.set(&key, Some(&format!("{SCRAM} required;")));
         }
         let key = format!("listener.name.{listener}.oauthbearer.sasl.jaas.config");
-        node.set(&key, Some(&format!("{BEARER} required;")));
+        node.set(&key, Some(&format!("{BEARER} required unsecuredLoginStringClaim_sub=\"node\";")));
     }
     node.set("ssl.keystore.location", Some(&shown(&server.store)));
     node.set("ssl.keystore.password", Some(STORE_PASSWORD));

@@ -220,7 +220,7 @@ impl Issuer {
     fn token(&self, user: &str) -> String {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").as_secs();
         let part = |value: Value| URL_SAFE_NO_PAD.encode(value.to_string());
-        let claims = json!({ "sub": user, "iat": now, "exp": now + 600 });
+        let claims = json!({ "iss": "test-issuer", "sub": user, "iat": now, "exp": now + 600 });
         let signed = format!("{}.{}", part(json!({ "alg": "EdDSA", "kid": "one" })), part(claims));
         std::fs::write(self.dir.path().join("signed"), &signed).expect("a file can be written");
         let signature = self.openssl("pkeyutl -sign -rawin -inkey key.pem -in signed");
@@ -249,6 +249,7 @@ fn brokers_and_clients_authenticate_with_tokens_from_an_oauth_endpoint() {
             "listener.name.plaintext.oauthbearer.sasl.login.callback.handler.class",
             &format!("{HANDLERS}LoginCallbackHandler"),
         ),
+        ("sasl.oauthbearer.expected.issuer", "test-issuer"),
         ("sasl.oauthbearer.jwks.endpoint.url", &format!("{issuer}/keys")),
         ("sasl.oauthbearer.token.endpoint.url", &format!("{issuer}/token")),
     ];
