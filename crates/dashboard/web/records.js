@@ -24,7 +24,7 @@ const REST = 4;
  * @param {Query} from
  * @param {boolean} isOldestFirst
  */
-const search = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
+const newSearch = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
   topic, filter, from, isOldestFirst,
   page: /** @type {RecordPage | null} */ (null),
   /** The partitions as they were when the page was read. While they stay so, it is not read again. */
@@ -51,7 +51,7 @@ const search = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
   /** @type {Map<string, KafkaRecord>} long records that the visitor has asked for in full */
   inFull: new Map(),
 });
-let shown = search(null);
+let shown = newSearch(null);
 /** The `partition:offset` and the query in the address that `shown` was made for. */
 let followed = "";
 
@@ -73,7 +73,7 @@ function choose(topic) {
   fillForm(offset ? `partition=${partition}&from=offset&offset=${offset}` : query);
 
   const { filter, from, isOldestFirst } = selection();
-  shown = search(topic, filter, from, isOldestFirst);
+  shown = newSearch(topic, filter, from, isOldestFirst);
   if (offset) Object.assign(shown, { filter: { ...filter, partition }, linked: Number(offset) });
 }
 
@@ -277,7 +277,7 @@ async function save() {
 function turn(from, filter = shown.filter, isOldestFirst = shown.isOldestFirst) {
   if (place().record) setAddress("");
   // The old rows stay until the new ones are here, or the window would scroll.
-  shown = { ...search(shown.topic, filter, from, isOldestFirst), isDrawn: true };
+  shown = { ...newSearch(shown.topic, filter, from, isOldestFirst), isDrawn: true };
   refresh();
 }
 
@@ -303,6 +303,6 @@ byId("open-all").onchange = () => {
 addEventListener("recordschanged", () => {
   // The newest page without a filter shows the change.
   if (place().query) setAddress(decodersOf(place().query));
-  shown = search(null);
+  shown = newSearch(null);
   refresh();
 });

@@ -15,8 +15,8 @@ const OFFSETS_SHOWN = 12;
 const ROUTINE = /^(Share)?Fetch$|Heartbeat$/;
 
 /**
- * Follows one of the cluster's two lists. Each request asks again from the first entry that may still change, or else from the last
- * one. If that entry is gone, as after a reset or a new start, the list is read anew.
+ * Follows one of the cluster's two lists. Each request asks again from the first entry that may still change, or else from the
+ * last one. If that entry is gone, as after a reset or a new start, the list is read anew.
  * @template {{seq: number, time: number, state?: string}} T
  * @param {"requests" | "events"} name
  * @param {T[]} known oldest first
