@@ -142,10 +142,14 @@ fn mounted_by_user(line: &str) -> Option<&str> {
 
 /// The place of a mount in which the user means to keep data.
 fn lasting_volume(line: &str) -> Option<&str> {
-    let mut fields = line.split(' ').skip(4);
+    let mut fields = line.split(' ').skip(3);
+    let source = fields.next()?;
     let mount_point = fields.next()?;
     let options = fields.next()?;
-    let is_for_scratch = ["/", "/tmp"].contains(&mount_point) || line.contains(" - tmpfs ");
+
+    // A whole tmpfs ends with the container. A directory in one belongs to the host, as its `/tmp` often does.
+    let is_own_tmpfs = source == "/" && line.contains(" - tmpfs ");
+    let is_for_scratch = ["/", "/tmp"].contains(&mount_point) || is_own_tmpfs;
     (options.starts_with("rw") && !is_for_scratch && !is_anonymous(line)).then_some(mount_point)
 }
 
@@ -249,6 +253,8 @@ mod tests {
         let anonymous = format!("31 22 8:1 /volumes/{}/_data /kafka rw - ext4 /dev/sda1 rw", "a7".repeat(32));
         for (tag, mounts, expected) in [
             ("apache", format!("31 22 0:9 / /tmp rw - tmpfs tmpfs rw\n{volume}"), DEFAULT),
+            ("apache", format!("31 22 0:9 / {DEFAULT} rw - tmpfs tmpfs rw"), "/tmp/kraft-combined-logs"),
+            ("apache", format!("31 22 0:9 /kafka {DEFAULT} rw - tmpfs tmpfs rw"), DEFAULT),
             ("wurstmeister", format!("{anonymous}\n{volume}"), DEFAULT),
             (
                 "apache",
