@@ -7,7 +7,6 @@
 
 pub mod properties;
 
-use std::borrow::Cow;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
@@ -81,13 +80,15 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
     let (text, is_damaged) = decode_lossy(bytes);
     let unreadable = lines(&text).find(|(_, line)| is_unreadable(line, is_damaged)).map(|(number, _)| number);
-    unreadable.map_or_else(|| Ok(text.into_owned()), |line| Err(TextError::NotUtf8(line)))
+    unreadable.map_or_else(|| Ok(text), |line| Err(TextError::NotUtf8(line)))
 }
 
 /// Decodes a text whose comments may be in any encoding. Returns whether any bytes have become U+FFFD.
-pub fn decode_lossy(bytes: &[u8]) -> (Cow<'_, str>, bool) {
+pub fn decode_lossy(bytes: &[u8]) -> (String, bool) {
     let (text, _, is_damaged) = encoding_rs::UTF_8.decode(bytes);
-    (text, is_damaged)
+
+    // Files that were concatenated each bring their byte-order mark.
+    (text.replace("\n\u{feff}", "\n"), is_damaged)
 }
 
 /// Whether a part of a decoded text was in another encoding. UTF-32, and UTF-16 without a mark, leave NULs.
@@ -131,6 +132,11 @@ mod tests {
         {
             assert_eq!(decode(bytes), Err(TextError::NotUtf8(line)));
         }
+    }
+
+    #[test]
+    fn concatenated_files_decode_without_their_marks() {
+        assert_eq!(decode("\u{feff}a=1\r\n\u{feff}b=2\n".as_bytes()).unwrap(), "a=1\r\nb=2\n");
     }
 
     #[test]

@@ -98,7 +98,7 @@ fn split(line: &str) -> (&str, &str) {
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(SPACES))
 }
 
-/// `None` if `\u` lacks its four digits. Two such escapes can be the halves of one character.
+/// `None` if `\u` lacks its four digits, or is one half of a character without the other.
 fn unescaped(written: &str) -> Option<String> {
     let (mut units, mut rest) = (Vec::new(), written.chars());
     while let Some(c) = rest.next() {
@@ -116,7 +116,7 @@ fn unescaped(written: &str) -> Option<String> {
         };
         units.extend_from_slice(meant.encode_utf16(&mut [0; 2]));
     }
-    Some(String::from_utf16_lossy(&units))
+    String::from_utf16(&units).ok()
 }
 
 /// Writes the keys and their values, so that [`read`] and Java return the same. All characters of the text
@@ -159,6 +159,11 @@ mod tests {
             let (text, pairs): (String, Value) = serde_json::from_str(line).unwrap();
             assert_eq!(serde_json::json!(read(text.as_bytes()).ok()), pairs, "{text:?}");
         }
+    }
+
+    #[test]
+    fn half_of_a_surrogate_pair_is_refused() {
+        assert_eq!(read(br"rack=a\ud83db"), Err(TextError::MalformedEscape(1)));
     }
 
     /// A byte order mark must not become part of the first key, and accented letters must be preserved.

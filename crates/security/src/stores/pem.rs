@@ -60,8 +60,14 @@ fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
     let text = match kind_of(bytes) {
         Kind::Jks | Kind::Pkcs12 => return Err(StoreError::IsNotPem),
         Kind::Der => return Err(single_der()),
-        Kind::Other => text::decode_lossy(bytes).0.replace("\\n", "\n"),
+        Kind::Other => text::decode_lossy(bytes).0,
     };
+
+    // The PEM library would skip a section in UTF-16 without an error. A C string may end with a NUL.
+    if let Some((line, _)) = text::lines(text.trim_end_matches('\0')).find(|(_, line)| line.contains('\0')) {
+        return Err(StoreError::Malformed(text::TextError::NotUtf8(line).to_string()));
+    }
+    let text = text.replace("\\n", "\n");
 
     // Drop comment lines, and remove all whitespace except within the markers.
     let lines = text.split(['\n', '\r']).filter(|line| !line.trim_start().starts_with('#'));
@@ -85,4 +91,20 @@ fn encrypted_key(text: &str) -> Result<Option<CertificateDer<'static>>, StoreErr
     let (section, _) = section.split_once("-----END").unwrap_or((section, ""));
     let renamed = format!("-----BEGIN CERTIFICATE-----{section}-----END CERTIFICATE-----\n");
     Ok(Some(CertificateDer::from_pem_slice(renamed.as_bytes())?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_section_in_another_encoding_is_refused_with_its_line() {
+        let section = "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
+        let mut bundle = section.as_bytes().to_vec();
+        assert_eq!(certificates(&bundle).map(|found| found.len()), Ok(1));
+
+        bundle.extend(section.encode_utf16().flat_map(u16::to_le_bytes));
+        let error = certificates(&bundle).unwrap_err();
+        assert_eq!(error.to_string(), "line 4 is not UTF-8. Save the file as UTF-8");
+    }
 }
