@@ -157,6 +157,10 @@ mod tests {
     fn properties_files_are_parsed_as_in_java() {
         for line in include_str!("../testdata/properties/java.jsonl").lines() {
             let (text, pairs): (String, Value) = serde_json::from_str(line).unwrap();
+
+            // Java keeps half of a surrogate pair, which the file shows as U+FFFD. No Rust string can hold it.
+            let pairs =
+                if pairs.to_string().contains(char::REPLACEMENT_CHARACTER) { Value::Null } else { pairs };
             assert_eq!(serde_json::json!(read(text.as_bytes()).ok()), pairs, "{text:?}");
         }
     }
