@@ -145,8 +145,9 @@ class Chart(unittest.TestCase):
     def test_values_stay_text(self) -> None:
         config = {"text": '$(POD) {{ .Release }} "a\\b"\nnode.id=7', "number": 107374182400, "off": False}
         nodes = render(config=config, topics=[{"name": "t", "config": config}])
-        assert r'text=$(POD) {{ .Release }} "a\\b"\nnode.id=7' in nodes
-        assert "number=107374182400\n" in nodes
+        written = properties(objects(nodes), "kafka-0")
+        assert r'text=$(POD) {{ .Release }} "a\\b"\nnode.id=7' in written
+        assert "number=107374182400" in written
         assert r"\"number\":\"107374182400\",\"off\":\"false\"" in nodes
         dev = render(config=config, dev={"enabled": True})
         assert r'"--override=text=$$(POD) {{ .Release }} \"a\\b\"\nnode.id=7"' in dev
