@@ -34,7 +34,7 @@ for (const [name, text, message] of [
   ['is missing', undefined, /was not found\. Install the file minikafka-.*tgz, or set MINIKAFKA_BIN/],
   ['fails', 'printf "no \\033space\\n" >&2; exit 1', /did not start \(exit: 1\).*\nno \\u001bspace$/],
   ['is too old', `echo "error: unexpected argument '--steer' found" >&2; exit 2`, /too old for this kit: it does not support --steer/],
-  ['has no version', `echo '{}'; cat`, /reports no version; this kit needs 0\.1\.\d+ or later/],
+  ['has no version', `echo '{}'; cat`, /reports no version; this kit needs \d+\.\d+\.\d+ or later/],
 ]) {
   test(`a program that ${name} gives one message`, async (t) => {
     setEnv(t, 'MINIKAFKA_BIN', text ? script(t, text) : join(folder(t), 'none'))

@@ -29,6 +29,9 @@ struct Secured {
     dir: TempDir,
 }
 
+/// In place of a password, runs a command without a JAAS file.
+const NO_LOGIN: &str = "";
+
 impl Secured {
     fn start(servers: usize) -> Secured {
         let (authority, dir) = (Authority::new(), TempDir::new().unwrap());
@@ -80,7 +83,11 @@ impl Secured {
         let mut command = Command::new(setup::minikafka());
         command.args(line.split(' ').map(|word| if word == "TLS" { "tls.properties" } else { word }));
 
-        let output = command.env("KAFKA_OPTS", self.login(password)).current_dir(&self.dir).output().unwrap();
+        if password != NO_LOGIN {
+            command.env("KAFKA_OPTS", self.login(password));
+        }
+
+        let output = command.current_dir(&self.dir).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         if output.status.success() { Ok(text) } else { Err(text) }
     }
@@ -251,7 +258,9 @@ fn tools_and_migrate_use_tls_and_the_login() {
     let shell = "zookeeper-shell ZK -zk-tls-config-file TLS get /kafka/config/users/bob";
     assert!(secured.run(PASSWORD, shell).unwrap().contains("SCRAM-SHA-512"));
     let anonymous = format!("zookeeper-shell {} get /kafka/config/users/bob", secured.zookeeper.address());
-    assert!(secured.run("wrong", &anonymous).unwrap_err().contains("Insufficient permission"));
+    assert!(secured.run(NO_LOGIN, &anonymous).unwrap_err().contains("Insufficient permission"));
+    let rejected = secured.run("wrong", &anonymous).unwrap_err();
+    assert!(rejected.contains("login"), "{rejected}");
 
     // The same certificate as a PEM file, whose type follows from its name.
     let mut broker = secured.broker(Target::Ours, "/kafka", 1);
