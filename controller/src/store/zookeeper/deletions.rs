@@ -129,10 +129,10 @@ impl Deletions {
         self.topics.lock().remove(name).map(|deletion| deletion.topic)
     }
 
-    /// Forgets all deletions when this node steps down.
+    /// Forgets all deletions when this node steps down. The vanished topics stay: a sender that has not
+    /// stopped yet would otherwise announce them as deleted.
     pub(crate) fn clear(&self) {
         self.topics.lock().clear();
-        self.vanished.lock().clear();
     }
 }
 

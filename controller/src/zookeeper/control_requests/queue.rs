@@ -287,7 +287,8 @@ impl ControlQueue {
 
 #[cfg(test)]
 mod tests {
-    use protocol::records::{PartitionRecord, RegisterBrokerRecord, TopicRecord};
+    use metadata::zookeeper::control_requests::decode::is_deletion;
+    use protocol::records::{PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord};
     use uuid::Uuid;
 
     use super::*;
@@ -334,6 +335,21 @@ mod tests {
         let request = queue.next().unwrap();
 
         assert_eq!(queue.next(), Some(request));
+    }
+
+    /// A broker would drop the topic's committed offsets, and apply the default retention to its logs.
+    #[test]
+    fn vanished_topic_is_not_announced_as_deleted_while_the_controller_steps_down() {
+        let mut queue = queue();
+        let mut delta = MetadataDelta::new(registered().after().clone());
+        delta.replay_all(&[RemoveTopicRecord { topic_id: TOPIC }.into()]).unwrap();
+
+        queue.deletions.record_vanished(TOPIC);
+        queue.deletions.clear();
+        queue.begin(&delta);
+
+        let ControlRequest::UpdateMetadata(update) = &*queue.next().unwrap() else { panic!("no update") };
+        assert!(!update.topic_states.iter().any(is_deletion));
     }
 
     /// A rejected UpdateMetadata request, in contrast, is retried.
