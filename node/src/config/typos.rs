@@ -18,17 +18,28 @@ pub(crate) fn warnings(properties: &StaticConfig) -> Vec<String> {
 
 /// The known property that `name` differs from by a typo.
 pub(crate) fn nearest(name: &str) -> Option<&'static str> {
+    let known = || broker_keys().chain(zookeeper_keys()).map(|key| key.name);
+    if known().any(|known| known == name) {
+        return None;
+    }
+
     let normalized = name.to_lowercase().replace(['_', '-'], ".");
     let normalized = normalized.strip_prefix("kafka.").unwrap_or(&normalized);
+    let candidates = known().filter_map(|known| Some((edits(normalized, known)?, known)));
+    candidates.min().map(|(_, nearest)| nearest)
+}
+
+/// The edit distance, if it is at most [`MAX_EDITS`].
+fn edits(name: &str, known: &str) -> Option<usize> {
     // Count a missing `log.` prefix as one edit. Users often write a topic property such as `retention.ms`
     // where the broker needs `log.retention.ms`.
-    let edits = |known: &str| match known.strip_prefix("log.") == Some(normalized) {
-        true => 1,
-        false => strsim::osa_distance(normalized, known),
-    };
-    let known = broker_keys().chain(zookeeper_keys()).map(|key| key.name);
-    let (edits, nearest) = known.map(|known| (edits(known), known)).min()?;
-    (edits <= MAX_EDITS && nearest != name).then_some(nearest)
+    if known.strip_prefix("log.") == Some(name) {
+        return Some(1);
+    }
+
+    // Comparing the lengths first keeps hundreds of distances per property out of every startup.
+    let may_be_near = name.chars().count().abs_diff(known.len()) <= MAX_EDITS;
+    may_be_near.then(|| strsim::osa_distance(name, known)).filter(|edits| *edits <= MAX_EDITS)
 }
 
 #[cfg(test)]
