@@ -210,8 +210,7 @@ fn a_compacted_replica_that_is_moved_away_and_back_does_not_revive_a_deleted_key
         let batch = bytes::Bytes::from(batch.build());
         until_accepted("a write", || cluster.wire(1).produce("users", 0, batch.clone()).expect("a response"));
     };
-    let has_key =
-        |cluster: &Cluster, id| cluster.log_bytes(id, "users", 0).windows(4).any(|bytes| bytes == b"gone");
+    let has_key = |log: &[u8]| log.windows(4).any(|bytes| bytes == b"gone");
     put(&cluster, "gone", Some("old value"));
 
     cluster.node_mut(2).stop();
@@ -219,14 +218,16 @@ fn a_compacted_replica_that_is_moved_away_and_back_does_not_revive_a_deleted_key
     put(&cluster, "gone", None);
     wait_for("the removal of the tombstone", || {
         put(&cluster, "other", Some("value"));
-        !has_key(&cluster, 1)
+        // The files could be read in the middle of a swap, when they seem to lack the tombstone.
+        let (error, _, first) = cluster.wire(1).fetch("users", 0, 0, 1 << 20).expect("a response");
+        error == ErrorCode::NONE && first.windows(5).any(|bytes| bytes == b"other") && !has_key(&first)
     });
     reassign(&cluster, "users", Some(&[1, 2]));
-    assert!(has_key(&cluster, 2));
+    assert!(has_key(&cluster.log_bytes(2, "users", 0)));
     cluster.node_mut(2).start();
 
     cluster.wait_partition(1, "users", 0, |view| view.isr.contains(&2));
-    assert!(!has_key(&cluster, 2));
+    assert!(!has_key(&cluster.log_bytes(2, "users", 0)));
 }
 
 /// Deletes records of partition 0 with DeleteRecords. Returns the error and the low watermark.
