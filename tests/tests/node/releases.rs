@@ -197,58 +197,44 @@ async fn read(client: &Client, topic: &str, partition: i32, count: usize) -> cli
     Ok(values)
 }
 
-/// Opens every kind of folder that all formats have.
-fn all_open(format: u32, topics: &[&str]) {
-    for how in ["stopped", "killed"] {
-        for kind in ["dev-1", "dev-3", "dev-3-snapshots"] {
-            Folder::of_format(format, &format!("{kind}-{how}")).opens(&[], topics);
+fn can_be_opened(format: u32, name: &str) {
+    let folder = Folder::of_format(format, name);
+    let topics: &[&str] = if format == 1 { &["orders"] } else { &["orders", "payments"] };
+
+    match name.split('-').next() {
+        Some("start") => folder.starts(topics, 0),
+        Some("zookeeper") => folder.opens(&["--zookeeper"], topics),
+        _ => folder.opens(&[], topics),
+    }
+}
+
+/// A test for each folder, so that their waits for elections overlap. All formats have the first eight.
+macro_rules! folders {
+    ($module:ident: $format:literal $(, $more:ident)*) => {
+        mod $module {
+            folders!(@tests $format, dev_1_stopped, dev_3_stopped, dev_3_snapshots_stopped, start_stopped);
+            folders!(@tests $format, dev_1_killed, dev_3_killed, dev_3_snapshots_killed, start_killed $(, $more)*);
         }
-        Folder::of_format(format, &format!("start-{how}")).starts(topics, 0);
-    }
+    };
+    (@tests $format:literal $(, $folder:ident)*) => {$(
+        #[test]
+        fn $folder() {
+            super::can_be_opened($format, &stringify!($folder).replace('_', "-"));
+        }
+    )*};
 }
 
-#[test]
-fn data_directories_of_format_1_can_be_opened() {
-    all_open(1, &["orders"]);
-}
-
-#[test]
-fn data_directories_of_format_2_can_be_opened() {
-    all_open(2, &["orders", "payments"]);
-    for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
-        Folder::of_format(2, name).opens(&["--zookeeper"], &["orders", "payments"]);
-    }
-}
-
-#[test]
-fn data_directories_of_format_3_can_be_opened() {
-    all_open(3, &["orders", "payments"]);
-    for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
-        Folder::of_format(3, name).opens(&["--zookeeper"], &["orders", "payments"]);
-    }
-}
+folders!(format_1_can_be_opened: 1);
+folders!(format_2_can_be_opened: 2, zookeeper_3_stopped, zookeeper_3_killed);
+folders!(format_3_can_be_opened: 3, zookeeper_3_stopped, zookeeper_3_killed);
+folders!(format_4_can_be_opened: 4, zookeeper_3_stopped, zookeeper_3_killed);
+folders!(format_5_can_be_opened_with_its_schemas: 5, zookeeper_3_stopped, zookeeper_3_killed);
 
 /// Format 3 marks the gaps of compaction in file times, and has no manifest that lists them.
 #[test]
 fn compacted_logs_of_format_3_can_be_opened() {
     for name in ["compacted-3-stopped", "compacted-3-killed"] {
         Folder::of_format(3, name).opens(&[], &["orders", "payments", "prices"]);
-    }
-}
-
-#[test]
-fn data_directories_of_format_4_can_be_opened() {
-    all_open(4, &["orders", "payments"]);
-    for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
-        Folder::of_format(4, name).opens(&["--zookeeper"], &["orders", "payments"]);
-    }
-}
-
-#[test]
-fn data_directories_of_format_5_can_be_opened_with_their_schemas() {
-    all_open(5, &["orders", "payments"]);
-    for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
-        Folder::of_format(5, name).opens(&["--zookeeper"], &["orders", "payments"]);
     }
 }
 
@@ -329,6 +315,10 @@ fn upgrading_from_data_format_1_loses_no_metadata_if_a_voter_lags() {
     for name in ["behind-a-stop", "behind-a-stop-opened-1", "behind-a-restart-opened-2"] {
         Folder::of_format(1, name).opens(&[], &["orders"]);
     }
+}
+
+#[test]
+fn upgrading_from_data_format_1_keeps_a_topic_that_a_lagging_voter_lacks() {
     for name in ["behind-a-topic", "behind-a-topic-opened-1"] {
         Folder::of_format(1, name).opens(&[], &["orders", "late"]);
         Folder::of_format(1, name).opens(ONE_CONTROLLER, &["orders", "late"]);

@@ -52,6 +52,8 @@ impl Ledger {
             ("log.retention.ms", "604800000"),
             ("log.retention.check.interval.ms", "20"),
             ("log.initial.task.delay.ms", "0"),
+            // A follower applies retention only below the high watermark, which its next fetch brings.
+            ("replica.fetch.wait.max.ms", "50"),
             ("controlled.shutdown.enable", "false"),
             ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer"),
             ("allow.everyone.if.no.acl.found", "true"),

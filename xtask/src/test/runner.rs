@@ -81,10 +81,10 @@ pub(super) fn run(
     outcomes
 }
 
-/// The least and the most tests that run together. `RUST_TEST_THREADS` sets a fixed number, as for `cargo test`.
+/// The least and the most tests that run together. `MINIKAFKA_TEST_THREADS` sets a fixed number.
 fn at_a_time() -> (usize, usize) {
     let processors = thread::available_parallelism().map_or(1, usize::from);
-    match std::env::var("RUST_TEST_THREADS").ok().and_then(|number| number.parse().ok()) {
+    match std::env::var("MINIKAFKA_TEST_THREADS").ok().and_then(|number| number.parse().ok()) {
         Some(number @ 1..) => (number, number),
         _ if load::is_for(processors) => (processors, processors + MORE_THAN_PROCESSORS),
         _ => (processors + 1, processors + 1),
