@@ -16,12 +16,11 @@ mod epoch_membership;
 mod fetcher;
 mod group;
 mod handle;
-mod ledger;
 mod listener;
 mod membership;
 mod offsets;
+mod poll_timer;
 mod positions;
-mod pulse;
 mod session;
 mod shared;
 mod starter;
@@ -29,6 +28,7 @@ mod state;
 mod statistics;
 mod subscription;
 mod task;
+mod uncommitted;
 mod window;
 
 use std::sync::Arc;
@@ -505,7 +505,7 @@ impl Consumer {
     /// Records a poll. Returns whether the caller should let other tasks run first.
     fn begin_poll(&mut self) -> bool {
         let now = Instant::now();
-        self.shared.pulse.beat(now);
+        self.shared.poll_timer.record_poll(now);
         self.fairness.must_yield(now)
     }
 
@@ -516,7 +516,7 @@ impl Consumer {
 
         self.fairness.waited();
         let shared = self.shared.clone();
-        let _waiting = pulse::Waiting::new(&shared.pulse);
+        let _waiting = poll_timer::Waiting::new(&shared.poll_timer);
         loop {
             self.start();
             shared.changed().await;

@@ -42,8 +42,8 @@ pub(super) struct Buffer {
     ready: VecDeque<Buffered>,
     /// The chunks of paused partitions, which are kept so that a short pause costs no fetch.
     held: Vec<Buffered>,
-    /// The value of [`Positions::rounds`] when the chunks were last sorted into the two.
-    rounds: u64,
+    /// The value of [`Positions::version`] when the chunks were last sorted into the two.
+    version: u64,
 }
 
 impl Buffer {
@@ -78,7 +78,7 @@ impl Buffer {
 
     /// Discards stale chunks, and follows pauses. All chunks of a partition stay together, and in order.
     fn sort(&mut self, positions: &Positions) {
-        if std::mem::replace(&mut self.rounds, positions.rounds()) == self.rounds {
+        if std::mem::replace(&mut self.version, positions.version()) == self.version {
             return;
         }
 

@@ -80,7 +80,7 @@ impl Consumer {
     /// can log the error and keep polling.
     pub async fn commit(&mut self) -> Result<()> {
         self.start();
-        let (offsets, tenure) = self.update(|state| (state.uncommitted(), state.tenure()));
+        let (offsets, tenure) = self.update(|state| (state.uncommitted_positions(), state.tenure()));
         self.shared.commit(offsets, tenure).await
     }
 

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use super::shared::Shared;
 use super::state::{Delivery, Ended, Lease, State, Ticket};
-use super::{Consumer, ConsumerHandle, pulse};
+use super::{Consumer, ConsumerHandle, poll_timer};
 use crate::error::{Error, Result};
 use crate::fairness::Fairness;
 use crate::partition::TopicPartition;
@@ -179,14 +179,14 @@ impl Consumer {
             }
 
             self.fairness.waited();
-            let _waiting = pulse::Waiting::new(&self.shared.pulse);
+            let _waiting = poll_timer::Waiting::new(&self.shared.poll_timer);
             self.shared.changed().await;
         }
     }
 
     async fn close_tracked(self) -> Result<()> {
         let drained = async {
-            let _waiting = pulse::Waiting::new(&self.shared.pulse);
+            let _waiting = poll_timer::Waiting::new(&self.shared.poll_timer);
             while !self.shared.update(State::drain_all) {
                 self.shared.changed().await;
             }

@@ -106,7 +106,7 @@ impl ConsumerChannel {
     /// Publishes the member's credentials, and returns the time of the last poll.
     fn exchange(&self, now: Instant, credentials: Credentials) -> Instant {
         self.shared.update(|state| state.identify(credentials));
-        self.shared.pulse.last_poll(now)
+        self.shared.poll_timer.last_poll(now)
     }
 
     /// A command that has already arrived.
@@ -126,7 +126,7 @@ impl ConsumerChannel {
         let until = until.unwrap_or_else(|| Instant::now() + long);
         tokio::select! {
             Some(command) = self.inbox.recv() => self.filter(command),
-            () = self.shared.pulse.polling_resumed.notified() => None,
+            () = self.shared.poll_timer.polling_resumed.notified() => None,
             () = tokio::time::sleep_until(until.into()) => None,
         }
     }

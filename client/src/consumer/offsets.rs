@@ -7,7 +7,7 @@ use protocol::messages::{GroupId, OffsetCommitRequest};
 use protocol::{ErrorCode, StrBytes};
 
 use super::membership::Credentials;
-use super::positions::Mark;
+use super::positions::OffsetAndEpoch;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::partition::{TopicPartition, by_topic};
@@ -16,20 +16,20 @@ use crate::text::{text, topic_name};
 
 /// The offset of the next record to read, by partition. Its leader epoch lets the partition's next owner
 /// detect log truncation (KIP-320).
-pub(super) type Offsets = BTreeMap<TopicPartition, Mark>;
+pub(super) type Offsets = BTreeMap<TopicPartition, OffsetAndEpoch>;
 
 /// Adds leader epochs to the application's offsets. The epoch is known only for an offset that equals the
 /// partition's current position.
 pub(super) fn with_epochs<P: Into<TopicPartition>>(
     offsets: impl IntoIterator<Item = (P, i64)>,
-    position: impl Fn(&TopicPartition) -> Option<Mark>,
+    position: impl Fn(&TopicPartition) -> Option<OffsetAndEpoch>,
 ) -> Offsets {
-    let marks = offsets.into_iter().map(|(partition, offset)| {
+    let positions = offsets.into_iter().map(|(partition, offset)| {
         let partition = partition.into();
-        let mark = position(&partition).filter(|mark| mark.offset == offset);
-        (partition, mark.unwrap_or(offset.into()))
+        let at = position(&partition).filter(|at| at.offset == offset);
+        (partition, at.unwrap_or(offset.into()))
     });
-    marks.collect()
+    positions.collect()
 }
 
 /// Commits offsets.
@@ -40,11 +40,11 @@ pub(super) async fn store(client: &Client, credentials: &Credentials, offsets: &
 
     let config = client.config();
     let topics = by_topic(offsets).into_iter().map(|(topic, partitions)| {
-        let partitions = partitions.into_iter().map(|(index, mark)| {
+        let partitions = partitions.into_iter().map(|(index, at)| {
             OffsetCommitRequestPartition::default()
                 .with_partition_index(index)
-                .with_committed_offset(mark.offset)
-                .with_committed_leader_epoch(mark.epoch)
+                .with_committed_offset(at.offset)
+                .with_committed_leader_epoch(at.epoch)
                 .with_committed_metadata(Some(StrBytes::default()))
         });
         OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect())

@@ -3,8 +3,8 @@
 //! Invariants:
 //! - The position is the offset after the last record returned to the application. Commits use it, never the
 //!   fetch offset.
-//! - Each partition has a round number, which changes on a seek or a new assignment. A response to a
-//!   request from an earlier round is ignored.
+//! - Each partition has a position version, which changes on a seek or a new assignment. A response to a
+//!   request from an earlier version is ignored.
 //! - A fetch carries the topic id and the leader epoch of the previous record, so the leader can detect a
 //!   recreated topic or a diverged log (KIP-320).
 
@@ -26,11 +26,11 @@ const MIN_FETCH_WAIT: Duration = Duration::from_millis(1);
 /// An unknown leader epoch, as after a seek.
 pub(super) const NO_EPOCH: i32 = -1;
 
-/// A partition in a request, with the round in which the request was made.
+/// A partition in a request, with the position version for which the request was made.
 #[derive(Debug, Clone)]
 pub(super) struct RequestedPartition {
     pub(super) partition: Arc<TopicPartition>,
-    pub(super) round: u64,
+    pub(super) position_version: u64,
 }
 
 /// A partition in a fetch.
@@ -72,8 +72,8 @@ enum FetchState {
     /// The offset must be looked up with ListOffsets.
     Find(OffsetAt),
     At {
-        position: Mark,
-        fetch_from: Mark,
+        position: OffsetAndEpoch,
+        fetch_from: OffsetAndEpoch,
         /// The id of the topic; zero until the first fetch.
         topic: Uuid,
     },
@@ -84,36 +84,36 @@ impl FetchState {
         at.map_or_else(FetchState::Find, |offset| FetchState::at(offset.into()))
     }
 
-    fn at(mark: Mark) -> Self {
-        FetchState::At { position: mark, fetch_from: mark, topic: Uuid::nil() }
+    fn at(at: OffsetAndEpoch) -> Self {
+        FetchState::At { position: at, fetch_from: at, topic: Uuid::nil() }
     }
 }
 
 /// An offset, and the leader epoch of the record before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct OffsetAndEpoch {
     pub(super) offset: i64,
     pub(super) epoch: i32,
 }
 
-impl From<i64> for Mark {
+impl From<i64> for OffsetAndEpoch {
     fn from(offset: i64) -> Self {
-        Mark { offset, epoch: NO_EPOCH }
+        OffsetAndEpoch { offset, epoch: NO_EPOCH }
     }
 }
 
-impl Mark {
+impl OffsetAndEpoch {
     /// Moves to a new offset and leader epoch. If no batch was read, `epoch` is `None` and the current epoch
     /// is kept.
     fn advance(&mut self, (offset, epoch): (i64, Option<i32>)) {
-        *self = Mark { offset, epoch: epoch.unwrap_or(self.epoch) };
+        *self = OffsetAndEpoch { offset, epoch: epoch.unwrap_or(self.epoch) };
     }
 }
 
 #[derive(Debug)]
 struct PartitionState {
     name: Arc<TopicPartition>,
-    round: u64,
+    position_version: u64,
     fetch_state: FetchState,
     is_paused: bool,
     /// Whether its topic is no longer in the subscription. It stays assigned until the group revokes it.
@@ -141,7 +141,7 @@ impl PartitionState {
 #[derive(Debug, Default)]
 pub(super) struct Positions {
     partitions: BTreeMap<TopicPartition, PartitionState>,
-    next_round: u64,
+    version: u64,
     /// Brokers with a fetch in flight.
     busy: Vec<i32>,
     /// Whether the application reads each partition at its own pace, so that none may wait for another.
@@ -169,12 +169,12 @@ impl Positions {
     /// Replaces the assignment. Retained partitions keep their positions.
     pub(super) fn assign(&mut self, partitions: impl IntoIterator<Item = TopicPartition>) {
         let mut old = std::mem::take(&mut self.partitions);
-        self.next_round += 1;
+        self.version += 1;
         for name in partitions {
-            self.next_round += 1;
+            self.version += 1;
             let new = || PartitionState {
                 name: Arc::new(name.clone()),
-                round: self.next_round,
+                position_version: self.version,
                 fetch_state: FetchState::Unknown,
                 is_paused: false,
                 is_unsubscribed: false,
@@ -191,8 +191,8 @@ impl Positions {
     }
 
     /// A counter that changes whenever buffered responses may have become stale, paused or resumed.
-    pub(super) fn rounds(&self) -> u64 {
-        self.next_round
+    pub(super) fn version(&self) -> u64 {
+        self.version
     }
 
     /// The assigned partitions.
@@ -212,11 +212,11 @@ impl Positions {
 
     /// Returns the offset of the next record to deliver to the application, if it is known.
     pub(super) fn position(&self, partition: &TopicPartition) -> Option<i64> {
-        self.mark(partition).map(|mark| mark.offset)
+        self.position_and_epoch(partition).map(|at| at.offset)
     }
 
     /// Returns the position together with the leader epoch of the preceding record.
-    pub(super) fn mark(&self, partition: &TopicPartition) -> Option<Mark> {
+    pub(super) fn position_and_epoch(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
         match self.partitions.get(partition)?.fetch_state {
             FetchState::At { position, .. } => Some(position),
             _ => None,
@@ -235,8 +235,10 @@ impl Positions {
         if self.is_current(requested) {
             self.restart(&requested.partition, |tracked| {
                 if let FetchState::At { position, .. } = &mut tracked.fetch_state {
-                    *position =
-                        Mark { offset: position.offset.min(offset), epoch: position.epoch.min(epoch) };
+                    *position = OffsetAndEpoch {
+                        offset: position.offset.min(offset),
+                        epoch: position.epoch.min(epoch),
+                    };
                 }
             });
         }
@@ -245,14 +247,14 @@ impl Positions {
     /// Pauses or resumes a partition. Returns false if it is not assigned.
     pub(super) fn pause(&mut self, partition: &TopicPartition, is_paused: bool) -> bool {
         let Some(tracked) = self.partitions.get_mut(partition) else { return false };
-        self.next_round += u64::from(tracked.is_paused != is_paused);
+        self.version += u64::from(tracked.is_paused != is_paused);
         tracked.is_paused = is_paused;
         true
     }
 
     /// Stops reading the partitions of all other topics.
     pub(super) fn restrict_to(&mut self, is_subscribed: impl Fn(&str) -> bool) {
-        self.next_round += 1;
+        self.version += 1;
         self.partitions
             .values_mut()
             .for_each(|tracked| tracked.is_unsubscribed = !is_subscribed(&tracked.name.topic));
@@ -280,11 +282,11 @@ impl Positions {
         tracked.map_or((None, 0), |tracked| (tracked.end_offset, tracked.buffered.iter().sum()))
     }
 
-    /// Applies `change` and starts a new round, which invalidates buffered and in-flight responses.
+    /// Applies `change` and starts a new position version, which invalidates buffered and in-flight responses.
     fn restart(&mut self, partition: &TopicPartition, change: impl FnOnce(&mut PartitionState)) -> bool {
         let Some(tracked) = self.partitions.get_mut(partition) else { return false };
-        self.next_round += 1;
-        (tracked.round, tracked.is_in_flight) = (self.next_round, false);
+        self.version += 1;
+        (tracked.position_version, tracked.is_in_flight) = (self.version, false);
         tracked.buffered.clear();
         change(tracked);
         if let FetchState::At { position, fetch_from, .. } = &mut tracked.fetch_state {
@@ -322,7 +324,10 @@ impl Positions {
                 continue;
             }
 
-            let requested = RequestedPartition { partition: tracked.name.clone(), round: tracked.round };
+            let requested = RequestedPartition {
+                partition: tracked.name.clone(),
+                position_version: tracked.position_version,
+            };
             match tracked.fetch_state {
                 FetchState::Unknown => requests.committed.push(requested),
                 // Offsets are looked up together, so a leaderless partition would delay the others.
@@ -360,7 +365,7 @@ impl Positions {
                     }
 
                     tracked.fetch_state = FetchState::At { position, fetch_from, topic };
-                    let Mark { offset, epoch: last_epoch } = fetch_from;
+                    let OffsetAndEpoch { offset, epoch: last_epoch } = fetch_from;
                     let max_wait = max_waits.get(&node.id).copied();
                     let target =
                         FetchTarget { requested, topic, offset, leader_epoch: epoch, last_epoch, max_wait };
@@ -440,12 +445,16 @@ impl Positions {
     }
 
     fn current(&mut self, requested: &RequestedPartition) -> Option<&mut PartitionState> {
-        self.partitions.get_mut(&*requested.partition).filter(|tracked| tracked.round == requested.round)
+        self.partitions
+            .get_mut(&*requested.partition)
+            .filter(|tracked| tracked.position_version == requested.position_version)
     }
 
-    /// Whether the request belongs to the partition's current round.
+    /// Whether the request belongs to the partition's current position version.
     pub(super) fn is_current(&self, requested: &RequestedPartition) -> bool {
-        self.partitions.get(&*requested.partition).is_some_and(|tracked| tracked.round == requested.round)
+        self.partitions
+            .get(&*requested.partition)
+            .is_some_and(|tracked| tracked.position_version == requested.position_version)
     }
 
     /// Sets the position to an offset (`Ok`), or to one that must be looked up (`Err`).
@@ -457,7 +466,7 @@ impl Positions {
     }
 
     /// Sets the position to the group's committed offset.
-    pub(super) fn resume(&mut self, requested: &RequestedPartition, committed: Mark) {
+    pub(super) fn resume(&mut self, requested: &RequestedPartition, committed: OffsetAndEpoch) {
         if let Some(tracked) = self.current(requested) {
             (tracked.is_in_flight, tracked.fetch_state) = (false, FetchState::at(committed));
         }
@@ -673,7 +682,7 @@ mod tests {
             let (mut positions, now) = (Positions::default(), Instant::now());
             positions.assign([name()]);
             let requested = due_requests(&mut positions, now).committed.remove(0);
-            positions.resume(&requested, Mark { offset: 10, epoch });
+            positions.resume(&requested, OffsetAndEpoch { offset: 10, epoch });
             let target = fetching(&mut positions, now);
             assert_eq!((target.offset, target.last_epoch), (10, sent_epoch));
         }

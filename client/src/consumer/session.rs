@@ -140,7 +140,8 @@ mod tests {
     fn wanted(positions: &[(i32, i64)]) -> Vec<FetchTarget> {
         let target = |(index, offset): &(i32, i64)| {
             let partition = Arc::new(TopicPartition::new("orders", *index));
-            let (requested, topic) = (RequestedPartition { partition, round: 1 }, Uuid::from_u128(1));
+            let (requested, topic) =
+                (RequestedPartition { partition, position_version: 1 }, Uuid::from_u128(1));
             FetchTarget { requested, topic, offset: *offset, leader_epoch: 3, last_epoch: 3, max_wait: None }
         };
         positions.iter().map(target).collect()

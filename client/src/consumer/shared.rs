@@ -9,8 +9,8 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::offsets::Offsets;
+use super::poll_timer::PollTimer;
 use super::positions::FetchJob;
-use super::pulse::Pulse;
 use super::state::{Command, Commit, Effect, Job, State};
 use crate::client::Client;
 use crate::error::{Error, Result};
@@ -22,7 +22,7 @@ pub(super) struct Shared {
     /// The state, and the channels to the consumer's task. Effects wait in the state while there is no task.
     state: Mutex<(State, Option<Outboxes>)>,
     has_task: AtomicBool,
-    pub(super) pulse: Pulse,
+    pub(super) poll_timer: PollTimer,
     /// Whether the application must look at the state before it takes another record from its chunk.
     needs_attention: AtomicBool,
     wake: Notify,
@@ -57,7 +57,7 @@ impl Shared {
         Self {
             state: Mutex::new((State::new(client.clone(), Instant::now()), None)),
             has_task: AtomicBool::new(false),
-            pulse: Pulse::new(client.config().max_poll_interval),
+            poll_timer: PollTimer::new(client.config().max_poll_interval),
             needs_attention: AtomicBool::new(false),
             wake: Notify::new(),
             processed_up_to: AtomicI64::new(-1),

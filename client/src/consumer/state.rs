@@ -31,9 +31,9 @@ pub(super) use self::rebalances::{Callback, GroupEvent, RebalanceEvent};
 use self::tracking::Tracking;
 pub(super) use self::tracking::{Delivery, Ended, Lease, Ticket};
 use super::buffer::{Buffer, Buffered};
-use super::ledger::Ledger;
 use super::positions::{FetchTarget, Leader, Positions, RequestedPartition, Requests};
 use super::subscription::Subscription;
+use super::uncommitted::Uncommitted;
 use crate::admin::OffsetAt;
 use crate::client::{Absent, Client};
 use crate::config::OffsetReset;
@@ -84,7 +84,7 @@ pub(super) struct State {
     /// Replaces `buffer` and `progress` if the application marks its records as processed.
     tracking: Option<Tracking>,
     pub(super) counters: Counters,
-    ledger: Ledger,
+    uncommitted: Uncommitted,
     commits: Commits,
     member: Member,
     /// `None` if the partitions are assigned by hand.
@@ -119,7 +119,7 @@ impl State {
             progress: Progress::default(),
             tracking: None,
             counters: Counters::default(),
-            ledger: Ledger::default(),
+            uncommitted: Uncommitted::default(),
             commits: Commits::new(client.config(), now),
             member: Member::default(),
             subscription: None,
@@ -174,7 +174,7 @@ impl State {
         mut to: std::result::Result<i64, OffsetAt>,
     ) -> Result<()> {
         if let (true, Ok(offset)) = (self.is_transactional, to) {
-            match self.ledger.rewind(&partition, offset, self.positions.needs_committed(&partition)) {
+            match self.uncommitted.rewind(&partition, offset, self.positions.needs_committed(&partition)) {
                 Some(offset) => to = Ok(offset),
                 None => return Ok(()),
             }
@@ -183,16 +183,16 @@ impl State {
         if !self.positions.seek(&partition, to) {
             return Err(Error::NotAssigned(partition));
         }
-        self.ledger.moved(&partition, to.ok());
+        self.uncommitted.moved(&partition, to.ok());
         self.progress.retain(|other| *other != partition);
         self.is_reading = false;
         Ok(())
     }
 
     pub(super) fn pause(&mut self, partition: TopicPartition, is_paused: bool) -> Result<()> {
-        let rounds = self.positions.rounds();
+        let version = self.positions.version();
         let is_assigned = self.positions.pause(&partition, is_paused);
-        self.needs_plan |= !is_paused && rounds != self.positions.rounds();
+        self.needs_plan |= !is_paused && version != self.positions.version();
         if let Some(tracking) = self.tracking.as_mut().filter(|_| !is_paused) {
             tracking.signal(&partition, &mut self.effects);
         }
@@ -224,7 +224,7 @@ impl State {
         let Buffered { requested, chunk, returned, end } = &mut buffered;
         self.needs_plan |= self.positions.passed(requested, chunk.reached(), end.is_some());
         if let Some(returned) = returned.take().filter(|_| self.subscription.is_some()) {
-            self.ledger.returned(&requested.partition, returned);
+            self.uncommitted.returned(&requested.partition, returned);
         }
 
         match end.take() {
@@ -245,11 +245,11 @@ impl State {
     /// waited for that, and returns the next error or chunk.
     pub(super) fn between_records(&mut self) -> Result<Option<Buffered>> {
         self.resume_panic();
-        self.ledger.receives();
+        self.uncommitted.receives();
         self.progress.all_processed();
         for (requested, offset, epoch) in std::mem::take(&mut self.truncations) {
             self.positions.truncate(&requested, offset, epoch);
-            self.ledger.moved(&requested.partition, self.positions.position(&requested.partition));
+            self.uncommitted.moved(&requested.partition, self.positions.position(&requested.partition));
             self.needs_plan = true;
         }
         self.apply_group_events();
@@ -272,7 +272,8 @@ impl State {
     pub(super) fn next_chunk(&mut self) -> Option<Buffered> {
         let is_blocked = !self.failures.is_empty() || !self.truncations.is_empty() || self.is_expelled();
         let buffered = if is_blocked { None } else { self.buffer.pop(&self.positions) }?;
-        self.progress.lend(&buffered.requested, self.positions.mark(&buffered.requested.partition));
+        self.progress
+            .lend(&buffered.requested, self.positions.position_and_epoch(&buffered.requested.partition));
         Some(buffered)
     }
 
@@ -406,6 +407,6 @@ impl State {
 
         tracing::info!("{}: resetting the position to the {name} offset, because {why}", requested.partition);
         self.positions.found(requested, Err(at));
-        self.ledger.moved(&requested.partition, None);
+        self.uncommitted.moved(&requested.partition, None);
     }
 }

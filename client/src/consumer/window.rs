@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use super::positions::Mark;
+use super::positions::OffsetAndEpoch;
 use crate::records::Received;
 
 #[derive(Debug, Default)]
@@ -29,13 +29,13 @@ pub(super) struct Window {
 #[derive(Debug)]
 struct Entry {
     /// The partition's position before this record.
-    before: Mark,
+    before: OffsetAndEpoch,
     is_processed: bool,
 }
 
 impl Window {
     /// The offset to commit. `None` if all delivered records are processed.
-    pub(super) fn start(&self) -> Option<Mark> {
+    pub(super) fn start(&self) -> Option<OffsetAndEpoch> {
         self.entries.front().map(|entry| entry.before)
     }
 
@@ -49,7 +49,7 @@ impl Window {
     }
 
     /// Adds a record that is being delivered for the first time, and returns its number.
-    pub(super) fn deliver(&mut self, before: Mark) -> u64 {
+    pub(super) fn deliver(&mut self, before: OffsetAndEpoch) -> u64 {
         self.entries.push_back(Entry { before, is_processed: false });
         self.in_progress += 1;
         self.first + self.entries.len() as u64 - 1
@@ -116,7 +116,7 @@ mod tests {
                     }
                 }
 
-                prop_assert_eq!(window.start().map(|mark| mark.offset), unprocessed.first().copied());
+                prop_assert_eq!(window.start().map(|at| at.offset), unprocessed.first().copied());
                 prop_assert_eq!(window.in_progress(), held.len());
             }
         }

@@ -9,7 +9,7 @@ use super::{Effect, State};
 use crate::config::Config;
 use crate::consumer::membership::Credentials;
 use crate::consumer::offsets::{Offsets, with_epochs};
-use crate::consumer::positions::Mark;
+use crate::consumer::positions::OffsetAndEpoch;
 use crate::error::{Error, Result};
 use crate::partition::TopicPartition;
 
@@ -57,8 +57,8 @@ impl Commits {
         !std::mem::replace(&mut self.is_due, true)
     }
 
-    pub(super) fn found(&mut self, partition: &TopicPartition, mark: Mark) {
-        self.committed.insert(partition.clone(), mark);
+    pub(super) fn found(&mut self, partition: &TopicPartition, at: OffsetAndEpoch) {
+        self.committed.insert(partition.clone(), at);
     }
 
     pub(super) fn forget(&mut self, partition: &TopicPartition) {
@@ -75,15 +75,15 @@ impl Commits {
     }
 
     pub(super) fn without_committed(&self, offsets: &Offsets) -> Offsets {
-        let committed = |partition| self.committed.get(partition).map(|mark| mark.offset);
-        let new = offsets.iter().filter(|&(partition, mark)| committed(partition) != Some(mark.offset));
-        new.map(|(partition, mark)| (partition.clone(), *mark)).collect()
+        let committed = |partition| self.committed.get(partition).map(|at| at.offset);
+        let new = offsets.iter().filter(|&(partition, at)| committed(partition) != Some(at.offset));
+        new.map(|(partition, at)| (partition.clone(), *at)).collect()
     }
 }
 
 impl State {
     /// The positions that have not been committed yet.
-    pub(in crate::consumer) fn uncommitted(&self) -> Offsets {
+    pub(in crate::consumer) fn uncommitted_positions(&self) -> Offsets {
         let positions = self.assignment().filter_map(|p| Some((p.clone(), self.committable(p)?)));
         self.commits.without_committed(&positions.collect())
     }
@@ -93,12 +93,12 @@ impl State {
         // The partition's new owner may have committed a later offset.
         let is_void = |(partition, next): &&(TopicPartition, i64)| {
             !self.positions.is_assigned(partition)
-                || (self.ledger.is_outdated(partition, *next)
+                || (self.uncommitted.is_outdated(partition, *next)
                     && self.positions.position(partition) != Some(*next))
         };
         match offsets.iter().find(is_void) {
             Some((partition, _)) => Err(Error::NotAssigned(partition.clone())),
-            None => Ok(with_epochs(offsets, |partition| self.positions.mark(partition))),
+            None => Ok(with_epochs(offsets, |partition| self.positions.position_and_epoch(partition))),
         }
     }
 
@@ -135,7 +135,7 @@ impl State {
             return;
         }
 
-        let offsets = self.uncommitted();
+        let offsets = self.uncommitted_positions();
         if !offsets.is_empty() {
             self.commit(offsets, self.tenure(), None);
         }
@@ -156,13 +156,13 @@ impl State {
 
     /// Records a successful commit.
     pub(in crate::consumer) fn committed(&mut self, commit: &Commit) {
-        for (partition, mark) in &commit.offsets {
+        for (partition, at) in &commit.offsets {
             let is_assigned = self.positions.is_assigned(partition);
-            self.ledger.committed(partition, mark.offset, is_assigned && self.subscription.is_some());
+            self.uncommitted.committed(partition, at.offset, is_assigned && self.subscription.is_some());
 
             // A later commit may replace these offsets.
             if is_assigned && commit.number == self.commits.latest {
-                self.commits.found(partition, *mark);
+                self.commits.found(partition, *at);
             }
         }
     }
@@ -174,7 +174,11 @@ impl State {
     ) -> Result<()> {
         let lost =
             offsets.keys().find(|partition| self.is_expelled() && self.positions.is_assigned(partition));
-        match self.ledger.reject(offsets, |partition| self.positions.position(partition)).or(lost.cloned()) {
+        match self
+            .uncommitted
+            .reject(offsets, |partition| self.positions.position(partition))
+            .or(lost.cloned())
+        {
             Some(partition) => Err(Error::NotAssigned(partition)),
             None => Ok(()),
         }
@@ -183,7 +187,7 @@ impl State {
     /// Records that the coordinator has added these offsets to a transaction.
     pub(in crate::consumer) fn sent_in_transaction(&mut self, offsets: &BTreeMap<TopicPartition, i64>) {
         for (partition, next) in offsets {
-            self.ledger.committed(partition, *next, self.positions.is_assigned(partition));
+            self.uncommitted.committed(partition, *next, self.positions.is_assigned(partition));
         }
     }
 }

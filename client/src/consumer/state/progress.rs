@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::State;
 use crate::consumer::offsets::Offsets;
-use crate::consumer::positions::{Mark, RequestedPartition};
+use crate::consumer::positions::{OffsetAndEpoch, RequestedPartition};
 use crate::consumer::statistics::{ConsumerStatistics, PartitionStatistics};
 use crate::partition::TopicPartition;
 
@@ -16,7 +16,7 @@ pub(super) struct Progress {
     /// The chunk that the application is reading outside the lock.
     lent: Option<RequestedPartition>,
     /// The partitions whose position is ahead of what is known to be processed, with the processed offset.
-    behind: Vec<(Arc<TopicPartition>, Mark)>,
+    behind: Vec<(Arc<TopicPartition>, OffsetAndEpoch)>,
 }
 
 /// The counters behind [`ConsumerStatistics`].
@@ -28,7 +28,7 @@ pub(in crate::consumer) struct Counters {
 
 impl Progress {
     /// Records that the application takes a chunk, at this position.
-    pub(super) fn lend(&mut self, requested: &RequestedPartition, position: Option<Mark>) {
+    pub(super) fn lend(&mut self, requested: &RequestedPartition, position: Option<OffsetAndEpoch>) {
         if self.processed(&requested.partition).is_none() {
             self.behind.extend(position.map(|position| (requested.partition.clone(), position)));
         }
@@ -42,7 +42,7 @@ impl Progress {
     /// Records a commit. What the application commits itself is processed, so no handle may go behind it.
     pub(super) fn committed(&mut self, offsets: &Offsets) {
         for (partition, processed) in &mut self.behind {
-            if let Some(committed) = offsets.get(partition).filter(|mark| mark.offset > processed.offset) {
+            if let Some(committed) = offsets.get(partition).filter(|at| at.offset > processed.offset) {
                 *processed = *committed;
             }
         }
@@ -52,8 +52,8 @@ impl Progress {
         self.behind.retain(|(partition, _)| keep(partition));
     }
 
-    fn processed(&self, partition: &TopicPartition) -> Option<Mark> {
-        self.behind.iter().find(|(other, _)| **other == *partition).map(|(_, mark)| *mark)
+    fn processed(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
+        self.behind.iter().find(|(other, _)| **other == *partition).map(|(_, at)| *at)
     }
 }
 
@@ -68,13 +68,13 @@ impl State {
     }
 
     /// The offset to commit when the application asks for a commit, or between two records.
-    pub(super) fn committable(&self, partition: &TopicPartition) -> Option<Mark> {
+    pub(super) fn committable(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
         let window = self.tracking.as_ref().and_then(|tracking| tracking.window(partition));
-        window.and_then(|window| window.start()).or_else(|| self.positions.mark(partition))
+        window.and_then(|window| window.start()).or_else(|| self.positions.position_and_epoch(partition))
     }
 
     /// The offset before which all records are processed, even if the application is in the middle of one.
-    fn processed_offset(&self, partition: &TopicPartition) -> Option<Mark> {
+    fn processed_offset(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
         self.progress.processed(partition).or_else(|| self.committable(partition))
     }
 
@@ -86,7 +86,7 @@ impl State {
 
     pub(in crate::consumer) fn statistics(&self) -> ConsumerStatistics {
         let of_partition = |partition: &TopicPartition| {
-            let processed_offset = self.processed_offset(partition).map(|mark| mark.offset);
+            let processed_offset = self.processed_offset(partition).map(|at| at.offset);
             let (end_offset, buffered_bytes) = self.positions.fetch_progress(partition);
             let window = self.tracking.as_ref().and_then(|tracking| tracking.window(partition));
             PartitionStatistics {

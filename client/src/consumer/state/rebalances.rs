@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{Command, Effect, Job, State};
 use crate::client::Absent;
-use crate::consumer::ledger::Ledger;
 use crate::consumer::membership::{Credentials, Release};
 use crate::consumer::offsets::Offsets;
 use crate::consumer::subscription::Subscription;
+use crate::consumer::uncommitted::Uncommitted;
 use crate::error::{Error, Result};
 use crate::partition::TopicPartition;
 
@@ -98,7 +98,7 @@ impl State {
         if !partitions.is_empty() {
             // The application now answers for the ownership of its partitions, and commits without a
             // generation.
-            self.ledger = Ledger::default();
+            self.uncommitted = Uncommitted::default();
         }
         partitions.iter().filter(|p| !self.positions.is_assigned(p)).for_each(|p| self.invalidate_topic(p));
         self.set_assignment(partitions);
@@ -159,7 +159,7 @@ impl State {
 
     /// The credentials for a transaction. After a loss they stay the old ones, which the coordinator rejects.
     pub(in crate::consumer) fn credentials(&self) -> Credentials {
-        let is_member = self.subscription.is_some() || self.ledger.has_earlier();
+        let is_member = self.subscription.is_some() || self.uncommitted.has_earlier();
         self.member.last_credentials.clone().filter(|_| is_member).unwrap_or_else(Credentials::none)
     }
 
@@ -246,7 +246,7 @@ impl State {
         let is_automatic = self.client.config().enable_auto_commit && !is_lost;
         let to_commit =
             if is_automatic { self.commits.without_committed(&positions) } else { Offsets::new() };
-        partitions.iter().for_each(|partition| self.ledger.releasing(partition, is_lost));
+        partitions.iter().for_each(|partition| self.uncommitted.releasing(partition, is_lost));
 
         let event = if is_lost { RebalanceEvent::Lost } else { RebalanceEvent::Revoked };
         self.call_back(event, partitions, [positions, to_commit], is_awaited);
@@ -289,7 +289,7 @@ impl State {
     /// Records that the last commit and the listener have finished with these partitions.
     pub(in crate::consumer) fn released(&mut self, partitions: &BTreeSet<TopicPartition>, is_awaited: bool) {
         for partition in partitions {
-            self.ledger.released(partition);
+            self.uncommitted.released(partition);
             self.commits.released(partition);
         }
         if is_awaited {

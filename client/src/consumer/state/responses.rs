@@ -12,7 +12,7 @@ use super::{Effect, State};
 use crate::admin::{Committed, FoundOffset, OffsetAt};
 use crate::config::{IsolationLevel, OffsetReset};
 use crate::consumer::buffer::Buffered;
-use crate::consumer::positions::{FetchTarget, Mark, NO_EPOCH, RequestedPartition};
+use crate::consumer::positions::{FetchTarget, NO_EPOCH, OffsetAndEpoch, RequestedPartition};
 use crate::error::{Error, Result};
 use crate::node::Node;
 use crate::partition::TopicPartition;
@@ -48,18 +48,18 @@ impl State {
                 }
             };
 
-            let mark = committed.map(|committed| Mark {
+            let at = committed.map(|committed| OffsetAndEpoch {
                 offset: committed.offset,
                 epoch: committed.leader_epoch.unwrap_or(NO_EPOCH),
             });
-            mark.into_iter().for_each(|mark| self.commits.found(&requested.partition, mark));
+            at.into_iter().for_each(|at| self.commits.found(&requested.partition, at));
             let rewind = self
                 .subscription
                 .as_ref()
-                .and_then(|_| self.ledger.found(&requested.partition, mark.map(|mark| mark.offset)));
+                .and_then(|_| self.uncommitted.found(&requested.partition, at.map(|at| at.offset)));
 
-            match rewind.map(Mark::from).or(mark) {
-                Some(mark) => self.positions.resume(requested, mark),
+            match rewind.map(OffsetAndEpoch::from).or(at) {
+                Some(at) => self.positions.resume(requested, at),
                 None => self.reset(requested, "the group has no committed offset", now),
             }
         }

@@ -69,7 +69,7 @@ fn callback(state: &mut State) -> Option<Callback> {
 }
 
 fn commit(state: &mut State) -> Commit {
-    state.commit(state.uncommitted(), state.tenure(), None);
+    state.commit(state.uncommitted_positions(), state.tenure(), None);
     let Some(Effect::Commit(commit)) = effects(state).pop() else { panic!("no commit") };
     commit
 }

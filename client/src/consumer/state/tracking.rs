@@ -111,7 +111,9 @@ impl Tracking {
     pub(super) fn push(&mut self, buffered: Buffered, effects: &mut Vec<Effect>) {
         if let Some(tracked) = self.partitions.get_mut(&*buffered.requested.partition) {
             // After a seek, the earlier chunks are stale. They must not pile up while nothing is taken.
-            tracked.chunks.retain(|earlier| earlier.requested.round == buffered.requested.round);
+            tracked
+                .chunks
+                .retain(|earlier| earlier.requested.position_version == buffered.requested.position_version);
             tracked.chunks.push_back(buffered);
             tracked.signal(&mut self.ready, effects);
         }
@@ -313,7 +315,7 @@ impl State {
 
             // Skip the chunks that a seek or a truncation has made stale.
             let Some(mut buffered) = tracked.chunks.pop_front() else { return Ok(None) };
-            let before = self.positions.mark(&lease.partition);
+            let before = self.positions.position_and_epoch(&lease.partition);
             let Some(before) = before.filter(|_| self.positions.is_current(&buffered.requested)) else {
                 continue;
             };

@@ -7,7 +7,7 @@ use tokio::sync::Notify;
 
 /// When the application last polled. Every record changes it, so it needs no lock.
 #[derive(Debug)]
-pub(super) struct Pulse {
+pub(super) struct PollTimer {
     start: Instant,
     /// A poll after a gap of this length wakes the membership, which may have left the group and must rejoin.
     idle_threshold_ms: u64,
@@ -16,7 +16,7 @@ pub(super) struct Pulse {
     pub(super) polling_resumed: Notify,
 }
 
-impl Pulse {
+impl PollTimer {
     pub(super) fn new(max_poll_interval: Duration) -> Self {
         Self {
             start: Instant::now(),
@@ -28,7 +28,7 @@ impl Pulse {
     }
 
     /// Records a poll by the application.
-    pub(super) fn beat(&self, now: Instant) {
+    pub(super) fn record_poll(&self, now: Instant) {
         let now_ms = now.saturating_duration_since(self.start).as_millis() as u64;
         let before = self.last_poll_ms.load(Ordering::Relaxed);
         self.last_poll_ms.store(now_ms, Ordering::Relaxed);
@@ -39,7 +39,7 @@ impl Pulse {
 
     /// Records that the application starts or stops waiting for records.
     fn wait(&self, is_polling: bool) {
-        self.beat(Instant::now());
+        self.record_poll(Instant::now());
         self.is_polling.store(is_polling, Ordering::Relaxed);
     }
 
@@ -52,12 +52,12 @@ impl Pulse {
 }
 
 /// While this guard exists, the application is waiting for records, so `max.poll.interval.ms` cannot expire.
-pub(super) struct Waiting<'a>(&'a Pulse);
+pub(super) struct Waiting<'a>(&'a PollTimer);
 
 impl<'a> Waiting<'a> {
-    pub(super) fn new(pulse: &'a Pulse) -> Self {
-        pulse.wait(true);
-        Self(pulse)
+    pub(super) fn new(poll_timer: &'a PollTimer) -> Self {
+        poll_timer.wait(true);
+        Self(poll_timer)
     }
 }
 

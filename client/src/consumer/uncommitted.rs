@@ -9,7 +9,7 @@ use std::ops::Range;
 use crate::partition::TopicPartition;
 
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct Uncommitted {
     /// The uncommitted records of the present assignments. An empty range remembers the committed offset.
     current: BTreeMap<TopicPartition, Range<i64>>,
     /// The group's committed offset at the start of each present assignment.
@@ -49,7 +49,7 @@ impl Earlier {
     }
 }
 
-impl Ledger {
+impl Uncommitted {
     /// Records the committed offset that a new assignment has found. Returns the offset of a rewind that has
     /// waited for it.
     pub(super) fn found(&mut self, partition: &TopicPartition, committed: Option<i64>) -> Option<i64> {
@@ -91,7 +91,7 @@ impl Ledger {
         }
     }
 
-    /// Records that a partition is being revoked, or is lost. [`Ledger::released`] must follow.
+    /// Records that a partition is being revoked, or is lost. [`Uncommitted::released`] must follow.
     pub(super) fn releasing(&mut self, partition: &TopicPartition, is_lost: bool) {
         self.starts.remove(partition);
         self.rewinds.remove(partition);
@@ -157,7 +157,7 @@ impl Ledger {
 
     /// Where a transactional application's seek to `offset` must go. A seek to a record of an ended
     /// assignment does not go behind what the group has committed since. `None` if that is not known yet: see
-    /// [`Ledger::found`].
+    /// [`Uncommitted::found`].
     pub(super) fn rewind(
         &mut self,
         partition: &TopicPartition,
@@ -197,49 +197,52 @@ mod tests {
     }
 
     /// The offsets 0 to 9 were returned, and those below 3 committed, before the partition was lost.
-    fn after_a_loss() -> Ledger {
-        let mut ledger = Ledger::default();
-        ledger.committed(&name(), 3, true);
-        ledger.returned(&name(), 0..10);
-        ledger.releasing(&name(), true);
-        ledger
+    fn after_a_loss() -> Uncommitted {
+        let mut uncommitted = Uncommitted::default();
+        uncommitted.committed(&name(), 3, true);
+        uncommitted.returned(&name(), 0..10);
+        uncommitted.releasing(&name(), true);
+        uncommitted
     }
 
-    fn is_rejected(ledger: &mut Ledger) -> bool {
-        ledger.reject(&[(name(), 10)].into(), |_| Some(10)).is_some()
+    fn is_rejected(uncommitted: &mut Uncommitted) -> bool {
+        uncommitted.reject(&[(name(), 10)].into(), |_| Some(10)).is_some()
     }
 
     #[test]
     fn offset_of_an_ended_assignment_is_outdated_until_the_new_one_returns_that_record() {
-        let mut ledger = after_a_loss();
-        assert_eq!([3, 4, 10, 11].map(|next| ledger.is_outdated(&name(), next)), [false, true, true, false]);
+        let mut uncommitted = after_a_loss();
+        assert_eq!(
+            [3, 4, 10, 11].map(|next| uncommitted.is_outdated(&name(), next)),
+            [false, true, true, false]
+        );
 
-        ledger.returned(&name(), 3..6);
-        assert_eq!([6, 7].map(|next| ledger.is_outdated(&name(), next)), [false, true]);
+        uncommitted.returned(&name(), 3..6);
+        assert_eq!([6, 7].map(|next| uncommitted.is_outdated(&name(), next)), [false, true]);
     }
 
     #[test]
     fn transactions_are_refused_until_the_application_receives_after_a_refusal() {
-        let mut ledger = after_a_loss();
-        ledger.receives();
-        ledger.returned(&name(), 3..10);
-        assert!(is_rejected(&mut ledger) && is_rejected(&mut ledger));
+        let mut uncommitted = after_a_loss();
+        uncommitted.receives();
+        uncommitted.returned(&name(), 3..10);
+        assert!(is_rejected(&mut uncommitted) && is_rejected(&mut uncommitted));
 
-        ledger.receives();
-        assert!(!is_rejected(&mut ledger));
+        uncommitted.receives();
+        assert!(!is_rejected(&mut uncommitted));
     }
 
     #[test]
     fn records_can_be_committed_while_their_partition_is_being_revoked() {
         for (next, is_left) in [(10, false), (9, true)] {
-            let mut ledger = Ledger::default();
-            ledger.returned(&name(), 0..10);
-            ledger.releasing(&name(), false);
-            assert!(!is_rejected(&mut ledger));
+            let mut uncommitted = Uncommitted::default();
+            uncommitted.returned(&name(), 0..10);
+            uncommitted.releasing(&name(), false);
+            assert!(!is_rejected(&mut uncommitted));
 
-            ledger.committed(&name(), next, false);
-            ledger.released(&name());
-            assert_eq!(is_rejected(&mut ledger), is_left);
+            uncommitted.committed(&name(), next, false);
+            uncommitted.released(&name());
+            assert_eq!(is_rejected(&mut uncommitted), is_left);
         }
     }
 
@@ -251,31 +254,31 @@ mod tests {
 
     #[test]
     fn offset_of_a_record_that_was_given_up_stays_void() {
-        let mut ledger = after_a_loss();
-        ledger.found(&name(), Some(10));
-        assert!(ledger.reject(&[(name(), 6)].into(), |_| Some(10)).is_some());
-        ledger.receives();
+        let mut uncommitted = after_a_loss();
+        uncommitted.found(&name(), Some(10));
+        assert!(uncommitted.reject(&[(name(), 6)].into(), |_| Some(10)).is_some());
+        uncommitted.receives();
 
         // This may be a second batch of the old assignment, or the position after another member's commit.
-        assert!(is_rejected(&mut ledger) && is_rejected(&mut ledger));
-        ledger.receives();
-        assert!(!is_rejected(&mut ledger));
-        assert!(ledger.reject(&[(name(), 6)].into(), |_| Some(10)).is_some());
+        assert!(is_rejected(&mut uncommitted) && is_rejected(&mut uncommitted));
+        uncommitted.receives();
+        assert!(!is_rejected(&mut uncommitted));
+        assert!(uncommitted.reject(&[(name(), 6)].into(), |_| Some(10)).is_some());
     }
 
     #[test]
     fn rewinding_does_not_go_behind_the_committed_offset_of_the_new_assignment() {
-        let mut ledger = after_a_loss();
-        ledger.found(&name(), Some(5));
-        assert_eq!([3, 7, 0].map(|offset| ledger.rewind(&name(), offset, false)), [5, 7, 0].map(Some));
+        let mut uncommitted = after_a_loss();
+        uncommitted.found(&name(), Some(5));
+        assert_eq!([3, 7, 0].map(|offset| uncommitted.rewind(&name(), offset, false)), [5, 7, 0].map(Some));
     }
 
     #[test]
     fn rewinding_waits_for_the_committed_offset_and_is_honored_if_there_is_none() {
         for (committed, sought) in [(Some(5), None), (None, Some(3))] {
-            let mut ledger = after_a_loss();
-            assert_eq!(ledger.rewind(&name(), 3, true), None);
-            assert_eq!(ledger.found(&name(), committed), sought);
+            let mut uncommitted = after_a_loss();
+            assert_eq!(uncommitted.rewind(&name(), 3, true), None);
+            assert_eq!(uncommitted.found(&name(), committed), sought);
         }
     }
 }
