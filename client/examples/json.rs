@@ -3,7 +3,7 @@
 //! Run `cargo run --release` in the root of the repository to start a broker, and then
 //! `cargo run -p minikafka-client --example json`.
 
-use minikafka_client::{Client, OffsetReset, OwnedRecord, Received};
+use minikafka_client::{Client, OwnedRecord, Received};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -23,8 +23,7 @@ fn decode(record: &Received) -> serde_json::Result<Order> {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:9092".to_owned());
-    let builder = Client::builder().bootstrap_servers(servers).group_id("json");
-    let client = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
+    let client = Client::builder().bootstrap_servers(servers).group_id("json").build()?;
 
     let order = Order { customer: "ada".to_owned(), cents: 1200 };
     client.producer()?.send_owned(&encode(&order)?).await?.await?;
@@ -32,5 +31,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut consumer = client.consumer()?;
     consumer.subscribe(["json-orders"])?;
     println!("read {:?}", decode(&consumer.recv().await?)?);
+    consumer.commit().await?;
     Ok(consumer.close().await?)
 }

@@ -5,18 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use minikafka_client::{Client, NewTopic, OffsetReset, Record, Result};
+use minikafka_client::{Client, NewTopic, Record, Result};
 
 const ORDERS: [(&str, u32); 4] = [("ada", 12), ("bob", 30), ("ada", 8), ("eve", 5)];
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:9092".to_owned());
-    let client = Client::builder()
-        .bootstrap_servers(servers)
-        .group_id("billing")
-        .auto_offset_reset(OffsetReset::Earliest)
-        .build()?;
+    let client = Client::builder().bootstrap_servers(servers).group_id("billing").build()?;
     for (topic, created) in client.admin().create_topics(&[NewTopic::new("orders", 3, 1)]).await? {
         println!("{topic}: {}", created.map_or_else(|error| error.to_string(), |_| "created".to_owned()));
     }
@@ -37,5 +33,6 @@ async fn main() -> Result<()> {
         *owed.entry(String::from_utf8_lossy(&customer).into_owned()).or_default() += euros;
     }
     println!("owed: {owed:?}");
+    consumer.commit().await?;
     consumer.close().await
 }

@@ -3,13 +3,13 @@
 //! Run `cargo run --release` in the root of the repository to start a broker, and then
 //! `cargo run -p minikafka-client --example partitions`. Write some records to the topic `payments`.
 
-use minikafka_client::{Client, OffsetReset, Result};
+use minikafka_client::{Client, Result};
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:9092".to_owned());
     let builder = Client::builder().bootstrap_servers(servers).group_id("ledger");
-    let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?.consumer()?;
+    let mut consumer = builder.build()?.consumer()?;
     consumer.subscribe(["payments"])?;
 
     let mut partitions = consumer.by_partition();

@@ -4,17 +4,13 @@
 //! Run `cargo run --release` in the root of the repository to start a broker, and then
 //! `cargo run -p minikafka-client --example transfer`.
 
-use minikafka_client::{Client, NewTopic, OffsetReset, Producer, Received, Record, Result};
+use minikafka_client::{Client, NewTopic, Producer, Received, Record, Result};
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:9092".to_owned());
-    let client = Client::builder()
-        .bootstrap_servers(servers)
-        .group_id("bank")
-        .auto_offset_reset(OffsetReset::Earliest)
-        .transactional_id("bank-1")
-        .build()?;
+    let client =
+        Client::builder().bootstrap_servers(servers).group_id("bank").transactional_id("bank-1").build()?;
 
     let topics = ["payments", "debits", "credits"].map(|name| NewTopic::new(name, 1, 1));
     for (topic, created) in client.admin().create_topics(&topics).await? {

@@ -25,6 +25,7 @@ use crate::config::java_keys::Scope;
 use crate::config::{self, ClientBuilder, Config, ConfigError};
 use crate::connections::Connections;
 use crate::connections::health::Health;
+use crate::consumer::Inputs;
 use crate::error::{Error, Result};
 use crate::metadata::{self, Metadata, Topic};
 use crate::node::Node;
@@ -77,6 +78,7 @@ struct Shared {
     /// Set once a node has responded to a request other than ApiVersions, which proves that
     /// `security.protocol` is correct.
     is_understood: AtomicBool,
+    inputs: Mutex<Inputs>,
 }
 
 /// The kind of node that the client connects to. The values are DescribeCluster's endpoint types.
@@ -191,6 +193,7 @@ impl Client {
             metadata: Mutex::new(Metadata::new(config.metadata_max_age)),
             coordinators: Mutex::default(),
             is_understood: AtomicBool::new(false),
+            inputs: Mutex::default(),
             config,
         };
         Ok(Client { connections, shared: Arc::new(shared), retries: u32::MAX, pinned: None })
@@ -205,6 +208,11 @@ impl Client {
     /// Returns an empty set of connections with this client's settings.
     pub(crate) fn new_connections(&self) -> Connections {
         Connections::new(self.config(), self.shared.security.clone()).reporting_to(self.shared.health.clone())
+    }
+
+    /// The consumers that an abort rewinds.
+    pub(crate) fn inputs(&self) -> parking_lot::MutexGuard<'_, Inputs> {
+        self.shared.inputs.lock()
     }
 
     /// Which nodes have failed to respond.

@@ -199,14 +199,14 @@ impl FromText for GroupProtocol {
 /// ```
 /// use minikafka_client::{Client, OffsetReset};
 ///
-/// let builder = Client::builder().group_id("billing").auto_offset_reset(OffsetReset::Earliest);
+/// let builder = Client::builder().group_id("billing").auto_offset_reset(OffsetReset::Latest);
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OffsetReset {
     /// At the first record.
-    Earliest,
-    /// At the end.
     #[default]
+    Earliest,
+    /// At the end. That offset is committed first, so the group skips no record after it.
     Latest,
     /// The consumer returns an error.
     None,
@@ -228,14 +228,14 @@ impl FromText for OffsetReset {
 /// ```
 /// use minikafka_client::{Client, IsolationLevel};
 ///
-/// let builder = Client::builder().group_id("billing").isolation_level(IsolationLevel::ReadCommitted);
+/// let builder = Client::builder().group_id("billing").isolation_level(IsolationLevel::ReadUncommitted);
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum IsolationLevel {
-    /// All records.
-    #[default]
+    /// All records, including those of open and aborted transactions.
     ReadUncommitted = 0,
     /// Non-transactional records, and those of committed transactions.
+    #[default]
     ReadCommitted = 1,
 }
 
@@ -276,6 +276,8 @@ macro_rules! keys {
             pub key_hash: KeyHash,
             /// The errors that [`Config::set_all`] has deferred, except those about TLS.
             pub(crate) deferred_errors: DeferredErrors,
+            /// Set by [`Config::like_java`].
+            pub(crate) is_like_java: bool,
         }
 
         impl Default for Config {
@@ -285,6 +287,7 @@ macro_rules! keys {
                     security: SecurityConfig::default(),
                     key_hash: KeyHash::default(),
                     deferred_errors: DeferredErrors::default(),
+                    is_like_java: false,
                 }
             }
         }
@@ -412,21 +415,21 @@ keys! {
     Consumer "group.remote.assignor", group_remote_assignor: String = String::new(),
         "the server-side assignor, such as `uniform` or `range`. Only with `group.protocol=consumer`.";
     Consumer "partition.assignment.strategy", partition_assignment_strategy: Strategies =
-        Strategies(vec![Assignor::Range, Assignor::CooperativeSticky]),
+        Strategies(vec![Assignor::CooperativeSticky]),
         "the client-side assignors: range, roundrobin, sticky, cooperative-sticky.";
     Consumer "session.timeout.ms", session_timeout: Duration = ms(45_000),
         "the time without a heartbeat after which a member is removed from its group.";
     Consumer "heartbeat.interval.ms", heartbeat_interval: Duration = ms(3_000),
         "the time between two heartbeats.";
     Consumer "max.poll.interval.ms", max_poll_interval: Duration = ms(300_000),
-        "the maximum time between polls before the consumer leaves its group.";
+        "the maximum time for processing a record, and between polls.";
     Consumer "enable.auto.commit", enable_auto_commit: bool = true,
-        "whether the consumer automatically commits the offsets of the records it has returned.";
+        "whether the consumer automatically commits the offsets of processed records.";
     Consumer "auto.commit.interval.ms", auto_commit_interval: Duration = ms(5_000),
         "the time between two automatic commits.";
-    Consumer "auto.offset.reset", auto_offset_reset: OffsetReset = OffsetReset::Latest,
+    Consumer "auto.offset.reset", auto_offset_reset: OffsetReset = OffsetReset::Earliest,
         "where a consumer begins without a committed offset: earliest, latest or none.";
-    Consumer "isolation.level", isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted,
+    Consumer "isolation.level", isolation_level: IsolationLevel = IsolationLevel::ReadCommitted,
         "whether a consumer receives records from open and aborted transactions.";
     Consumer "client.rack", client_rack: String = String::new(),
         "the client's rack, which lets a consumer fetch from a nearby replica.";
@@ -435,11 +438,11 @@ keys! {
     Consumer "fetch.max.wait.ms", fetch_max_wait: Duration = ms(500),
         "how long a broker waits for `fetch.min.bytes` before it responds anyway.";
     Consumer "fetch.max.bytes", fetch_max_bytes: i32 = 50 * 1024 * 1024,
-        "the maximum size of a fetch response.";
+        "the maximum size of a fetch response, and of the records in progress.";
     Consumer "max.partition.fetch.bytes", max_partition_fetch_bytes: i32 = 1024 * 1024,
         "the maximum number of bytes per partition in a fetch response.";
     Consumer "max.poll.records", max_poll_records: usize = 500,
-        "the maximum number of records that one `poll` returns.";
+        "the maximum number of records that one `poll` returns, or that are in progress.";
     Consumer "check.crcs", check_crcs: bool = true,
         "whether a consumer verifies the checksums of batches.";
     Consumer "allow.auto.create.topics", allow_auto_create_topics: bool = false,
@@ -453,6 +456,21 @@ keys! {
 }
 
 impl Config {
+    /// The Java client's defaults, for Kafka's console tools. Its consumers also follow `auto.offset.reset` when
+    /// their offset is out of range, report no gap or poll timeout, and commit all returned records when they
+    /// close. This method is intended only for minikafka's own crates.
+    #[doc(hidden)]
+    pub fn like_java() -> Self {
+        Self {
+            auto_offset_reset: OffsetReset::Latest,
+            isolation_level: IsolationLevel::ReadUncommitted,
+            partition_assignment_strategy: Strategies(vec![Assignor::Range, Assignor::CooperativeSticky]),
+            allow_auto_create_topics: true,
+            is_like_java: true,
+            ..Self::default()
+        }
+    }
+
     /// Replaces the TLS and SASL properties, and leaves all others unchanged.
     ///
     /// ```
@@ -532,7 +550,7 @@ impl Config {
 
     /// Rejects properties that have no effect with the chosen `group.protocol`.
     pub(crate) fn check_group(&self) -> Result<(), ConfigError> {
-        let default = Config::default();
+        let default = if self.is_like_java { Config::like_java() } else { Config::default() };
         let wrong = match self.group_protocol {
             GroupProtocol::Classic if !self.group_remote_assignor.is_empty() => {
                 Some(("group.remote.assignor", self.group_remote_assignor.clone()))

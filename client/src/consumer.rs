@@ -10,6 +10,7 @@
 //! [`Consumer::recv`] cancellation safe. The consumers in [`concurrent`] take single records instead.
 
 mod buffer;
+mod close;
 mod commit;
 mod concurrent;
 mod epoch_membership;
@@ -17,6 +18,7 @@ mod fetcher;
 mod group;
 mod handle;
 mod listener;
+mod log_end;
 mod membership;
 mod offsets;
 mod poll_timer;
@@ -28,37 +30,41 @@ mod state;
 mod statistics;
 mod subscription;
 mod task;
+mod transactions;
 mod uncommitted;
 mod window;
+mod worker;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::{Stream, stream};
 use tokio::runtime::Handle;
 use tokio_util::sync::DropGuard;
 
 use self::buffer::Buffered;
-pub use self::commit::GroupCredentials;
-pub(crate) use self::commit::Member;
 pub use self::concurrent::{ConcurrentConsumer, PartitionStream, PartitionedConsumer, PendingRecord};
 pub use self::handle::ConsumerHandle;
 use self::listener::Listener;
 pub use self::listener::{Rebalance, RebalanceListener};
+use self::positions::SeekTarget;
 use self::shared::Shared;
 use self::starter::Starter;
 use self::state::State;
 pub use self::statistics::{ConsumerStatistics, PartitionStatistics};
 use self::subscription::{Pattern, Subscription};
+pub use self::transactions::GroupCredentials;
+use self::transactions::Input;
+pub(crate) use self::transactions::Inputs;
 use crate::admin::OffsetAt;
 use crate::client::Client;
 use crate::config::ConfigError;
 use crate::config::java_keys::Scope;
-use crate::error::{Error, Result};
+#[cfg(doc)]
+use crate::error::Error;
+use crate::error::Result;
 use crate::fairness::Fairness;
 use crate::partition::TopicPartition;
 use crate::records::Received;
-use crate::retry::closing_time;
 
 /// Reads records from topics. Create one with [`Client::consumer`], then either join a group with
 /// [`Consumer::subscribe`] or choose partitions with [`Consumer::assign`].
@@ -67,27 +73,30 @@ use crate::retry::closing_time;
 /// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
 /// let mut consumer = client.consumer()?; // the client has a group.id
 /// consumer.subscribe(["orders"])?;
-/// loop {
-///     let record = consumer.recv().await?;
-///     println!("{}: {:?}", record.offset, record.value);
-/// }
+/// consumer.run(tokio::signal::ctrl_c(), async |order| Ok(println!("{order:?}"))).await
 /// # }
 /// ```
 ///
-/// A record is considered processed when you ask for the next one. With `enable.auto.commit`, the default,
-/// the offsets of processed records are committed periodically and before a partition is revoked. This gives
-/// at-least-once delivery: after a crash, records may be repeated, but none is skipped. To process
-/// records in other tasks, use [`Consumer::concurrent`] or [`Consumer::by_partition`].
+/// In a loop of your own, a record from [`Consumer::recv`] or [`Consumer::poll`] counts as processed when you
+/// ask for more, or call [`Consumer::commit`]. To process records in other tasks, use [`Consumer::concurrent`] or
+/// [`Consumer::by_partition`].
 ///
-/// A subscribed consumer must call [`Consumer::recv`] or [`Consumer::poll`] at least every
-/// `max.poll.interval.ms`, or it leaves the group and loses its partitions.
+/// With `enable.auto.commit`, the default, the offsets of processed records are committed periodically and
+/// before a partition is revoked. After a crash, records may be repeated, but none is skipped. If the client has
+/// a `transactional.id`, the offsets of `recv` and `poll` are left to its transactions.
+///
+/// A subscribed consumer must ask for records at least every `max.poll.interval.ms`. Otherwise it leaves the
+/// group, and its next call returns [`Error::Stuck`] for the record that it had.
 #[derive(Debug)]
 pub struct Consumer {
     shared: Arc<Shared>,
     /// The chunk that is being read. The state learns how far when it gets the chunk back.
     chunk: Option<Buffered>,
     /// A copy of the assignment that can be borrowed, and its version in the state.
-    assignment: (Vec<TopicPartition>, u64),
+    assignment: Vec<TopicPartition>,
+    assignment_version: u64,
+    /// Whether the state hands out single records that must be marked, instead of chunks.
+    requires_marks: bool,
     starter: Arc<Starter>,
     fairness: Fairness,
     _open: DropGuard,
@@ -118,15 +127,19 @@ impl Client {
             self.config().check_group()?;
         }
 
-        let runtime = has_group.then(Handle::current);
-        let (_open, fairness) = (shared.closed.clone().drop_guard(), Fairness::new(Instant::now()));
+        if has_group && !self.config().transactional_id.is_empty() {
+            self.inputs().add(&Input::of(&shared));
+        }
+
         Ok(Consumer {
-            shared,
             chunk: None,
-            assignment: (Vec::new(), 0),
-            starter: Arc::new(Starter::new(runtime)),
-            fairness,
-            _open,
+            assignment: Vec::new(),
+            assignment_version: 0,
+            requires_marks: false,
+            starter: Arc::new(Starter::new(has_group.then(Handle::current))),
+            fairness: Fairness::new(Instant::now()),
+            _open: shared.closed.clone().drop_guard(),
+            shared,
         })
     }
 }
@@ -225,12 +238,11 @@ impl Consumer {
     }
 
     /// Clears the subscription and assignment, and leaves the group. If the consumer was subscribed and
-    /// `enable.auto.commit` is set, the offsets of all returned records are committed in the background.
+    /// `enable.auto.commit` is set, the offsets of the processed records are committed in the background.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
     /// consumer.subscribe(["orders"])?;
-    /// let order = consumer.recv().await?;
     /// consumer.unsubscribe();
     /// # Ok(())
     /// # }
@@ -250,7 +262,7 @@ impl Consumer {
     /// # }
     /// ```
     pub fn assignment(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.assignment.0.iter()
+        self.assignment.iter()
     }
 
     /// Returns the offset of the next record to read from this partition, or `None` if the partition is not
@@ -284,7 +296,7 @@ impl Consumer {
     /// Returns [`Error::NotAssigned`] if the partition is not assigned to this consumer.
     pub fn seek(&mut self, partition: impl Into<TopicPartition>, offset: i64) -> Result<()> {
         let partition = partition.into();
-        self.update(|state| state.seek(partition, Ok(offset)))
+        self.update(|state| state.seek(partition, SeekTarget::Offset(offset)))
     }
 
     /// Seeks to the beginning or end of a partition, or to a timestamp. The offset is looked up during a
@@ -305,11 +317,11 @@ impl Consumer {
     /// Returns [`Error::NotAssigned`] if the partition is not assigned to this consumer.
     pub fn seek_to(&mut self, partition: impl Into<TopicPartition>, at: OffsetAt) -> Result<()> {
         let partition = partition.into();
-        self.update(|state| state.seek(partition, Err(at)))
+        self.update(|state| state.seek(partition, SeekTarget::Lookup(at)))
     }
 
     /// Stops fetching and returning a partition's records until [`Consumer::resume`]. It stays assigned, and
-    /// keeps the records that were already fetched.
+    /// keeps the records that were already fetched. If a rebalance takes it away and returns it, it is still paused.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
@@ -334,7 +346,7 @@ impl Consumer {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NotAssigned`] if the partition is not assigned to this consumer.
+    /// Returns [`Error::NotAssigned`] if the partition is neither paused nor assigned to this consumer.
     pub fn resume(&mut self, partition: impl Into<TopicPartition>) -> Result<()> {
         let partition = partition.into();
         self.update(|state| state.pause(partition, false))
@@ -365,7 +377,7 @@ impl Consumer {
     ///
     /// Returns errors that the consumer cannot resolve by retrying, such as an authorization failure, or a
     /// missing offset with `auto.offset.reset=none`. [`Error::Unreadable`] repeats until you seek past the
-    /// damaged records.
+    /// damaged records. [`Error::Gap`] reports once that unread records were deleted.
     ///
     /// Unreachable brokers and missing topics are retried indefinitely, without an error. To check both at
     /// startup, call [`Client::topic`].
@@ -373,6 +385,7 @@ impl Consumer {
     /// The consumer remains usable, unless the error is [fatal](crate#errors). In that case, later calls
     /// return [`Error::Closed`].
     pub async fn recv(&mut self) -> Result<Received> {
+        self.process_in_order();
         if self.begin_poll() {
             tokio::task::yield_now().await;
         }
@@ -394,93 +407,26 @@ impl Consumer {
     ///
     /// Fails like [`Consumer::recv`].
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<Received>> {
+        self.poll_up_to(self.shared.client.config().max_poll_records, timeout).await
+    }
+
+    pub(crate) async fn poll_up_to(&mut self, count: usize, timeout: Duration) -> Result<Vec<Received>> {
+        self.process_in_order();
         if self.begin_poll() {
             tokio::task::yield_now().await;
         }
 
         let Ok(first) = tokio::time::timeout(timeout, self.next()).await else { return Ok(Vec::new()) };
-        let more = self.shared.client.config().max_poll_records.saturating_sub(1);
-        Ok([first?].into_iter().chain(std::iter::from_fn(|| self.next_buffered()).take(more)).collect())
+        let first = first?;
+        let more = std::iter::from_fn(|| self.next_buffered()).take(count.saturating_sub(1));
+        Ok([first].into_iter().chain(more).collect())
     }
 
-    /// Returns a stream of the results of [`Consumer::recv`]. It goes on after an error, and ends only after
-    /// a [fatal](crate#errors) one.
-    ///
-    /// Asking the stream for a record marks the earlier ones as processed. If you process several at once, as
-    /// with `buffer_unordered`, auto-commit can therefore skip records. Use [`Consumer::concurrent`]
-    /// instead.
-    ///
-    /// ```no_run
-    /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
-    /// use futures_util::TryStreamExt;
-    ///
-    /// let mut records = std::pin::pin!(consumer.stream());
-    /// while let Some(record) = records.try_next().await? {
-    ///     println!("{record:?}");
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn stream(&mut self) -> impl Stream<Item = Result<Received>> + Send + '_ {
-        stream::unfold(self, |consumer| async move {
-            let next = consumer.recv().await;
-            (!matches!(next, Err(Error::Closed))).then_some((next, consumer))
-        })
-    }
-
-    /// Commits the offsets of all returned records if `enable.auto.commit` is set, and leaves the group.
-    /// Dropping a consumer also leaves the group, but does not commit.
-    ///
-    /// Waits for brokers for at most 30 seconds in total, or `request.timeout.ms` if that is less. The
-    /// rebalance listener runs to completion even after that timeout.
-    ///
-    /// ```no_run
-    /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
-    /// let last = consumer.recv().await?;
-    /// consumer.close().await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// Fails if the final commit is rejected or times out.
-    pub async fn close(mut self) -> Result<()> {
-        let (limit, close_timed_out) =
-            (closing_time(self.shared.client.config()), self.shared.close_timed_out.clone());
-        let mut closed = std::pin::pin!(self.commit_and_leave());
-        if let Ok(closed) = tokio::time::timeout(limit, &mut closed).await {
-            return closed;
+    /// Ends the marking that a [`Consumer::stream`] has begun.
+    fn process_in_order(&mut self) {
+        if std::mem::take(&mut self.requires_marks) {
+            self.update(State::process_in_order);
         }
-
-        // Stop waiting for brokers, but let the listener finish.
-        close_timed_out.cancel();
-        closed.await
-    }
-
-    async fn commit_and_leave(&mut self) -> Result<()> {
-        let config = self.shared.client.config();
-        let is_automatic = !config.group_id.is_empty() && config.enable_auto_commit;
-        let committed = if is_automatic { self.commit().await } else { Ok(()) };
-
-        // Finish any rebalance in progress, then revoke the remaining partitions.
-        self.finish_rebalance().await;
-        self.update(State::release_all);
-        self.finish_rebalance().await;
-
-        self.shared.closed.cancel();
-        let task = self.starter.task.lock().take();
-        if let Some(task) = task {
-            self.shared.close_timed_out.run_until_cancelled(task).await;
-        }
-        committed
-    }
-
-    async fn finish_rebalance(&mut self) {
-        while self.update(|state| state.is_rebalancing()) {
-            self.shared.changed().await;
-        }
-        self.update(State::resume_panic);
     }
 
     fn start(&self) {
@@ -495,8 +441,9 @@ impl Consumer {
             }
 
             let result = change(state);
-            if self.assignment.1 != state.assignment_version {
-                self.assignment = (state.assignment().cloned().collect(), state.assignment_version);
+            if self.assignment_version != state.assignment_version {
+                self.assignment = state.assignment().cloned().collect();
+                self.assignment_version = state.assignment_version;
             }
             result
         })

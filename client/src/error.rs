@@ -1,5 +1,6 @@
 //! The client's errors. Each says whether it is retriable, and names the broker if there is one.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -104,6 +105,27 @@ pub enum Error {
         /// What is wrong.
         source: RecordError,
     },
+    /// Records were deleted before the consumer could read them, usually by retention. It goes on after them.
+    #[error("{partition}: the offsets {} to {} were deleted before they were read", .offsets.start, .offsets.end - 1)]
+    Gap {
+        /// The partition.
+        partition: TopicPartition,
+        /// The offsets that were deleted.
+        offsets: Range<i64>,
+    },
+    /// A record was not processed in time, because its handler hangs or keeps failing. The group gets it again.
+    #[error("{partition}: the record at offset {offset} was not processed within {} ms", .limit.as_millis())]
+    Stuck {
+        /// The partition.
+        partition: TopicPartition,
+        /// The offset of the record.
+        offset: i64,
+        /// `max.poll.interval.ms`, or for a [`Processor`](crate::Processor) also `transaction.timeout.ms`.
+        limit: Duration,
+    },
+    /// This many records were still in progress when the consumer closed. The group gets them again.
+    #[error("records were still in progress when the consumer closed: {0}")]
+    Unfinished(usize),
     /// The partition is not assigned to this consumer.
     #[error("{0} is not assigned to this consumer")]
     NotAssigned(TopicPartition),
@@ -166,6 +188,9 @@ impl Error {
             | Error::Tls { .. }
             | Error::TooLarge { .. }
             | Error::Unreadable { .. }
+            | Error::Gap { .. }
+            | Error::Stuck { .. }
+            | Error::Unfinished(_)
             | Error::NotAssigned(_)
             | Error::Transaction(_)
             | Error::MustAbort(_)

@@ -4,19 +4,15 @@
 //! A [`Client`] holds the configuration and metadata for one cluster. Use it to create a [`Producer`], a
 //! [`Consumer`], a [`ShareConsumer`] or an [`Admin`] client. Keys and values are bytes.
 //!
-//! This program writes a record and reads it back. It needs tokio's `macros` and `rt-multi-thread` features,
-//! and a broker that auto-creates topics, such as `minikafka dev`.
+//! This program writes a record, and prints the topic's records until Ctrl-C. It needs tokio's `macros`,
+//! `rt-multi-thread` and `signal` features, and a broker that auto-creates topics, such as `minikafka dev`.
 //!
 //! ```no_run
-//! use minikafka_client::{Client, OffsetReset, Record, Result};
+//! use minikafka_client::{Client, Received, Record, Result};
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<()> {
-//!     let client = Client::builder()
-//!         .bootstrap_servers("localhost:9092")
-//!         .group_id("billing")
-//!         .auto_offset_reset(OffsetReset::Earliest)
-//!         .build()?;
+//!     let client = Client::builder().bootstrap_servers("localhost:9092").group_id("billing").build()?;
 //!
 //!     // The first await buffers the record, and the second waits for the acknowledgement.
 //!     let producer = client.producer()?;
@@ -25,53 +21,55 @@
 //!
 //!     let mut consumer = client.consumer()?;
 //!     consumer.subscribe(["orders"])?;
-//!     println!("read {:?}", consumer.recv().await?.value);
-//!     consumer.close().await
+//!     consumer.run(tokio::signal::ctrl_c(), bill).await
+//! }
+//!
+//! async fn bill(order: &Received) -> Result<()> {
+//!     println!("read {:?}", order.value);
+//!     Ok(())
 //! }
 //! ```
 //!
 //! # Which consumer to use
 //!
+//! Each `run` calls your handler until a shutdown or an error, and then commits and leaves the group.
+//!
 //! | To process records | Use | A record counts as processed |
 //! |---|---|---|
-//! | one after the other | [`Consumer`] | when you ask for the next one |
-//! | concurrently, in any order | [`ConcurrentConsumer`] | when you mark it |
-//! | in order, with a task for each partition | [`PartitionedConsumer`] | when you mark it |
-//! | exactly once, with Kafka as the output | [`Processor`] | when its transaction commits |
-//! | as a queue, with more workers than partitions | [`ShareConsumer`] | when you acknowledge it |
+//! | one after the other | [`Consumer::run`] | when the handler returns `Ok` |
+//! | concurrently, or with retries | [`Worker`] | when the handler returns `Ok` |
+//! | exactly once, with Kafka as the output | [`Processor::run`] | when its transaction commits |
+//! | as a queue, with more workers than partitions | [`ShareConsumer::run`] | when the handler returns `Ok` |
+//! | in your own loop | [`Consumer::recv`], [`Consumer::poll`] | when you ask for more, or commit |
+//! | in your own tasks | [`ConcurrentConsumer`], [`PartitionedConsumer`] | when you mark it |
 //!
 //! A [`ConsumerHandle`] commits, pauses, seeks and reports the lag from any other task.
 //!
 //! # Delivery guarantees
 //!
 //! **Producers are idempotent by default**, so their retries neither duplicate nor reorder the records of a
-//! partition. Setting `acks` to 0 or 1, or `retries` to 0, turns idempotence off. [`Producer::send`] only
-//! buffers a record: await its [`Delivery`] to learn whether it was written. A record that times out
-//! (`delivery.timeout.ms`) may still have been written, so sending it again can create a duplicate. Call
-//! [`Producer::flush`] before the program exits. It waits for all buffered records, but does not report their
-//! errors.
+//! partition. Setting `acks` to 0 or 1, or `retries` to 0, turns idempotence off. [`Producer::send`] buffers a
+//! record. It is written once its [`Delivery`] or a later [`Producer::flush`] returns `Ok`. A record that times
+//! out (`delivery.timeout.ms`) may still have been written, so sending it again can create a duplicate.
 //!
-//! **Consumers deliver at least once by default.** A record becomes eligible for auto-commit when you ask for
-//! the next one, unsubscribe or call [`Consumer::close`], so finish processing it first. If you hand records
-//! to other tasks, use [`Consumer::concurrent`] or [`Consumer::by_partition`] instead. A new group starts at
-//! the end of each partition unless you set `auto.offset.reset=earliest`.
+//! **Consumers deliver at least once.** Only processed records are committed, also in a rebalance and in
+//! [`Consumer::close`]. A new group starts at the oldest record, and skips those of aborted transactions. If
+//! records are deleted before they are read, the consumer returns [`Error::Gap`] once, and goes on at the oldest
+//! that is left. A record that is not processed within `max.poll.interval.ms` causes [`Error::Stuck`].
 //!
-//! **For exactly-once processing**, use a [`Processor`]. To run the transactions yourself, set a
-//! `transactional.id`, disable auto-commit, and add the consumer's offsets to each transaction with
-//! [`Producer::send_offsets`]. Consumers need `isolation.level=read_committed` to skip aborted records. After
-//! [`Producer::abort`], seek the consumer back, or the next commit skips the input of the aborted
-//! transaction.
+//! **A [`Processor`] writes exactly once.** To run the transactions yourself, set a `transactional.id`, and add
+//! the consumer's offsets to each with [`Producer::send_offsets`]. Such a consumer does not auto-commit, and
+//! [`Producer::abort`] rewinds it.
 //!
 //! **A record belongs to the assignment that delivered it.** Once its partition has been revoked or lost,
 //! commits and transactions for it fail with [`Error::NotAssigned`], even if the consumer has that partition
-//! again. Abort and seek back as usual: the consumer does not go back further than what the group has
-//! committed since.
+//! again.
 //!
 //! # Errors
 //!
 //! The client retries unreachable brokers, moved leaders and moved coordinators by itself. A consumer returns
-//! other errors, such as a denied permission or a failed login, and then backs off and tries again, so you
-//! can log them and go on.
+//! other errors, such as a denied permission or a failed login, and then backs off and tries again, so your
+//! own loop can log them and go on. `run` ends with the first error.
 //!
 //! Only these end a consumer's or share consumer's membership for good: `FENCED_INSTANCE_ID`,
 //! `UNRELEASED_INSTANCE_ID`, `INVALID_GROUP_ID`, `INVALID_SESSION_TIMEOUT`, `INVALID_REGULAR_EXPRESSION`,
@@ -84,20 +82,22 @@
 //! `tokio::select!` and `tokio::time::timeout` cancel a call by dropping its future.
 //!
 //! - [`Consumer::recv`], [`Consumer::poll`] and [`ShareConsumer::recv`] are cancel safe: no record is lost.
-//! - If [`Producer::send`] is cancelled, the record is not sent. Dropping a [`Delivery`] only discards the
-//!   result, and the record is still sent.
-//! - A cancelled admin call or commit may still take effect. If [`Producer::send_offsets`] is cancelled,
-//!   abort the transaction.
+//! - If [`Producer::send`] is cancelled, the record is not sent, unless a later send for its topic has already
+//!   completed. Dropping a [`Delivery`] does not cancel its record.
+//! - A cancelled admin call or commit may still take effect. A transaction whose
+//!   [`Producer::send_offsets`] was cancelled may or may not have those offsets.
 //! - A dropped [`Producer`] keeps sending its buffered records for as long as the runtime runs.
-//! - A dropped [`Consumer`] leaves its group without committing. Use [`Consumer::close`] instead.
+//! - A dropped consumer leaves its group without committing, so its latest records come again. If the runtime is
+//!   ending, that delays it by up to a second.
 //!
 //! # Configuration
 //!
 //! Use the typed methods of [`ClientBuilder`], or pass Kafka's property names to [`ClientBuilder::set`].
 //! [`Config::KEYS`] lists the properties, and [`Config::set_all`] applies the entries of a Java properties
-//! file. Defaults follow the Java client, except that `allow.auto.create.topics` is `false`. That property
-//! affects only consumers: a producer creates a missing topic if the broker allows it. Literals for unsigned
-//! properties need a suffix, as in `100_usize`.
+//! file. Defaults follow the Java client, except for `auto.offset.reset=earliest`,
+//! `isolation.level=read_committed`, `partition.assignment.strategy=cooperative-sticky` and
+//! `allow.auto.create.topics=false`. The last affects only consumers: a producer creates a missing topic if the
+//! broker allows it. Literals for unsigned properties need a suffix, as in `100_usize`.
 //!
 //! ```
 //! use std::time::Duration;
@@ -140,11 +140,12 @@
 //! | Only with the value that this client follows | `enable.auto.offset.store=true`, `enable.partition.eof=false`, `enable.ssl.certificate.verification=true`, `sasl.oauthbearer.method=oidc`, `socket.keepalive.enable=true` |
 //! | Ignored, with a warning | `api.version.request`, `batch.num.messages`, `broker.address.family`, `queue.buffering.max.messages` |
 //!
-//! The defaults stay those of Java. These differences matter when you replace a program that uses librdkafka:
+//! These differences matter when you replace a program that uses librdkafka:
 //!
 //! - **Most keys go to another partition**, unless you set `partitioner=consistent_random` or
 //!   [`KeyHash::Crc32`].
-//! - Consumers see aborted records, unless you set `isolation.level=read_committed`.
+//! - A new group starts at the oldest record. To share a group with members that have librdkafka's default
+//!   assignors, set `partition.assignment.strategy=range`.
 //! - Producers are idempotent, so `max.in.flight` can be at most 5 unless you set `enable.idempotence=false`.
 //! - `request.timeout.ms` and `socket.timeout.ms` are one property: how long to wait for a response.
 //! - Each broker address needs its port, and `ssl.ca.location` must be a file, not a directory.
@@ -212,6 +213,7 @@ mod consumer;
 mod error;
 mod fairness;
 mod leaders;
+mod leave;
 pub mod messages;
 mod metadata;
 mod node;
@@ -228,6 +230,7 @@ mod target;
 mod text;
 #[cfg(all(test, not(any(feature = "tls", feature = "patterns", feature = "lz4", feature = "zstd"))))]
 mod without_features;
+mod worker;
 
 pub use admin::*;
 pub use answers::Ask;
@@ -258,6 +261,7 @@ pub use protocol::{ErrorCode, Principal};
 pub use records::{Received, RecordError};
 pub use share::{Acknowledge, ShareConsumer, SharedRecord};
 pub use target::Target;
+pub use worker::{Order, Worker};
 
 // Third-party types that appear in records, metadata and raw requests.
 #[doc(no_inline)]

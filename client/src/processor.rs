@@ -3,74 +3,67 @@
 //! ```text
 //!   New ─▶ Idle ─poll─▶ Open ─offsets sent─▶ Committing ─▶ Idle
 //!                         └──▶ Aborting ◀────────┘
-//!                                 └─▶ Rewinding ─▶ Idle
+//!                                 └─▶ Idle, with the consumer rewound
 //! ```
 //! The stage is stored before each wait, so the next call can finish whatever a cancelled call has left.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::time::Duration;
+use std::panic::AssertUnwindSafe;
+use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use protocol::ErrorCode;
 
 use crate::client::Client;
-use crate::config::{ConfigError, IsolationLevel};
+use crate::config::IsolationLevel;
 use crate::consumer::{Consumer, ConsumerHandle};
 use crate::error::{Error, Result};
 use crate::partition::TopicPartition;
 use crate::producer::Producer;
 use crate::records::Received;
-use crate::retry::{closed_without_response, closing_time};
+use crate::retry::{closed_without_response, closing_time, random};
+use crate::worker::conclude;
+
+/// The least time between two transactions that only commit past markers and aborted records.
+const MIN_IDLE_COMMIT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Processes the records of some topics exactly once: what you write for them, and their offsets, are
 /// committed in one transaction. Create one with [`Client::processor`].
 ///
 /// ```no_run
-/// use minikafka_client::{Client, Error, OffsetReset, Record};
+/// use minikafka_client::{Client, Producer, Received, Record, Result};
 ///
-/// # async fn example() -> minikafka_client::Result<()> {
-/// let client = Client::builder()
-///     .bootstrap_servers("localhost:9092")
-///     .group_id("billing")
-///     .transactional_id("billing-1")
-///     .auto_offset_reset(OffsetReset::Earliest)
-///     .build()?;
-///
-/// let mut processor = client.processor(["orders"])?;
-/// loop {
-///     processor
-///         .process(async |orders, producer| {
-///             for order in orders {
-///                 let invoice = format!("invoice for order {}", order.offset);
-///                 drop(producer.send(Record::to("invoices").value(&invoice)).await?);
-///             }
-///             Ok::<_, Error>(())
-///         })
-///         .await?;
+/// async fn bill(orders: &[Received], producer: &Producer) -> Result<()> {
+///     for order in orders {
+///         let invoice = format!("invoice for order {}", order.offset);
+///         drop(producer.send(Record::to("invoices").value(&invoice)).await?);
+///     }
+///     Ok(())
 /// }
+///
+/// # async fn example() -> Result<()> {
+/// let client = Client::builder().bootstrap_servers("localhost:9092").group_id("billing").build()?;
+/// client.processor(["orders"])?.run(tokio::signal::ctrl_c(), bill).await
 /// # }
 /// ```
 ///
-/// Each running instance needs its own `transactional.id`, which it should keep across restarts. A restart
-/// then aborts the old transaction at once. With a new id, its partitions wait for `transaction.timeout.ms`.
+/// Without a `transactional.id`, it uses the group's name with a random suffix. After a crash, its partitions
+/// and the readers of its output then wait for `transaction.timeout.ms`. If each instance has an id of its own
+/// and keeps it, a restart aborts the old transaction at once.
 ///
-/// A processor reads only committed input, and readers of its output need `isolation.level=read_committed`.
 /// Only writes through the given producer are exactly-once: your function can be called again with the same
-/// records. To shut down, cancel [`Processor::process`], as in `tokio::select!`, and call
-/// [`Processor::close`].
+/// records.
 ///
-/// Inside `tokio::spawn`, write `async move |…|`, and clone what it needs before each call. The compiler
-/// rejects a closure that borrows there, with "implementation of `Send` is not general enough".
+/// Inside `tokio::spawn`, pass an `async fn`, or write `async move |…|`. The compiler rejects a closure that
+/// borrows there, with "implementation of `Send` is not general enough".
 #[derive(Debug)]
 pub struct Processor {
     client: Client,
     consumer: Consumer,
     producer: Producer,
     stage: Stage,
-    /// The input of the current transaction.
-    input: BTreeMap<TopicPartition, Range<i64>>,
-    /// Whether its commit was sent. It can have taken effect even if the last attempt has failed.
-    may_be_committed: bool,
+    /// The most records for the next transaction.
+    batch_limit: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,45 +76,64 @@ enum Stage {
     /// that.
     Committing,
     Aborting,
-    Rewinding,
 }
 
 impl Client {
     /// Creates a [`Processor`] that subscribes to these topics. Whatever the configuration says, it reads
-    /// with `isolation.level=read_committed` and `enable.auto.commit=false`.
+    /// with `isolation.level=read_committed`.
     ///
     /// # Errors
     ///
-    /// Returns [`Error::Config`] if `group.id` or `transactional.id` is not set, and otherwise fails like
-    /// [`Client::consumer`] and [`Client::producer`].
+    /// Returns [`Error::Config`] if `group.id` is not set, and otherwise fails like [`Client::consumer`] and
+    /// [`Client::producer`].
     ///
     /// # Panics
     ///
     /// Panics if called outside a Tokio runtime.
     pub fn processor<T: Into<String>>(&self, topics: impl IntoIterator<Item = T>) -> Result<Processor> {
-        if self.config().transactional_id.is_empty() {
-            let reason = "a processor needs a transactional id".to_owned();
-            return Err(ConfigError::Value { key: "transactional.id", value: String::new(), reason }.into());
+        let mut config = self.config().clone();
+        config.isolation_level = IsolationLevel::ReadCommitted;
+        config.enable_auto_commit = false;
+        if config.transactional_id.is_empty() {
+            config.transactional_id = format!("{}-{:08x}{:08x}", config.group_id, random(), random());
         }
 
-        let mut config = self.config().clone();
-        (config.isolation_level, config.enable_auto_commit) = (IsolationLevel::ReadCommitted, false);
+        let batch_limit = config.max_poll_records.max(1);
         let client = self.reconfigured(config)?;
-
-        let (mut consumer, producer) = (client.consumer()?, client.producer()?);
+        let producer = client.producer()?;
+        let mut consumer = client.consumer()?;
         consumer.subscribe(topics)?;
-        Ok(Processor {
-            client,
-            consumer,
-            producer,
-            stage: Stage::New,
-            input: BTreeMap::new(),
-            may_be_committed: false,
-        })
+        Ok(Processor { client, consumer, producer, stage: Stage::New, batch_limit })
     }
 }
 
 impl Processor {
+    /// Calls [`Processor::process`] until `shutdown` completes or an error occurs, and closes the processor. A
+    /// transaction whose commit has not begun by then is aborted.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first error of [`Processor::process`] or [`Processor::close`].
+    pub async fn run<E: From<Error>>(
+        mut self,
+        shutdown: impl Future,
+        mut write: impl AsyncFnMut(&[Received], &Producer) -> std::result::Result<(), E>,
+    ) -> std::result::Result<(), E> {
+        let work = async {
+            let mut shutdown = std::pin::pin!(shutdown.map(drop));
+            loop {
+                tokio::select! {
+                    biased;
+                    () = &mut shutdown => return Ok(()),
+                    processed = self.process_with(&mut write) => processed?,
+                };
+            }
+        };
+
+        let worked = AssertUnwindSafe(work).catch_unwind().await;
+        conclude(worked, self.close().await)
+    }
+
     /// Waits for up to `max.poll.records` records, and calls `write` with them inside a transaction. Returns
     /// the number of records once that is committed.
     ///
@@ -129,8 +141,8 @@ impl Processor {
     /// begin, commit or abort a transaction. If a rebalance or an outage fails the transaction, this call
     /// aborts it, rewinds the consumer, logs a warning and tries again.
     ///
-    /// The same happens if `write` takes longer than `transaction.timeout.ms`, so a `write` that is always
-    /// that slow never commits. Raise the timeout, or lower `max.poll.records`.
+    /// If `write` takes longer than `transaction.timeout.ms` or `max.poll.interval.ms`, it gets half as many
+    /// records the next time. The number grows again when it is quick.
     ///
     /// # Cancellation safety
     ///
@@ -140,36 +152,85 @@ impl Processor {
     /// # Errors
     ///
     /// Returns the error of `write`, or one that a retry would not resolve, such as a denied permission or
-    /// an oversized record. The transaction is aborted, and another call gets the same records again. After
-    /// `PRODUCER_FENCED`, every call fails, because another instance uses this `transactional.id`.
+    /// an oversized record. The transaction is aborted, and another call gets the same records again. Returns
+    /// [`Error::Stuck`] if a single record takes too long.
+    ///
+    /// After `PRODUCER_FENCED`, the processor leaves its group and every call fails, because another instance
+    /// uses this `transactional.id`.
     pub async fn process<E: From<Error>>(
         &mut self,
         mut write: impl AsyncFnMut(&[Received], &Producer) -> std::result::Result<(), E>,
     ) -> std::result::Result<usize, E> {
+        self.process_with(&mut write).await
+    }
+
+    async fn process_with<E: From<Error>>(
+        &mut self,
+        write: &mut impl AsyncFnMut(&[Received], &Producer) -> std::result::Result<(), E>,
+    ) -> std::result::Result<usize, E> {
+        let max_poll_interval = self.client.config().max_poll_interval;
         loop {
             self.finish().await?;
-            let records = self.begin().await?;
+            let Some((records, offsets)) = self.begin().await? else { continue };
 
-            let failure = match write(&records, &self.producer).await {
-                Ok(()) => match self.commit().await {
-                    Ok(()) => return Ok(records.len()),
+            // After `max.poll.interval.ms` the consumer has left its group, so no commit can succeed.
+            let began = Instant::now();
+            let written = match records.is_empty() {
+                true => Some(Ok(())),
+                false => tokio::time::timeout(max_poll_interval, write(&records, &self.producer)).await.ok(),
+            };
+            let took = began.elapsed();
+
+            let failure = match written {
+                Some(Ok(())) => match self.commit(offsets).await {
+                    Ok(()) if records.is_empty() => continue,
+                    Ok(()) => {
+                        self.grow(records.len(), took);
+                        return Ok(records.len());
+                    }
                     Err(error) => error,
                 },
                 // A send fails once the transaction has, and `write` has probably only passed that on.
-                Err(error) => match self.producer.transaction_failure().filter(is_transient) {
+                Some(Err(error)) => match self.producer.transaction_failure().filter(is_transient) {
                     Some(failure) => failure,
                     None => {
-                        return self.finish().await.map_or_else(|fatal| Err(fatal.into()), |()| Err(error));
+                        self.finish().await?;
+                        return Err(error);
                     }
                 },
+                None => stuck(&records[0], max_poll_interval),
             };
 
             self.finish().await?;
             if !is_transient(&failure) {
                 return Err(failure.into());
             }
+            self.shrink(&records, took)?;
             self.back_off("the transaction was aborted, and its records are processed again", &failure).await;
         }
+    }
+
+    /// The longest time that `write` can take.
+    fn time_limit(&self) -> Duration {
+        self.client.config().transaction_timeout.min(self.client.config().max_poll_interval)
+    }
+
+    /// Doubles the batches if twice the time would still leave half of the limit.
+    fn grow(&mut self, count: usize, took: Duration) {
+        if count == self.batch_limit && took < self.time_limit() / 4 {
+            self.batch_limit = count.saturating_mul(2).min(self.client.config().max_poll_records.max(1));
+        }
+    }
+
+    /// Halves the batches if the time that these records took is why their transaction has failed.
+    fn shrink(&mut self, records: &[Received], took: Duration) -> Result<()> {
+        let limit = self.time_limit();
+        match records {
+            _ if took < limit => {}
+            [only] => return Err(stuck(only, limit)),
+            _ => self.batch_limit = (records.len() / 2).max(1),
+        }
+        Ok(())
     }
 
     /// Returns a handle for statistics, or to pause partitions. Do not commit or seek with it while a
@@ -186,40 +247,46 @@ impl Processor {
     /// Fails if that transaction cannot be finished. Its coordinator then aborts it after a timeout.
     pub async fn close(mut self) -> Result<()> {
         let finished = match self.stage {
-            Stage::New | Stage::Idle | Stage::Rewinding => Ok(Ok(())),
+            Stage::New | Stage::Idle => Ok(Ok(())),
             _ => tokio::time::timeout(closing_time(self.client.config()), self.finish()).await,
         };
         let closed = self.consumer.close().await;
         finished.unwrap_or_else(|_| Err(closed_without_response(self.client.config()))).and(closed)
     }
 
-    /// Waits for records, and begins their transaction.
-    async fn begin(&mut self) -> Result<Vec<Received>> {
-        let records = self.consumer.poll(Duration::MAX).await?;
+    /// Waits for records, and begins their transaction. Returns them with the offsets to commit. There may be
+    /// offsets without records, because markers and aborted records move the positions too.
+    async fn begin(&mut self) -> Result<Option<(Vec<Received>, BTreeMap<TopicPartition, i64>)>> {
+        let interval = self.client.config().auto_commit_interval.max(MIN_IDLE_COMMIT_INTERVAL);
+        let records = match self.consumer.poll_up_to(self.batch_limit, interval).await {
+            // The batch that took so long has been dealt with.
+            Err(Error::Stuck { .. }) => return Ok(None),
+            records => records?,
+        };
 
-        self.input.clear();
-        self.may_be_committed = false;
+        // A reset or a seek may have replaced a position already.
+        let mut offsets = self.consumer.unsent_positions();
         for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
-            let (first, last) = (&run[0], &run[run.len() - 1]);
-            let partition = TopicPartition::new(&*first.topic, first.partition);
-            self.input.entry(partition).or_insert(first.offset..first.offset).end = last.offset + 1;
+            let last = &run[run.len() - 1];
+            let next = offsets.entry(TopicPartition::new(&*last.topic, last.partition)).or_default();
+            *next = (last.offset + 1).max(*next);
+        }
+        if offsets.is_empty() {
+            return Ok(None);
         }
 
-        // The records have left the consumer, so they must be rewound even if no transaction begins.
-        self.stage = Stage::Rewinding;
         self.producer.begin()?;
         self.stage = Stage::Open;
-        Ok(records)
+        Ok(Some((records, offsets)))
     }
 
-    async fn commit(&mut self) -> Result<()> {
-        if self.stage == Stage::Open {
-            let offsets: Vec<_> =
-                self.input.iter().map(|(partition, input)| (partition.clone(), input.end)).collect();
-            self.producer.send_offsets(offsets, &self.consumer.credentials()).await?;
-            (self.stage, self.may_be_committed) = (Stage::Committing, true);
-        }
+    async fn commit(&mut self, offsets: BTreeMap<TopicPartition, i64>) -> Result<()> {
+        self.producer.send_offsets(offsets, &self.consumer.credentials()).await?;
+        self.stage = Stage::Committing;
+        self.finish_commit().await
+    }
 
+    async fn finish_commit(&mut self) -> Result<()> {
         let committed =
             self.until_resolved("cannot commit the transaction yet", || self.producer.commit()).await;
         self.stage = if committed.is_ok() { Stage::Idle } else { Stage::Aborting };
@@ -228,43 +295,28 @@ impl Processor {
 
     /// Does whatever is needed before a new transaction can begin.
     async fn finish(&mut self) -> Result<()> {
-        loop {
-            self.stage = match self.stage {
-                Stage::Idle => return Ok(()),
-                Stage::New => {
-                    self.until_resolved("cannot get a producer id yet", || self.producer.init_transactions())
-                        .await?;
-                    Stage::Idle
-                }
-                Stage::Committing => self.commit().await.map_or(Stage::Aborting, |()| Stage::Idle),
-                Stage::Open | Stage::Aborting => {
-                    self.until_resolved("cannot abort the transaction yet", || self.producer.abort()).await?;
-                    Stage::Rewinding
-                }
-                Stage::Rewinding => {
-                    self.rewind().await?;
-                    Stage::Idle
-                }
-            };
-        }
-    }
-
-    /// Seeks back to the input of the transaction, unless it turns out to be committed.
-    async fn rewind(&mut self) -> Result<()> {
-        if self.may_be_committed {
-            let (admin, group) = (self.client.admin(), &self.client.config().group_id);
-            let partitions: Vec<TopicPartition> = self.input.keys().cloned().collect();
-            let lookup = || admin.stable_offsets(group, &partitions);
-            let committed = self.until_resolved("cannot read the committed offsets yet", lookup).await?;
-            self.input
-                .retain(|partition, input| committed.get(partition).is_none_or(|at| at.offset != input.end));
+        if self.stage == Stage::Committing && self.finish_commit().await.is_ok() {
+            return Ok(());
         }
 
-        for (partition, input) in std::mem::take(&mut self.input) {
-            // This fails only for a partition that is no longer assigned, whose new owner reads the records.
-            let _ = self.consumer.seek(partition, input.start);
+        let finished = match self.stage {
+            Stage::Idle => return Ok(()),
+            Stage::New => {
+                self.until_resolved("cannot get a producer id yet", || self.producer.init_transactions())
+                    .await
+            }
+            Stage::Open | Stage::Committing | Stage::Aborting => {
+                self.until_resolved("cannot abort the transaction yet", || self.producer.abort()).await
+            }
+        };
+
+        match &finished {
+            Ok(()) => self.stage = Stage::Idle,
+            // Its partitions would otherwise stay with a member that can never process them.
+            Err(error) if error.code() == Some(ErrorCode::PRODUCER_FENCED) => self.consumer.unsubscribe(),
+            Err(_) => {}
         }
-        Ok(())
+        finished
     }
 
     /// Repeats a call for as long as it fails with a retriable error.
@@ -286,9 +338,17 @@ impl Processor {
     }
 }
 
+fn stuck(record: &Received, limit: Duration) -> Error {
+    Error::Stuck {
+        partition: TopicPartition::new(&*record.topic, record.partition),
+        offset: record.offset,
+        limit,
+    }
+}
+
 /// Whether a new transaction can succeed after one has failed with this error.
 fn is_transient(error: &Error) -> bool {
-    const CODES: [ErrorCode; 11] = [
+    const CODES: [ErrorCode; 12] = [
         // The group has rebalanced.
         ErrorCode::ILLEGAL_GENERATION,
         ErrorCode::UNKNOWN_MEMBER_ID,
@@ -302,10 +362,12 @@ fn is_transient(error: &Error) -> bool {
         ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         ErrorCode::UNKNOWN_PRODUCER_ID,
         ErrorCode::CONCURRENT_TRANSACTIONS,
+        // The transactional id has expired. The abort gets a new producer id.
+        ErrorCode::INVALID_PRODUCER_ID_MAPPING,
     ];
     match error {
         Error::MustAbort(cause) => is_transient(cause),
-        Error::NotAssigned(_) => true,
+        Error::NotAssigned(_) | Error::Stuck { .. } => true,
         error => error.is_retriable() || error.code().is_some_and(|code| CODES.contains(&code)),
     }
 }

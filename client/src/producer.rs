@@ -9,6 +9,7 @@
 
 mod accumulator;
 mod delivery;
+mod failures;
 mod lane;
 mod memory;
 mod owned;
@@ -162,9 +163,11 @@ impl Client {
     pub fn producer(&self) -> Result<Producer> {
         let (client, config) = (self.for_scope(Scope::Producer)?, self.config());
         let id = Some(&config.transactional_id).filter(|id| !id.is_empty());
+        let accumulator = Accumulator::new(rules(config)?);
         let shared = Arc::new(Shared {
+            failures: accumulator.failures.clone(),
             transactions: id.map(|id| Mutex::new(Transactions::new(id))),
-            accumulator: Mutex::new(Accumulator::new(rules(config)?)),
+            accumulator: Mutex::new(accumulator),
             memory: Memory::new(config.buffer_memory),
             created: Instant::now(),
             wake: Notify::new(),
@@ -312,26 +315,30 @@ impl Producer {
     }
 
     /// Sends all buffered records without waiting for `linger.ms`, and waits until each has succeeded or
-    /// failed. Failures are reported only through each record's [`Delivery`].
+    /// failed. Dropping the future does not cancel any record.
     ///
-    /// Dropping the future does not cancel any record.
-    pub async fn flush(&self) {
-        self.wait_for_batches(false).await;
+    /// # Errors
+    ///
+    /// Returns the first error since the last flush that its record's [`Delivery`] has not returned. Other
+    /// records may have failed too.
+    pub async fn flush(&self) -> Result<()> {
+        let waited = self.wait_for_batches(false).await;
+        self.shared.failures.take_first().and(waited)
     }
 
     /// Waits for the results of all current batches. With `include_expired`, it also waits for the requests
-    /// of batches whose delivery timeout expired in flight.
-    async fn wait_for_batches(&self, include_expired: bool) {
+    /// of batches whose delivery timeout expired in flight. Fails only if the sender has ended.
+    async fn wait_for_batches(&self, include_expired: bool) -> Result<()> {
         let _skip_linger = SkipLingerGuard::new(&self.shared);
         let mut unfinished = self.shared.accumulator.lock().unfinished();
         while let Some(outcome) = unfinished.pop() {
-            // Errors are ignored here, because each record's `Delivery` reports them.
-            match outcome.await {
-                Ok(Outcome::Split { halves, .. }) => unfinished.extend(halves.iter().cloned()),
-                Ok(Outcome::Late { end, .. }) if include_expired => unfinished.push((*end).clone()),
-                _ => {}
+            match outcome.await.map_err(|_| Error::Closed)? {
+                Outcome::Split { halves, .. } => unfinished.extend(halves.iter().cloned()),
+                Outcome::Late { end, .. } if include_expired => unfinished.push((*end).clone()),
+                Outcome::Late { .. } | Outcome::Done(_) => {}
             }
         }
+        Ok(())
     }
 
     /// Checks a record's size against the limits, and returns it as a number of memory permits.

@@ -103,6 +103,27 @@ impl Received {
     pub fn headers(&self) -> impl Iterator<Item = HeaderRef<'_>> {
         Headers::again(self.headers, &self.header_bytes)
     }
+
+    /// The bytes of the key, the value and the headers.
+    pub(crate) fn size(&self) -> usize {
+        self.parts().iter().map(|part| part.len()).sum()
+    }
+
+    /// The same record in memory of its own.
+    pub(crate) fn copied(self) -> Self {
+        let mut all = Bytes::from(self.parts().concat());
+        let key = self.key.map(|key| all.split_to(key.len()));
+        let value = self.value.map(|value| all.split_to(value.len()));
+        Self { key, value, header_bytes: all, ..self }
+    }
+
+    fn parts(&self) -> [&[u8]; 3] {
+        [
+            self.key.as_deref().unwrap_or_default(),
+            self.value.as_deref().unwrap_or_default(),
+            &self.header_bytes,
+        ]
+    }
 }
 
 impl fmt::Debug for Received {

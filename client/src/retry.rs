@@ -35,6 +35,16 @@ pub(crate) fn closed_without_response(config: &Config) -> Error {
     Error::TimedOut { after: closing_time(config), last: Arc::new(last) }
 }
 
+/// The pause after this many failed attempts at a record.
+pub(crate) fn backoff(config: &Config, failures: u32) -> Duration {
+    doubled(config.retry_backoff, config.retry_backoff_max, failures)
+}
+
+/// A backoff that is `first` after one failure, and doubles with each further one.
+pub(crate) fn doubled(first: Duration, max: Duration, failures: u32) -> Duration {
+    first.saturating_mul(1 << failures.saturating_sub(1).min(16)).min(max.max(first))
+}
+
 /// Logs a failed connection attempt if the error is retriable. Any other error fails the call instead.
 pub(crate) fn log_failed_connection(node: &Node, error: &Error, waited: Duration) {
     if error.is_retriable() {

@@ -6,15 +6,18 @@
 //!              Leader: a task for each broker, which keeps the session and sends the acknowledgements
 //!              Membership: a task that keeps the group membership ─▶ coordinator
 //! ```
-//! The next fetch starts only when the application has taken all records, so their acquisition locks do not
-//! expire in a buffer.
+//! The next fetch starts only when the application has taken all records, and asks for no more than it will
+//! start soon ([`pace`]). So records do not wait in one member's buffer while others are idle.
 
 mod acknowledgements;
 mod acquired;
 mod leader;
 mod locks;
 mod membership;
+mod pace;
 mod session;
+mod start;
+mod worker;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -29,6 +32,8 @@ use uuid::Uuid;
 
 pub use self::acknowledgements::Acknowledge;
 use self::leader::Leader;
+use self::locks::Token;
+use self::pace::Pace;
 use crate::client::{Absent, Client};
 use crate::config::ConfigError;
 use crate::config::java_keys::Scope;
@@ -54,6 +59,7 @@ pub struct SharedRecord {
     partition: Partition,
     /// The broker that has locked the record.
     leader: i32,
+    token: Token,
 }
 
 /// A member of a share group (KIP-932), which consumes topics like a queue. Members share partitions, and
@@ -61,20 +67,22 @@ pub struct SharedRecord {
 ///
 /// ```no_run
 /// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
-/// use minikafka_client::Acknowledge;
-///
-/// let mut consumer = client.share_consumer(["jobs"])?; // the client has a group.id
-/// loop {
-///     let shared = consumer.recv().await?;
-///     println!("{:?}", shared.record.value);
-///     consumer.acknowledge(&shared, Acknowledge::Accept);
-/// }
+/// let consumer = client.share_consumer(["jobs"])?; // the client has a group.id
+/// consumer.run(tokio::signal::ctrl_c(), async |job| Ok(println!("{job:?}"))).await
 /// # }
 /// ```
 ///
-/// A record that is not acknowledged before its acquisition lock expires is redelivered, possibly to another
-/// member. Acknowledgements are sent in the background, usually within 100 ms, even if the consumer is
-/// dropped. Call [`ShareConsumer::close`] to wait for them before the program exits.
+/// In a loop of your own, call [`ShareConsumer::recv`] and [`ShareConsumer::acknowledge`]. Acknowledgements are
+/// sent in the background, usually within 100 ms. [`ShareConsumer::close`] waits for them.
+///
+/// The consumer acquires only as many records as you have lately started in 200 ms. It renews a record's
+/// acquisition lock until you acknowledge or drop the record, for at most `max.poll.interval.ms`. Once the lock
+/// expires, the record is delivered again, possibly to another member. Brokers before Kafka 4.2 hand out whole
+/// batches, and renew no locks.
+///
+/// With `auto.offset.reset=earliest`, the default, it sets the group's `share.auto.offset.reset` to `earliest`,
+/// unless the group has a value of its own. Without the permissions DescribeConfigs and AlterConfigs on the group,
+/// it logs a warning, and a new group starts at the end.
 #[derive(Debug)]
 pub struct ShareConsumer {
     client: Client,
@@ -93,6 +101,7 @@ pub struct ShareConsumer {
     ready: VecDeque<SharedRecord>,
     failures: VecDeque<Error>,
     is_refreshing_metadata: bool,
+    pace: Pace,
     fairness: Fairness,
 }
 
@@ -103,6 +112,7 @@ enum Event {
     Fetched(i32, Fetched),
     /// The leaders of the topics were looked up.
     MetadataRefreshed,
+    Failed(Error),
 }
 
 #[derive(Debug, Default)]
@@ -147,6 +157,7 @@ impl Client {
             topics: topics.clone(),
             assign,
             stopped,
+            has_joined: false,
         };
 
         let (outbox, events) = mpsc::unbounded_channel();
@@ -165,13 +176,14 @@ impl Client {
             ready: VecDeque::new(),
             failures: VecDeque::new(),
             is_refreshing_metadata: false,
+            pace: Pace::new(self.config().max_poll_records),
             fairness: Fairness::new(Instant::now()),
         })
     }
 }
 
 impl ShareConsumer {
-    /// Waits for the next record.
+    /// Waits for the next record. It never returns one whose acquisition lock has expired.
     ///
     /// # Cancellation safety
     ///
@@ -183,12 +195,19 @@ impl ShareConsumer {
     /// consumer rejects the damaged records so that the group skips them. You can keep receiving after any
     /// error, except for the [fatal ones](crate#errors), which every later call repeats.
     pub async fn recv(&mut self) -> Result<SharedRecord> {
+        self.receive(1).await
+    }
+
+    /// Waits for a record, of which the application can start `room` now. Without room, it waits for an error.
+    async fn receive(&mut self, room: usize) -> Result<SharedRecord> {
         if self.fairness.must_yield(Instant::now()) {
             tokio::task::yield_now().await;
         }
 
         loop {
-            if let Some(record) = self.ready.pop_front() {
+            if room > 0
+                && let Some(record) = self.next_ready()
+            {
                 return Ok(record);
             }
             if let Some(error) = self.failures.pop_front() {
@@ -196,7 +215,9 @@ impl ShareConsumer {
             }
 
             let assigned = self.assigned.borrow_and_update().clone()?;
-            self.start_fetches(&assigned);
+            if room > 0 {
+                self.start_fetches(&assigned, self.pace.wanted(room, Instant::now()));
+            }
             tokio::select! {
                 Some(event) = self.events.recv() => self.handle(event),
                 Some(error) = self.membership_failures.recv() => return Err(error),
@@ -205,6 +226,16 @@ impl ShareConsumer {
                 },
             }
         }
+    }
+
+    /// The next fetched record whose lock still holds.
+    fn next_ready(&mut self) -> Option<SharedRecord> {
+        let now = Instant::now();
+        let may_start = |shared: &SharedRecord| self.leaders[&shared.leader].may_start(shared, now);
+
+        let next = std::iter::from_fn(|| self.ready.pop_front()).find(may_start)?;
+        self.pace.started(now);
+        Some(next)
     }
 
     /// Accepts, releases or rejects a record that this consumer received.
@@ -271,7 +302,7 @@ impl ShareConsumer {
 
     /// Starts a fetch from each leader that has none pending, and refreshes the metadata if a leader is
     /// unknown.
-    fn start_fetches(&mut self, assigned: &BTreeSet<Partition>) {
+    fn start_fetches(&mut self, assigned: &BTreeSet<Partition>, max_records: usize) {
         let mut leaders: BTreeMap<i32, (Arc<Node>, BTreeSet<Partition>)> = BTreeMap::new();
         let mut has_unknown_leader = false;
         for (topic, index) in assigned {
@@ -292,7 +323,7 @@ impl ShareConsumer {
         for (id, (node, partitions)) in leaders {
             if self.busy.insert(id) {
                 let start = || Leader::start(&self.client, &self.member_id, &node, &self.outbox);
-                self.leaders.entry(id).or_insert_with(start).fetch(node, partitions);
+                self.leaders.entry(id).or_insert_with(start).fetch(node, partitions, max_records);
             }
         }
 
@@ -311,6 +342,7 @@ impl ShareConsumer {
     fn handle(&mut self, event: Event) {
         match event {
             Event::MetadataRefreshed => self.is_refreshing_metadata = false,
+            Event::Failed(error) => self.failures.push_back(error),
             Event::Fetched(leader, Fetched { records, failures, is_leader_in_doubt }) => {
                 self.busy.remove(&leader);
                 if is_leader_in_doubt {

@@ -102,3 +102,26 @@ fn producer_and_consumer_futures_implement_send() {
         Ok(())
     });
 }
+
+#[test]
+fn loops_of_the_library_implement_send() {
+    async fn handle(_: &crate::Received) -> Result<()> {
+        Ok(())
+    }
+    async fn write(_: &[crate::Received], _: &crate::Producer) -> Result<()> {
+        Ok(())
+    }
+
+    let client = some_client();
+    spawned(async move {
+        let never = std::future::pending::<()>;
+        let state = std::sync::Arc::new(String::new());
+        client.consumer()?.run(never(), handle).await?;
+        client
+            .consumer()?
+            .run(never(), async move |record| handle(record).await.map(|()| _ = state.len()))
+            .await?;
+        client.share_consumer(["t"])?.run(never(), handle).await?;
+        client.processor(["t"])?.run(never(), write).await
+    });
+}

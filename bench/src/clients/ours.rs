@@ -52,7 +52,7 @@ async fn produce(job: &Job) -> Result<String> {
             delivery.await?;
         }
     }
-    producer.flush().await;
+    producer.flush().await?;
     for delivery in open {
         delivery.await?;
     }
@@ -90,7 +90,7 @@ async fn latency(job: Job) -> Result<String> {
             let sent = runtime.block_on(producer.send(Record::to(&topic).partition(0).value(value)));
             drop(sent.expect("the topic exists"));
         });
-        runtime.block_on(producer.flush());
+        runtime.block_on(producer.flush()).expect("all records are written");
     });
     for _ in 0..records {
         latencies.arrived(&consumer.recv().await?.value.unwrap_or_default());

@@ -17,6 +17,7 @@ use protocol::{ErrorCode, StrBytes};
 
 use super::{Admin, Each};
 use crate::client::{Answer, accepted, timeout_ms};
+use crate::config::IsolationLevel;
 use crate::error::Result;
 use crate::leaders::Questions;
 use crate::partition::{TopicPartition, by_topic, indexes};
@@ -86,7 +87,8 @@ impl From<i64> for Committed {
 }
 
 impl Admin {
-    /// Looks up offsets. With `isolation.level=read_committed`, the latest offset is the last stable offset.
+    /// Looks up offsets. With `isolation.level=read_committed`, the default, the latest offset is the last
+    /// stable offset.
     ///
     /// ```no_run
     /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
@@ -101,8 +103,15 @@ impl Admin {
         &self,
         positions: impl IntoIterator<Item = (TopicPartition, OffsetAt)>,
     ) -> Each<TopicPartition, FoundOffset> {
+        self.list_offsets_as(self.client.config().isolation_level, positions).await
+    }
+
+    pub(crate) async fn list_offsets_as(
+        &self,
+        isolation: IsolationLevel,
+        positions: impl IntoIterator<Item = (TopicPartition, OffsetAt)>,
+    ) -> Each<TopicPartition, FoundOffset> {
         let questions = positions.into_iter().map(|(partition, at)| (partition, at.timestamp())).collect();
-        let isolation = self.client.config().isolation_level;
         let request = |questions: &Questions| {
             let topics = by_topic(questions).into_iter().map(|(topic, partitions)| {
                 let partitions = partitions.into_iter().map(|(partition, timestamp)| {

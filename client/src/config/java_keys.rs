@@ -112,7 +112,7 @@ const TABLE: &[Group] = &[
             ("partitioner.availability.timeout.ms", "0"),
             ("partitioner.rack.aware", "false"),
             ("sasl.login.refresh.window.jitter", "0.05"),
-            ("share.acquire.mode", "batch_optimized"),
+            ("share.acquire.mode", "record_limit"),
             ("socket.connection.setup.timeout.max.ms", "30000"),
         ],
         Warned,

@@ -15,14 +15,15 @@ use crate::error::{Error, Result};
 use crate::fairness::Fairness;
 use crate::partition::TopicPartition;
 use crate::records::Received;
-use crate::retry::closing_time;
 
 /// A record that counts as processed only after [`PendingRecord::mark_processed`]. It dereferences to
 /// [`Received`], and can be moved to any task.
 ///
-/// **If you drop it without marking it, it is delivered again** after `retry.backoff.ms`, with a warning in
-/// the log. So an error or a panic in a worker loses nothing. To skip a record that can never succeed, mark
-/// it. Its partition delivers nothing else during the backoff.
+/// If you drop it without marking it, it is delivered again, with a warning in the log. So an error or a panic
+/// in a worker loses nothing. Its partition first waits for a backoff, which doubles with each
+/// [attempt](PendingRecord::attempt) from `retry.backoff.ms` to `retry.backoff.max.ms`. To skip a record that
+/// can never succeed, mark it. If it is not marked within `max.poll.interval.ms` of its first delivery, the
+/// consumer returns [`Error::Stuck`].
 ///
 /// A rebalance waits until the records of the revoked partitions are marked or dropped. So never hold a
 /// record while you wait for another one without a timeout. After `max.poll.interval.ms`, the
@@ -37,7 +38,21 @@ pub struct PendingRecord {
 
 impl PendingRecord {
     fn new(shared: &Arc<Shared>, (ticket, record): (Ticket, Received)) -> Self {
+        // A slow record must not keep its whole response in memory.
+        let record = if ticket.attempt.count == 1 { record.copied() } else { record };
         Self { record: Some(record), ticket, shared: shared.clone() }
+    }
+
+    /// How often this consumer has delivered the record, including this time. The count starts again when the
+    /// partition moves to another member.
+    pub fn attempt(&self) -> u32 {
+        self.ticket.attempt.count
+    }
+
+    /// Completes when the consumer no longer owns the record's partition. Another member then gets the record,
+    /// so the work on it can stop.
+    pub async fn lost(&self) {
+        self.ticket.lease.ended.cancelled().await;
     }
 
     /// Marks the record as processed. Its offset is committed once all earlier records of its partition are
@@ -71,7 +86,7 @@ impl fmt::Debug for PendingRecord {
 }
 
 /// A consumer whose records can be processed in any order, by any number of tasks. Create one with
-/// [`Consumer::concurrent`].
+/// [`Consumer::concurrent`], if a [`Worker`](crate::Worker) does not fit.
 ///
 /// ```no_run
 /// # async fn ship(order: &minikafka_client::Received) {}
@@ -99,10 +114,11 @@ impl fmt::Debug for PendingRecord {
 /// - **At least once.** A partition's offset is committed only up to its oldest unprocessed record. That
 ///   happens every `auto.commit.interval.ms`, before the partition is revoked, and in `close`. With
 ///   `enable.auto.commit=false`, only [`ConsumerHandle::commit`] commits.
-/// - **Bounded work.** A partition delivers at most `max.poll.records` records, counted from its oldest
-///   unprocessed one. So a record that is neither marked nor dropped eventually stops its partition.
+/// - **Bounded work.** No more is delivered while `max.poll.records` records or `fetch.max.bytes` are
+///   unprocessed, except one record of each partition that has none. A partition also stops
+///   `max.poll.records` after its oldest unprocessed record.
 /// - **Bounded memory.** Each partition buffers at most two fetch responses of `max.partition.fetch.bytes`.
-/// - **Independent partitions.** A slow or stopped partition does not delay the others.
+/// - **Independent partitions.** A slow or stopped partition does not stop the others.
 #[derive(Debug)]
 pub struct ConcurrentConsumer(Consumer);
 
@@ -143,7 +159,7 @@ pub struct PartitionedConsumer(Consumer);
 /// after `retry.backoff.ms`. That stream begins with the records that were dropped.
 #[derive(Debug)]
 pub struct PartitionStream {
-    lease: Lease,
+    lease: Arc<Lease>,
     wake: Arc<Notify>,
     shared: Arc<Shared>,
     fairness: Fairness,
@@ -155,19 +171,53 @@ impl Consumer {
     /// returned count as processed.
     #[must_use]
     pub fn concurrent(mut self) -> ConcurrentConsumer {
-        self.update(|state| state.track(Delivery::Merged));
+        self.require_marks(Delivery::Merged);
         ConcurrentConsumer(self)
     }
 
     /// Like [`Consumer::concurrent`], but with a separate stream of records for each partition.
     #[must_use]
     pub fn by_partition(mut self) -> PartitionedConsumer {
-        self.update(|state| state.track(Delivery::ByPartition));
+        self.require_marks(Delivery::ByPartition);
         PartitionedConsumer(self)
     }
 
+    /// Returns a stream of records that you [mark as processed](PendingRecord::mark_processed), like
+    /// [`ConcurrentConsumer::stream`]. A later [`Consumer::recv`] or [`Consumer::poll`] goes on at the oldest
+    /// record that is not marked.
+    ///
+    /// ```no_run
+    /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
+    /// use futures_util::TryStreamExt;
+    ///
+    /// let mut records = std::pin::pin!(consumer.stream());
+    /// while let Some(record) = records.try_next().await? {
+    ///     println!("{record:?}");
+    ///     record.mark_processed();
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn stream(&mut self) -> impl Stream<Item = Result<PendingRecord>> + Send + '_ {
+        self.require_marks(Delivery::Merged);
+        stream::unfold(self, |consumer| async move {
+            let next = consumer.next_pending().await;
+            (!matches!(next, Err(Error::Closed))).then_some((next, consumer))
+        })
+    }
+
+    pub(super) fn require_marks(&mut self, delivery: Delivery) {
+        self.update(|state| state.require_marks(delivery));
+        self.requires_marks = true;
+    }
+
+    pub(super) async fn next_pending(&mut self) -> Result<PendingRecord> {
+        let taken = self.next_tracked(|state| state.take_any(Instant::now())).await?;
+        Ok(PendingRecord::new(&self.shared, taken))
+    }
+
     /// Applies rebalances, commits and errors until `take` returns something.
-    async fn next_tracked<T>(&mut self, take: impl Fn(&mut State) -> Option<T>) -> Result<T> {
+    pub(super) async fn next_tracked<T>(&mut self, take: impl Fn(&mut State) -> Option<T>) -> Result<T> {
         if self.begin_poll() {
             tokio::task::yield_now().await;
         }
@@ -183,20 +233,6 @@ impl Consumer {
             self.shared.changed().await;
         }
     }
-
-    async fn close_tracked(self) -> Result<()> {
-        let drained = async {
-            let _waiting = poll_timer::Waiting::new(&self.shared.poll_timer);
-            while !self.shared.update(State::drain_all) {
-                self.shared.changed().await;
-            }
-        };
-        if tokio::time::timeout(closing_time(self.shared.client.config()), drained).await.is_err() {
-            tracing::warn!("closing with records in progress, which will be delivered again");
-        }
-
-        self.close().await
-    }
 }
 
 impl ConcurrentConsumer {
@@ -207,12 +243,11 @@ impl ConcurrentConsumer {
     ///
     /// Fails like [`Consumer::recv`]. To skip an unreadable record, use [`ConsumerHandle::seek`].
     pub async fn recv(&mut self) -> Result<PendingRecord> {
-        let taken = self.0.next_tracked(State::take_any).await?;
-        Ok(PendingRecord::new(&self.0.shared, taken))
+        self.0.next_pending().await
     }
 
     /// Returns a stream of the results of [`ConcurrentConsumer::recv`], which ends only after a
-    /// [fatal](crate#errors) error. Unlike [`Consumer::stream`], it is safe with concurrent combinators.
+    /// [fatal](crate#errors) error. It is safe with concurrent combinators.
     ///
     /// ```no_run
     /// # async fn ship(order: &minikafka_client::Received) -> minikafka_client::Result<()> { Ok(()) }
@@ -228,10 +263,7 @@ impl ConcurrentConsumer {
     /// # }
     /// ```
     pub fn stream(&mut self) -> impl Stream<Item = Result<PendingRecord>> + Send + '_ {
-        stream::unfold(self, |consumer| async move {
-            let next = consumer.recv().await;
-            (!matches!(next, Err(Error::Closed))).then_some((next, consumer))
-        })
+        self.0.stream()
     }
 
     /// Like [`Consumer::handle`].
@@ -248,7 +280,7 @@ impl ConcurrentConsumer {
     ///
     /// Fails like [`Consumer::close`].
     pub async fn close(self) -> Result<()> {
-        self.0.close_tracked().await
+        self.0.close().await
     }
 }
 
@@ -282,7 +314,7 @@ impl PartitionedConsumer {
     ///
     /// Fails like [`Consumer::close`].
     pub async fn close(self) -> Result<()> {
-        self.0.close_tracked().await
+        self.0.close().await
     }
 }
 
@@ -303,7 +335,7 @@ impl PartitionStream {
         }
 
         loop {
-            match self.shared.update(|state| state.take(&self.lease)) {
+            match self.shared.update(|state| state.take(&self.lease, Instant::now())) {
                 Ok(Some(taken)) => return Some(PendingRecord::new(&self.shared, taken)),
                 Ok(None) => self.wake.notified().await,
                 Err(Ended) => return None,

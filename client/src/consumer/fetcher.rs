@@ -98,7 +98,7 @@ impl Fetcher {
 
         let response = self.exchange(node, targets).await.inspect_err(|_| self.session.failed())?;
         if let Ok(throttle_ms @ 1..) = u64::try_from(response.throttle_time_ms) {
-            self.shared.update(|state| state.counters.throttle_time += Duration::from_millis(throttle_ms));
+            self.shared.update(|state| state.checks.throttle_time += Duration::from_millis(throttle_ms));
         }
 
         match ErrorCode(response.error_code) {

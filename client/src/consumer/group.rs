@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 
 use super::membership::{Credentials, Release};
 use super::shared::Shared;
-use super::state::{Command, GroupEvent, State};
+use super::state::{Command, GroupEvent};
 use crate::config::GroupProtocol;
 use crate::error::{Error, Result, ends_membership};
 use crate::partition::TopicPartition;
@@ -69,7 +69,14 @@ impl ConsumerChannel {
 
     /// Stops the delivery of records, before the coordinator can give their partitions to others.
     fn leaves(&self) {
-        self.shared.update(State::expel);
+        let now = Instant::now();
+        let idle = now.saturating_duration_since(self.shared.poll_timer.last_poll(now));
+        self.shared.update_with_progress(|state| {
+            if idle >= self.shared.client.config().max_poll_interval {
+                state.poll_timed_out();
+            }
+            state.expel();
+        });
     }
 
     /// Passes an error on to the application, unless it is retriable. Returns it if it ends the membership.

@@ -1,8 +1,10 @@
 //! Controls a consumer from other tasks than the one that receives.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use super::Consumer;
+use super::positions::SeekTarget;
 use super::shared::Shared;
 use super::starter::Starter;
 use super::state::State;
@@ -33,8 +35,11 @@ pub struct ConsumerHandle {
 
 impl Consumer {
     /// Returns a handle for other tasks. It stays valid after [`Consumer::concurrent`] and
-    /// [`Consumer::by_partition`].
+    /// [`Consumer::by_partition`], and during [`Consumer::run`].
+    ///
+    /// From now on, the consumer looks up the end of each partition that it is not fetching, twice a second.
     pub fn handle(&self) -> ConsumerHandle {
+        self.shared.update(|state| state.checks.wants_lag = true);
         ConsumerHandle { shared: self.shared.clone(), starter: self.starter.clone() }
     }
 }
@@ -82,15 +87,15 @@ impl ConsumerHandle {
         self.update(|state| state.pause(partition, false))?
     }
 
-    /// Like [`Consumer::seek`]. A [`PendingRecord`](crate::PendingRecord) from before the seek must still be
-    /// marked as processed. The new position is committed only after that.
+    /// Like [`Consumer::seek`]. A [`PendingRecord`](crate::PendingRecord) from before the seek no longer holds
+    /// back commits, and is not delivered again if it is dropped. So a seek can skip a record that keeps failing.
     ///
     /// # Errors
     ///
     /// Fails like [`ConsumerHandle::pause`].
     pub fn seek(&self, partition: impl Into<TopicPartition>, offset: i64) -> Result<()> {
         let partition = partition.into();
-        self.update(|state| state.seek(partition, Ok(offset)))?
+        self.update(|state| state.seek(partition, SeekTarget::Offset(offset)))?
     }
 
     /// Like [`Consumer::seek_to`], with the same effect on pending records as [`ConsumerHandle::seek`].
@@ -100,13 +105,13 @@ impl ConsumerHandle {
     /// Fails like [`ConsumerHandle::pause`].
     pub fn seek_to(&self, partition: impl Into<TopicPartition>, at: OffsetAt) -> Result<()> {
         let partition = partition.into();
-        self.update(|state| state.seek(partition, Err(at)))?
+        self.update(|state| state.seek(partition, SeekTarget::Lookup(at)))?
     }
 
     /// Returns the lag and the buffered bytes of each assigned partition, and the consumer's retries and
     /// throttle time. It sends no request.
     pub fn statistics(&self) -> ConsumerStatistics {
-        self.shared.update_with_progress(|state| state.statistics())
+        self.shared.update_with_progress(|state| state.statistics(Instant::now()))
     }
 
     /// Changes the state, and makes the receiving task look at it before it returns another record.

@@ -163,13 +163,13 @@ impl Rebalance {
         self.partitions.iter()
     }
 
-    /// Returns the offset of the next record to read from a revoked or lost partition. `None` for any other
+    /// Returns the offset after the processed records of a revoked or lost partition. `None` for any other
     /// partition, or if the position is unknown.
     pub fn position(&self, partition: impl Into<TopicPartition>) -> Option<i64> {
         self.positions.get(&partition.into()).map(|at| at.offset)
     }
 
-    /// Commits the offsets of all records that the consumer has returned from these partitions.
+    /// Commits the offsets of the processed records of these partitions.
     ///
     /// # Errors
     ///

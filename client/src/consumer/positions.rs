@@ -9,11 +9,13 @@
 //!   recreated topic or a diverged log (KIP-320).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
+use super::log_end::LogEnd;
 use crate::admin::OffsetAt;
 use crate::node::Node;
 use crate::partition::TopicPartition;
@@ -57,6 +59,8 @@ pub(super) struct Requests {
     pub(super) committed: Vec<RequestedPartition>,
     /// Partitions that need a ListOffsets lookup.
     pub(super) list_offsets: Vec<(RequestedPartition, OffsetAt)>,
+    /// Partitions whose new position must be committed.
+    pub(super) starts: Vec<(RequestedPartition, i64)>,
     /// The partitions to fetch from each broker, keyed by broker id. Each list is sorted by partition.
     pub(super) records: BTreeMap<i32, (Arc<Node>, Vec<FetchTarget>)>,
     /// Topics whose metadata is stale, or has a partition without a leader.
@@ -65,12 +69,46 @@ pub(super) struct Requests {
     pub(super) replaced: Vec<RequestedPartition>,
 }
 
+/// Where a position moves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SeekTarget {
+    Offset(i64),
+    /// An offset that must be looked up with ListOffsets.
+    Lookup(OffsetAt),
+    /// The group's committed offset.
+    Committed,
+}
+
+/// Why a partition needs a position that the application has not chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reset {
+    NoOffset,
+    OutOfRange(i64),
+    Truncated { at: i64, position: i64 },
+    Recreated,
+}
+
+impl fmt::Display for Reset {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoOffset => f.write_str("the group has no committed offset"),
+            Self::OutOfRange(offset) => write!(f, "offset {offset} is out of range"),
+            Self::Truncated { at, position } => {
+                write!(f, "the log was truncated at offset {at}, before offset {position}")
+            }
+            Self::Recreated => f.write_str("the topic was deleted and recreated"),
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FetchState {
     /// The committed offset must be fetched.
     Unknown,
     /// The offset must be looked up with ListOffsets.
     Find(OffsetAt),
+    /// This offset becomes the position once it is committed.
+    Commit(i64),
     At {
         position: OffsetAndEpoch,
         fetch_from: OffsetAndEpoch,
@@ -80,8 +118,12 @@ enum FetchState {
 }
 
 impl FetchState {
-    fn of(at: Result<i64, OffsetAt>) -> Self {
-        at.map_or_else(FetchState::Find, |offset| FetchState::at(offset.into()))
+    fn of(target: SeekTarget) -> Self {
+        match target {
+            SeekTarget::Offset(offset) => FetchState::at(offset.into()),
+            SeekTarget::Lookup(at) => FetchState::Find(at),
+            SeekTarget::Committed => FetchState::Unknown,
+        }
     }
 
     fn at(at: OffsetAndEpoch) -> Self {
@@ -115,6 +157,8 @@ struct PartitionState {
     name: Arc<TopicPartition>,
     position_version: u64,
     fetch_state: FetchState,
+    /// Why the position is being reset, while it is.
+    cause: Option<Reset>,
     is_paused: bool,
     /// Whether its topic is no longer in the subscription. It stays assigned until the group revokes it.
     is_unsubscribed: bool,
@@ -124,8 +168,7 @@ struct PartitionState {
     buffered: VecDeque<usize>,
     /// Since when `buffered` has kept the partition out of fetches.
     full_since: Option<Instant>,
-    /// The end of the partition, according to the latest fetch response.
-    end_offset: Option<i64>,
+    end: LogEnd,
     /// The preferred read replica (KIP-392), and when that preference expires.
     preferred_replica: Option<(i32, Instant)>,
     not_before: Option<Instant>,
@@ -142,6 +185,8 @@ impl PartitionState {
 pub(super) struct Positions {
     partitions: BTreeMap<TopicPartition, PartitionState>,
     version: u64,
+    /// The paused partitions, including those that are not assigned at present.
+    paused: BTreeSet<TopicPartition>,
     /// Brokers with a fetch in flight.
     busy: Vec<i32>,
     /// Whether the application reads each partition at its own pace, so that none may wait for another.
@@ -176,12 +221,13 @@ impl Positions {
                 name: Arc::new(name.clone()),
                 position_version: self.version,
                 fetch_state: FetchState::Unknown,
-                is_paused: false,
+                cause: None,
+                is_paused: self.paused.contains(&name),
                 is_unsubscribed: false,
                 is_in_flight: false,
                 buffered: VecDeque::new(),
                 full_since: None,
-                end_offset: None,
+                end: LogEnd::default(),
                 preferred_replica: None,
                 not_before: None,
             };
@@ -223,10 +269,16 @@ impl Positions {
         }
     }
 
-    /// Seeks to an offset (`Ok`), or to one that must be looked up (`Err`). Returns false if the partition is
-    /// not assigned.
-    pub(super) fn seek(&mut self, partition: &TopicPartition, to: Result<i64, OffsetAt>) -> bool {
-        self.restart(partition, |tracked| tracked.fetch_state = FetchState::of(to))
+    pub(super) fn seek(&mut self, partition: &TopicPartition, target: SeekTarget) {
+        self.restart(partition, |tracked| tracked.fetch_state = FetchState::of(target));
+    }
+
+    /// Moves to an earlier position of the same topic.
+    pub(super) fn go_back(&mut self, partition: &TopicPartition, earlier: OffsetAndEpoch) {
+        self.restart(partition, |tracked| match &mut tracked.fetch_state {
+            FetchState::At { position, .. } => *position = earlier,
+            other => *other = FetchState::at(earlier),
+        });
     }
 
     /// Handles log truncation, where `epoch` ends at `offset` on the leader. Fetching resumes at that offset
@@ -244,9 +296,14 @@ impl Positions {
         }
     }
 
-    /// Pauses or resumes a partition. Returns false if it is not assigned.
+    /// Pauses or resumes a partition. Returns false if it is neither assigned nor being resumed from a pause.
     pub(super) fn pause(&mut self, partition: &TopicPartition, is_paused: bool) -> bool {
-        let Some(tracked) = self.partitions.get_mut(partition) else { return false };
+        let is_resumed = !is_paused && self.paused.remove(partition);
+        let Some(tracked) = self.partitions.get_mut(partition) else { return is_resumed };
+        if is_paused {
+            self.paused.insert(partition.clone());
+        }
+
         self.version += u64::from(tracked.is_paused != is_paused);
         tracked.is_paused = is_paused;
         true
@@ -265,34 +322,46 @@ impl Positions {
         self.partitions.get(partition).is_some_and(PartitionState::is_held)
     }
 
-    /// Keeps fetching from a broker even while some of its partitions are not being read.
-    pub(super) fn fetch_independently(&mut self) {
-        self.is_independent = true;
+    /// Sets whether a broker is fetched from even while some of its partitions are not being read.
+    pub(super) fn fetch_independently(&mut self, is_independent: bool) {
+        self.is_independent = is_independent;
     }
 
-    pub(super) fn set_end_offset(&mut self, requested: &RequestedPartition, end_offset: i64) {
-        if let Some(tracked) = self.current(requested) {
-            tracked.end_offset = Some(end_offset).filter(|end| *end >= 0).or(tracked.end_offset);
-        }
+    pub(super) fn end_mut(&mut self, partition: &TopicPartition) -> Option<&mut LogEnd> {
+        self.partitions.get_mut(partition).map(|tracked| &mut tracked.end)
+    }
+
+    /// The partitions whose end must be looked up to keep their lag known.
+    pub(super) fn with_old_ends(&self, now: Instant) -> Vec<TopicPartition> {
+        let old =
+            self.partitions.values().filter(|tracked| tracked.end.needs_lookup(tracked.is_in_flight, now));
+        old.map(|tracked| (*tracked.name).clone()).collect()
+    }
+
+    /// The partitions that are due for a warning about an open transaction, each with the offset it holds back.
+    pub(super) fn blocked_for_long(&mut self, now: Instant) -> impl Iterator<Item = (&TopicPartition, i64)> {
+        let waiting = self.partitions.iter_mut().filter(|(_, it)| it.is_in_flight && it.buffered.is_empty());
+        waiting.filter_map(move |(name, tracked)| Some((name, tracked.end.blocked_for_long(now)?)))
     }
 
     /// A partition's end offset, and the size of its buffered responses.
-    pub(super) fn fetch_progress(&self, partition: &TopicPartition) -> (Option<i64>, usize) {
+    pub(super) fn fetch_progress(&self, partition: &TopicPartition, now: Instant) -> (Option<i64>, usize) {
         let tracked = self.partitions.get(partition);
-        tracked.map_or((None, 0), |tracked| (tracked.end_offset, tracked.buffered.iter().sum()))
+        tracked.map_or((None, 0), |tracked| (tracked.end.offset(now), tracked.buffered.iter().sum()))
     }
 
     /// Applies `change` and starts a new position version, which invalidates buffered and in-flight responses.
-    fn restart(&mut self, partition: &TopicPartition, change: impl FnOnce(&mut PartitionState)) -> bool {
-        let Some(tracked) = self.partitions.get_mut(partition) else { return false };
+    fn restart(&mut self, partition: &TopicPartition, change: impl FnOnce(&mut PartitionState)) {
+        let Some(tracked) = self.partitions.get_mut(partition) else { return };
         self.version += 1;
-        (tracked.position_version, tracked.is_in_flight) = (self.version, false);
+        tracked.position_version = self.version;
+        tracked.is_in_flight = false;
+        tracked.cause = None;
         tracked.buffered.clear();
         change(tracked);
         if let FetchState::At { position, fetch_from, .. } = &mut tracked.fetch_state {
             *fetch_from = *position;
         }
-        true
     }
 
     /// Returns the requests that are due, and marks them as in flight. `leader` returns the broker to fetch a
@@ -335,6 +404,7 @@ impl Positions {
                     requests.lost.insert(tracked.name.topic.clone());
                     continue;
                 }
+                FetchState::Commit(offset) => requests.starts.push((requested, offset)),
                 FetchState::Find(at) => requests.list_offsets.push((requested, at)),
                 FetchState::At { mut position, mut fetch_from, topic: known } => {
                     // A new position needs the current topic id. Any other goes on while the metadata is
@@ -457,19 +527,38 @@ impl Positions {
             .is_some_and(|tracked| tracked.position_version == requested.position_version)
     }
 
-    /// Sets the position to an offset (`Ok`), or to one that must be looked up (`Err`).
-    pub(super) fn found(&mut self, requested: &RequestedPartition, at: Result<i64, OffsetAt>) {
+    /// Applies the result of a lookup.
+    pub(super) fn found(&mut self, requested: &RequestedPartition, target: SeekTarget) {
+        self.respond(requested, FetchState::of(target), None);
+    }
+
+    /// Gives the position up, and looks up a new one.
+    pub(super) fn reset(&mut self, requested: &RequestedPartition, at: OffsetAt, cause: Reset) {
+        self.respond(requested, FetchState::Find(at), Some(cause));
+    }
+
+    /// Why the position is being reset. `None` if it is not, or if the request is stale.
+    pub(super) fn cause(&mut self, requested: &RequestedPartition) -> Option<Reset> {
+        self.current(requested)?.cause
+    }
+
+    /// Records the offset that a reset has found, which must be committed first.
+    pub(super) fn await_commit(&mut self, requested: &RequestedPartition, offset: i64) {
+        let cause = self.cause(requested);
+        self.respond(requested, FetchState::Commit(offset), cause);
+    }
+
+    fn respond(&mut self, requested: &RequestedPartition, fetch_state: FetchState, cause: Option<Reset>) {
         if let Some(tracked) = self.current(requested) {
             tracked.is_in_flight = false;
-            tracked.fetch_state = FetchState::of(at);
+            tracked.fetch_state = fetch_state;
+            tracked.cause = cause;
         }
     }
 
     /// Sets the position to the group's committed offset.
     pub(super) fn resume(&mut self, requested: &RequestedPartition, committed: OffsetAndEpoch) {
-        if let Some(tracked) = self.current(requested) {
-            (tracked.is_in_flight, tracked.fetch_state) = (false, FetchState::at(committed));
-        }
+        self.respond(requested, FetchState::at(committed), None);
     }
 
     /// Whether the application has read all records before this request's fetch offset.
@@ -491,6 +580,14 @@ impl Positions {
             tracked.buffered.push_back(size);
         }
         true
+    }
+
+    /// Records that an incremental response has omitted the partition.
+    pub(super) fn unchanged(&mut self, requested: &RequestedPartition, now: Instant) {
+        if let Some(tracked) = self.current(requested) {
+            tracked.is_in_flight = false;
+            tracked.end.confirm(now);
+        }
     }
 
     /// Records a failed request, which is retried after `pause`. Also clears the preferred read replica.
@@ -540,172 +637,4 @@ impl Positions {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn name() -> TopicPartition {
-        TopicPartition::new("orders", 0)
-    }
-
-    fn due_requests(positions: &mut Positions, now: Instant) -> Requests {
-        positions.due_requests(now, 1000, |_, preferred_replica| {
-            let node = Node { id: preferred_replica.unwrap_or(1), host: String::new(), port: 1, rack: None };
-            Some(Leader { node: Arc::new(node), epoch: 3, topic: Uuid::from_u128(1), is_stale: false })
-        })
-    }
-
-    fn fetching(positions: &mut Positions, now: Instant) -> FetchTarget {
-        let mut requests = due_requests(positions, now);
-        requests.records.pop_first().unwrap().1.1.remove(0)
-    }
-
-    #[test]
-    fn newly_assigned_partition_looks_up_its_offset_before_fetching() {
-        let (mut positions, now) = (Positions::default(), Instant::now());
-        positions.assign([name()]);
-        let requested = due_requests(&mut positions, now).committed.remove(0);
-        assert!(due_requests(&mut positions, now).committed.is_empty(), "it is asked once");
-        positions.found(&requested, Err(OffsetAt::Earliest));
-        let (requested, at) = due_requests(&mut positions, now).list_offsets.remove(0);
-        assert_eq!(at, OffsetAt::Earliest);
-        positions.found(&requested, Ok(5));
-        assert_eq!(fetching(&mut positions, now).offset, 5);
-        assert_eq!(positions.position(&name()), Some(5));
-    }
-
-    #[test]
-    fn broker_is_not_fetched_from_while_the_limit_of_unread_bytes_is_reached() {
-        let (mut positions, now) = (Positions::default(), Instant::now());
-        positions.assign([name(), TopicPartition::new("orders", 1)]);
-        (0..2).for_each(|index| _ = positions.seek(&TopicPartition::new("orders", index), Ok(0)));
-        let targets = due_requests(&mut positions, now).records.pop_first().unwrap().1.1;
-        positions.on_response(1);
-        targets.iter().for_each(|target| _ = positions.fetched(&target.requested, Some(((10, None), 500))));
-        assert!(due_requests(&mut positions, now).records.is_empty());
-
-        positions.passed(&targets[0].requested, (10, None), true);
-        assert_eq!(fetching(&mut positions, now).offset, 10);
-    }
-
-    #[test]
-    fn prefetching_does_not_advance_the_position() {
-        let (mut positions, now) = (Positions::default(), Instant::now());
-        positions.assign([name()]);
-        positions.seek(&name(), Ok(0));
-        let first = fetching(&mut positions, now);
-        positions.on_response(1);
-        assert!(positions.fetched(&first.requested, Some(((10, None), 100))));
-        let second = fetching(&mut positions, now);
-        positions.on_response(1);
-        assert_eq!((second.offset, positions.position(&name())), (10, Some(0)));
-        assert!(positions.fetched(&second.requested, Some(((20, None), 100))));
-        assert!(due_requests(&mut positions, now).records.is_empty(), "two answers wait");
-        positions.passed(&first.requested, (10, None), true);
-        assert_eq!((fetching(&mut positions, now).offset, positions.position(&name())), (20, Some(10)));
-    }
-
-    #[test]
-    fn response_from_before_a_seek_is_ignored() {
-        let (mut positions, now) = (Positions::default(), Instant::now());
-        positions.assign([name()]);
-        positions.seek(&name(), Ok(0));
-        let old = fetching(&mut positions, now);
-        positions.seek(&name(), Ok(100));
-        positions.on_response(1);
-        assert!(!positions.fetched(&old.requested, Some(((10, None), 100))));
-        assert_eq!(fetching(&mut positions, now).offset, 100);
-        positions.assign([]);
-        positions.assign([name()]);
-        assert!(!positions.is_current(&old.requested));
-    }
-
-    #[test]
-    fn preferred_read_replica_is_used_until_it_fails() {
-        let (mut positions, now) = (Positions::default(), Instant::now());
-        positions.assign([name()]);
-        positions.seek(&name(), Ok(0));
-        let target = fetching(&mut positions, now);
-        positions.on_response(1);
-        positions.prefer(&target.requested, 2, now + Duration::from_secs(1));
-        assert_eq!(due_requests(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [2]);
-        positions.on_response(2);
-        positions.failed(&target.requested, now, Duration::ZERO);
-        assert_eq!(due_requests(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [1]);
-    }
-
-    #[test]
-    fn expired_backoff_of_a_paused_partition_schedules_no_wakeup() {
-        let (mut positions, now, pause) = (Positions::default(), Instant::now(), Duration::from_secs(1));
-        positions.assign([name()]);
-        positions.seek(&name(), Ok(0));
-        let target = fetching(&mut positions, now);
-        positions.failed(&target.requested, now, pause);
-        assert_eq!(positions.next_retry_at(), Some(now + pause));
-        positions.pause(&name(), true);
-        due_requests(&mut positions, now + pause);
-        assert_eq!(positions.next_retry_at(), None);
-    }
-
-    /// The caller has read up to offset 10, in epoch 2.
-    fn at_ten(now: Instant) -> Positions {
-        let mut positions = Positions::default();
-        positions.assign([name()]);
-        positions.seek(&name(), Ok(0));
-        let first = fetching(&mut positions, now);
-        assert_eq!(first.last_epoch, NO_EPOCH);
-        positions.on_response(1);
-        positions.fetched(&first.requested, Some(((10, Some(2)), 100)));
-        positions.passed(&first.requested, (10, Some(2)), true);
-        positions
-    }
-
-    #[test]
-    fn fetching_resumes_at_the_diverging_offset_after_truncation() {
-        let now = Instant::now();
-        for (end, next) in [(6, 6), (15, 10)] {
-            let mut positions = at_ten(now);
-            let target = fetching(&mut positions, now);
-            assert_eq!((target.offset, target.last_epoch), (10, 2));
-            positions.on_response(1);
-            positions.truncate(&target.requested, end, 1);
-            let target = fetching(&mut positions, now);
-            assert_eq!(
-                (target.offset, target.last_epoch, positions.position(&name())),
-                (next, 1, Some(next))
-            );
-        }
-    }
-
-    #[test]
-    fn committed_epoch_is_sent_unless_it_is_newer_than_the_leader_epoch() {
-        for (epoch, sent_epoch) in [(2, 2), (3, 3), (4, NO_EPOCH)] {
-            let (mut positions, now) = (Positions::default(), Instant::now());
-            positions.assign([name()]);
-            let requested = due_requests(&mut positions, now).committed.remove(0);
-            positions.resume(&requested, OffsetAndEpoch { offset: 10, epoch });
-            let target = fetching(&mut positions, now);
-            assert_eq!((target.offset, target.last_epoch), (10, sent_epoch));
-        }
-    }
-
-    #[test]
-    fn position_is_not_reused_for_a_recreated_topic() {
-        let now = Instant::now();
-        let node = Arc::new(Node { id: 1, host: String::new(), port: 1, rack: None });
-        let new = |_: &TopicPartition, _| {
-            Some(Leader { node: node.clone(), epoch: 0, topic: Uuid::from_u128(2), is_stale: false })
-        };
-        let requests = at_ten(now).due_requests(now, 1000, new);
-        assert_eq!((requests.replaced.len(), requests.records.len()), (1, 0));
-    }
-
-    #[test]
-    fn offset_lookup_waits_for_a_leader() {
-        let (mut positions, now) = (Positions::default(), Instant::now());
-        positions.assign([name()]);
-        positions.seek(&name(), Err(OffsetAt::Earliest));
-        let requests = positions.due_requests(now, 1000, |_, _| None);
-        assert_eq!((requests.list_offsets.len(), requests.lost.len()), (0, 1));
-        assert_eq!(due_requests(&mut positions, now).list_offsets.len(), 1);
-    }
-}
+mod tests;

@@ -19,8 +19,8 @@ use crate::retry::closed_without_response;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) client: Client,
-    /// The state, and the channels to the consumer's task. Effects wait in the state while there is no task.
-    state: Mutex<(State, Option<Outboxes>)>,
+    pub(super) created: Instant,
+    locked: Mutex<Locked>,
     has_task: AtomicBool,
     pub(super) poll_timer: PollTimer,
     /// Whether the application must look at the state before it takes another record from its chunk.
@@ -33,6 +33,13 @@ pub(super) struct Shared {
     pub(super) closed: CancellationToken,
     /// Cancelled when the timeout of `Consumer::close` expires.
     pub(super) close_timed_out: CancellationToken,
+}
+
+#[derive(Debug)]
+struct Locked {
+    state: State,
+    /// The channels to the consumer's task. Effects wait in the state while there is no task.
+    outboxes: Option<Outboxes>,
 }
 
 #[derive(Debug)]
@@ -54,8 +61,10 @@ pub(super) struct Inboxes {
 
 impl Shared {
     pub(super) fn new(client: Client) -> Self {
+        let created = Instant::now();
         Self {
-            state: Mutex::new((State::new(client.clone(), Instant::now()), None)),
+            created,
+            locked: Mutex::new(Locked { state: State::new(client.clone(), created), outboxes: None }),
             has_task: AtomicBool::new(false),
             poll_timer: PollTimer::new(client.config().max_poll_interval),
             needs_attention: AtomicBool::new(false),
@@ -74,29 +83,25 @@ impl Shared {
             return None;
         }
 
-        let (jobs, new_fetchers) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let (commits, commands) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let (jobs, job_inbox) = mpsc::unbounded_channel();
+        let (new_fetchers, fetcher_inbox) = mpsc::unbounded_channel();
+        let (commits, commit_inbox) = mpsc::unbounded_channel();
+        let (commands, command_inbox) = mpsc::unbounded_channel();
 
         // Another thread may have been quicker.
-        let mut guard = self.state.lock();
+        let mut guard = self.locked.lock();
         if self.has_task.swap(true, Ordering::AcqRel) {
             return None;
         }
-        guard.1 = Some(Outboxes {
-            jobs: jobs.0,
-            fetchers: HashMap::new(),
-            new_fetchers: new_fetchers.0,
-            commits: commits.0,
-            commands: commands.0,
-        });
-        Some((Inboxes { jobs: jobs.1, new_fetchers: new_fetchers.1, commits: commits.1 }, commands.1))
+        guard.outboxes = Some(Outboxes { jobs, fetchers: HashMap::new(), new_fetchers, commits, commands });
+        Some((Inboxes { jobs: job_inbox, new_fetchers: fetcher_inbox, commits: commit_inbox }, command_inbox))
     }
 
     /// Records that the task has ended. That ends the consumer too, unless another task can take over.
     pub(super) fn task_ended(&self) {
-        let mut guard = self.state.lock();
-        if !self.closed.is_cancelled() && !std::thread::panicking() && guard.0.runtime_ended() {
-            guard.1 = None;
+        let mut guard = self.locked.lock();
+        if !self.closed.is_cancelled() && !std::thread::panicking() && guard.state.runtime_ended() {
+            guard.outboxes = None;
             self.has_task.store(false, Ordering::Release);
             return self.wake.notify_one();
         }
@@ -108,8 +113,8 @@ impl Shared {
 
     /// Changes the state, and passes its effects on in their order.
     pub(super) fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let mut guard = self.state.lock();
-        let (state, outboxes) = &mut *guard;
+        let mut guard = self.locked.lock();
+        let Locked { state, outboxes } = &mut *guard;
         let result = change(state);
         let Some(Outboxes { jobs, fetchers, new_fetchers, commits, commands }) = outboxes else {
             return result;

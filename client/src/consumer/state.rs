@@ -3,40 +3,56 @@
 //! The application, the consumer's task and the fetchers change it under one lock, and it responds with
 //! [`Effect`]s.
 //!
-//! Invariant: whatever takes partitions or buffered records away happens in [`State::between_records`]. Only
-//! there is it known that the application has processed the records that it has received. An application
-//! that marks its records as processed is the exception: see [`tracking`].
+//! # From fetch to commit
+//!
+//! 1. [`Positions`] orders a fetch. The response becomes a chunk, which waits in [`Processing`].
+//! 2. The application receives a record. The position passes it, and [`Uncommitted`] notes which assignment it
+//!    came from, in case a transaction commits or aborts it.
+//! 3. The record becomes processed: in [`progress`] when the application asks for another, or in a window of
+//!    [`tracking`] when it is marked.
+//! 4. [`Commits`] sends the offset before the oldest unprocessed record, unless the coordinator has it already.
+//!
+//! # A revocation
+//!
+//! 1. The membership queues a [`GroupEvent`], and the application is woken.
+//! 2. In [`State::between_records`], the partition's records are processed, or are waited for if they are marked.
+//! 3. The partition leaves [`Positions`], which makes its chunks and requests stale.
+//! 4. The task commits its offset and calls the listener. Only then does the membership give it to the group.
+//!
+//! Invariant: the group takes partitions away only in [`State::between_records`].
 
+mod checks;
 mod commits;
+mod processing;
 mod progress;
 mod rebalances;
+mod resets;
 mod responses;
 #[cfg(test)]
 mod tests;
 mod tracking;
+mod transactions;
 
 use std::any::Any;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
-use protocol::ErrorCode;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
+use self::checks::Checks;
 pub(super) use self::commits::Commit;
 use self::commits::Commits;
-use self::progress::{Counters, Progress};
+use self::processing::Processing;
 use self::rebalances::Member;
 pub(super) use self::rebalances::{Callback, GroupEvent, RebalanceEvent};
-use self::tracking::Tracking;
 pub(super) use self::tracking::{Delivery, Ended, Lease, Ticket};
-use super::buffer::{Buffer, Buffered};
-use super::positions::{FetchTarget, Leader, Positions, RequestedPartition, Requests};
+use super::buffer::Buffered;
+use super::positions::{FetchTarget, Leader, Positions, RequestedPartition, Requests, Reset, SeekTarget};
 use super::subscription::Subscription;
 use super::uncommitted::Uncommitted;
 use crate::admin::OffsetAt;
 use crate::client::{Absent, Client};
-use crate::config::OffsetReset;
 use crate::error::{Error, Result};
 use crate::node::Node;
 use crate::partition::TopicPartition;
@@ -68,6 +84,10 @@ pub(super) enum Command {
 pub(super) enum Job {
     FetchCommitted(Vec<RequestedPartition>),
     ListOffsets(Vec<(RequestedPartition, OffsetAt)>),
+    /// Waits for the commit of these new positions.
+    AwaitStarts(Vec<(RequestedPartition, i64)>, oneshot::Receiver<Result<()>>),
+    /// Looks up high watermarks, for the lag.
+    FindEnds(Vec<TopicPartition>),
     FindLeaders(Vec<String>, Absent),
     CreateTopics(BTreeSet<String>),
     Rebalance(Callback),
@@ -79,11 +99,8 @@ pub(super) enum Job {
 pub(super) struct State {
     client: Client,
     positions: Positions,
-    buffer: Buffer,
-    progress: Progress,
-    /// Replaces `buffer` and `progress` if the application marks its records as processed.
-    tracking: Option<Tracking>,
-    pub(super) counters: Counters,
+    processing: Processing,
+    pub(super) checks: Checks,
     uncommitted: Uncommitted,
     commits: Commits,
     member: Member,
@@ -106,7 +123,7 @@ pub(super) struct State {
     retry_at: Option<Instant>,
     /// Changes whenever the assignment does.
     pub(super) assignment_version: u64,
-    /// Whether the application uses transactions, so that a seek may be the rewind after an abort.
+    /// Whether the application uses transactions. Asking for a record then says nothing about the earlier ones.
     pub(super) is_transactional: bool,
     effects: Vec<Effect>,
 }
@@ -115,10 +132,8 @@ impl State {
     pub(super) fn new(client: Client, now: Instant) -> Self {
         Self {
             positions: Positions::default(),
-            buffer: Buffer::default(),
-            progress: Progress::default(),
-            tracking: None,
-            counters: Counters::default(),
+            processing: Processing::in_order(),
+            checks: Checks::new(now),
             uncommitted: Uncommitted::default(),
             commits: Commits::new(client.config(), now),
             member: Member::default(),
@@ -140,10 +155,6 @@ impl State {
 
     /// Takes the effects of all changes so far, including the requests that have become due.
     pub(super) fn effects(&mut self, now: impl Fn() -> Instant) -> impl Iterator<Item = Effect> {
-        if let Some(tracking) = &mut self.tracking {
-            let deadline = || now().checked_add(self.client.config().max_poll_interval);
-            tracking.limit_revocation(deadline, &mut self.effects);
-        }
         if self.is_reading && std::mem::take(&mut self.needs_plan) {
             self.plan(now());
         }
@@ -168,54 +179,53 @@ impl State {
         self.effects.push(Effect::Wake);
     }
 
-    pub(super) fn seek(
-        &mut self,
-        partition: TopicPartition,
-        mut to: std::result::Result<i64, OffsetAt>,
-    ) -> Result<()> {
-        if let (true, Ok(offset)) = (self.is_transactional, to) {
+    pub(super) fn seek(&mut self, partition: TopicPartition, mut target: SeekTarget) -> Result<()> {
+        if let (true, SeekTarget::Offset(offset)) = (self.is_transactional, target) {
             match self.uncommitted.rewind(&partition, offset, self.positions.needs_committed(&partition)) {
-                Some(offset) => to = Ok(offset),
+                Some(offset) => target = SeekTarget::Offset(offset),
                 None => return Ok(()),
             }
         }
 
-        if !self.positions.seek(&partition, to) {
+        if !self.positions.is_assigned(&partition) {
             return Err(Error::NotAssigned(partition));
         }
-        self.uncommitted.moved(&partition, to.ok());
-        self.progress.retain(|other| *other != partition);
-        self.is_reading = false;
+        self.move_to(&partition, target);
         Ok(())
+    }
+
+    fn move_to(&mut self, partition: &TopicPartition, target: SeekTarget) {
+        self.positions.seek(partition, target);
+        self.uncommitted.moved(partition, self.positions.position(partition));
+        self.processing.moved(partition, &mut self.effects);
+        self.is_reading = false;
     }
 
     pub(super) fn pause(&mut self, partition: TopicPartition, is_paused: bool) -> Result<()> {
         let version = self.positions.version();
-        let is_assigned = self.positions.pause(&partition, is_paused);
-        self.needs_plan |= !is_paused && version != self.positions.version();
-        if let Some(tracking) = self.tracking.as_mut().filter(|_| !is_paused) {
-            tracking.signal(&partition, &mut self.effects);
+        if !self.positions.pause(&partition, is_paused) {
+            return Err(Error::NotAssigned(partition));
         }
-        if is_assigned { Ok(()) } else { Err(Error::NotAssigned(partition)) }
-    }
 
-    /// Stores a fetched chunk until the application reads it.
-    fn buffer_chunk(&mut self, buffered: Buffered) {
-        match &mut self.tracking {
-            Some(tracking) => tracking.push(buffered, &mut self.effects),
-            None => {
-                self.buffer.push(buffered, &self.positions);
-                self.wake();
+        if !is_paused && version != self.positions.version() {
+            self.needs_plan = true;
+            if let Processing::Marked(tracking) = &mut self.processing {
+                tracking.signal(&partition, &mut self.effects);
             }
         }
+        Ok(())
     }
 
     /// Takes back the chunk that the application has been reading.
     pub(super) fn put_back(&mut self, buffered: Buffered) {
+        if let Some(progress) = self.progress() {
+            progress.take_back();
+        }
+
         if self.is_current(&buffered)
             && let Some(rest) = self.advance(buffered)
         {
-            self.buffer.put_back(rest, &self.positions);
+            self.processing.put_back(rest, &self.positions);
         }
     }
 
@@ -223,7 +233,7 @@ impl State {
     fn advance(&mut self, mut buffered: Buffered) -> Option<Buffered> {
         let Buffered { requested, chunk, returned, end } = &mut buffered;
         self.needs_plan |= self.positions.passed(requested, chunk.reached(), end.is_some());
-        if let Some(returned) = returned.take().filter(|_| self.subscription.is_some()) {
+        if let Some(returned) = returned.take() {
             self.uncommitted.returned(&requested.partition, returned);
         }
 
@@ -232,8 +242,9 @@ impl State {
             Some(Ok(())) => {}
             Some(Err(source)) => {
                 // Stay at the unreadable record, so that only the application can decide to skip it.
-                let (partition, offset) = ((*requested.partition).clone(), chunk.position());
-                self.positions.seek(&partition, Ok(offset));
+                let partition = (*requested.partition).clone();
+                let offset = chunk.position();
+                self.positions.seek(&partition, SeekTarget::Offset(offset));
                 self.is_reading = false;
                 self.report(None, Error::Unreadable { partition, offset, source });
             }
@@ -246,7 +257,7 @@ impl State {
     pub(super) fn between_records(&mut self) -> Result<Option<Buffered>> {
         self.resume_panic();
         self.uncommitted.receives();
-        self.progress.all_processed();
+        self.all_processed();
         for (requested, offset, epoch) in std::mem::take(&mut self.truncations) {
             self.positions.truncate(&requested, offset, epoch);
             self.uncommitted.moved(&requested.partition, self.positions.position(&requested.partition));
@@ -271,9 +282,11 @@ impl State {
     /// The next chunk, unless something more urgent is waiting for the application.
     pub(super) fn next_chunk(&mut self) -> Option<Buffered> {
         let is_blocked = !self.failures.is_empty() || !self.truncations.is_empty() || self.is_expelled();
-        let buffered = if is_blocked { None } else { self.buffer.pop(&self.positions) }?;
-        self.progress
-            .lend(&buffered.requested, self.positions.position_and_epoch(&buffered.requested.partition));
+        let Processing::InOrder { buffer, progress } = &mut self.processing else { return None };
+
+        let buffered = if is_blocked { None } else { buffer.pop(&self.positions) }?;
+        let position = self.positions.position_and_epoch(&buffered.requested.partition);
+        progress.lend(&buffered.requested, position);
         Some(buffered)
     }
 
@@ -302,14 +315,21 @@ impl State {
     }
 
     /// When to call [`State::tick`].
-    pub(super) fn next_timer(&self) -> Option<Instant> {
-        let tracking_at = self.tracking.as_ref().and_then(Tracking::next_timer);
-        [self.retry_at, self.commits.next_at, tracking_at].into_iter().flatten().min()
+    pub(super) fn next_timer(&self) -> Instant {
+        let redeliver_at = match &self.processing {
+            Processing::InOrder { .. } => None,
+            Processing::Marked(tracking) => tracking.retry_at,
+        };
+        let timers = [self.retry_at, self.commits.next_at, redeliver_at];
+        timers.into_iter().flatten().fold(self.checks.next_at, Instant::min)
     }
 
     pub(super) fn tick(&mut self, now: Instant) {
         self.needs_plan |= self.retry_at.take_if(|at| *at <= now).is_some();
-        self.tracking.iter_mut().for_each(|tracking| tracking.tick(now, &mut self.effects));
+        if let Processing::Marked(tracking) = &mut self.processing {
+            tracking.tick(now, &mut self.effects);
+        }
+        self.check_if_due(now);
         if self.commits.becomes_due(self.client.config(), now) {
             self.effects.push(Effect::Wake);
         }
@@ -331,7 +351,7 @@ impl State {
             Some(Leader { node, epoch: known.leader_epoch, topic: topic.id, is_stale })
         });
         drop(metadata);
-        let Requests { committed, list_offsets, records, lost, replaced } = requests;
+        let Requests { committed, list_offsets, starts, records, lost, replaced } = requests;
 
         self.effects.extend(records.into_values().map(|(node, targets)| Effect::Fetch(node, targets)));
         if !committed.is_empty() {
@@ -339,6 +359,9 @@ impl State {
         }
         if !list_offsets.is_empty() {
             self.effects.push(Effect::Run(Job::ListOffsets(list_offsets)));
+        }
+        if !starts.is_empty() {
+            self.commit_starts(starts);
         }
         if !lost.is_empty() && !std::mem::replace(&mut self.is_refreshing_metadata, true) {
             self.effects.push(Effect::Run(Job::FindLeaders(Vec::from_iter(lost), self.absent())));
@@ -350,7 +373,7 @@ impl State {
         // The offsets of a deleted topic mean nothing in a new one with the same name.
         for requested in &replaced {
             self.commits.forget(&requested.partition);
-            self.reset(requested, "the topic was deleted and recreated", now);
+            self.reset(requested, Reset::Recreated, now);
         }
         if !replaced.is_empty() {
             self.recount();
@@ -384,29 +407,5 @@ impl State {
     /// a recreated topic, the next refresh would reset the position again.
     fn invalidate_topic(&self, partition: &TopicPartition) {
         self.client.metadata().invalidate(&partition.topic);
-    }
-
-    /// Resets a partition's position according to `auto.offset.reset`.
-    fn reset(&mut self, requested: &RequestedPartition, why: &str, now: Instant) {
-        // The application first reads the records that were fetched before.
-        let config = self.client.config();
-        if !self.positions.is_reached(requested) {
-            return self.positions.failed(requested, now, config.retry_backoff);
-        }
-
-        self.invalidate_topic(&requested.partition);
-        let (at, name) = match config.auto_offset_reset {
-            OffsetReset::Earliest => (OffsetAt::Earliest, "earliest"),
-            OffsetReset::Latest => (OffsetAt::Latest, "latest"),
-            OffsetReset::None => {
-                self.positions.failed(requested, now, config.retry_backoff_max);
-                let what = format!("{}: {why}, and auto.offset.reset is none", requested.partition);
-                return self.report(Some(requested), Error::missing(ErrorCode::OFFSET_OUT_OF_RANGE, what));
-            }
-        };
-
-        tracing::info!("{}: resetting the position to the {name} offset, because {why}", requested.partition);
-        self.positions.found(requested, Err(at));
-        self.uncommitted.moved(&requested.partition, None);
     }
 }

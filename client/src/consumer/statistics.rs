@@ -24,10 +24,9 @@ pub struct ConsumerStatistics {
 pub struct PartitionStatistics {
     /// All records before this offset are processed. `None` until the consumer knows where to start.
     pub processed_offset: Option<i64>,
-    /// The high watermark in the latest fetch response, or the last stable offset with `read_committed`. It
-    /// does not change while the partition is paused or its buffer is full.
+    /// The high watermark. `None` if no broker has confirmed it in the last five seconds.
     pub end_offset: Option<i64>,
-    /// The difference between the two offsets, if both are known.
+    /// The difference between the two offsets, if both are known. It includes open transactions.
     pub lag: Option<i64>,
     /// The size of the fetched responses that the application has not read to their end.
     pub buffered_bytes: usize,
@@ -36,8 +35,11 @@ pub struct PartitionStatistics {
 }
 
 impl ConsumerStatistics {
-    /// The lag of all partitions together. `None` while the lag of one of them is unknown.
+    /// The lag of all partitions together. `None` while the lag of one of them is unknown, or none is assigned.
     pub fn lag(&self) -> Option<i64> {
+        if self.partitions.is_empty() {
+            return None;
+        }
         self.partitions.values().map(|partition| partition.lag).sum()
     }
 

@@ -18,8 +18,10 @@ use super::offsets::{is_outdated, store};
 use super::positions::FetchJob;
 use super::shared::{Inboxes, Shared};
 use super::state::{Commit, Job, State};
+use crate::admin::OffsetAt;
 use crate::client::Absent;
-use crate::error::Result;
+use crate::config::IsolationLevel;
+use crate::error::{Error, Result};
 use crate::target::Target;
 
 /// Tells the state when the task ends, even if that is because its runtime has ended.
@@ -78,7 +80,7 @@ async fn run_jobs(shared: &Arc<Shared>, mut jobs: mpsc::UnboundedReceiver<Job>, 
     let mut callbacks = JoinSet::new();
     loop {
         let timer = shared.update(|state| state.next_timer());
-        let sleep = tokio::time::sleep_until(timer.unwrap_or_else(Instant::now).into());
+        let sleep = tokio::time::sleep_until(timer.into());
         tokio::select! {
             Some(job) = jobs.recv() => match job {
                 Job::Rebalance(callback) => {
@@ -95,7 +97,7 @@ async fn run_jobs(shared: &Arc<Shared>, mut jobs: mpsc::UnboundedReceiver<Job>, 
                     shared.closed.cancel();
                 }
             }
-            () = sleep, if timer.is_some() => shared.update(|state| state.tick(Instant::now())),
+            () = sleep => shared.update(|state| state.tick(Instant::now())),
         }
     }
 }
@@ -117,6 +119,16 @@ async fn look_up(shared: &Shared, job: Job) {
                 requested.iter().map(|(requested, at)| ((*requested.partition).clone(), *at)).collect();
             let found = client.admin().list_offsets(questions).await.into_iter().collect();
             shared.update(|state| state.offsets_found(&requested, found, Instant::now()));
+        }
+        Job::AwaitStarts(starts, result) => {
+            let result = result.await.unwrap_or(Err(Error::Closed));
+            shared.update(|state| state.starts_committed(&starts, &result, Instant::now()));
+        }
+        Job::FindEnds(partitions) => {
+            let asked_at = Instant::now();
+            let ends = partitions.into_iter().map(|partition| (partition, OffsetAt::Latest));
+            let found = client.admin().list_offsets_as(IsolationLevel::ReadUncommitted, ends).await;
+            shared.update(|state| state.ends_found(found.into_iter().collect(), asked_at));
         }
         Job::FindLeaders(topics, absent) => {
             let refreshed = client.find_leaders(&topics, absent).await.and_then(|()| {

@@ -3,7 +3,7 @@
 //! Offsets are plain numbers, so the coordinator cannot tell that a member is committing a record of an
 //! earlier assignment with its new generation. Another member may have processed that record in between.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::partition::TopicPartition;
@@ -17,6 +17,10 @@ pub(super) struct Uncommitted {
     /// Rewinds that wait for that offset.
     rewinds: BTreeMap<TopicPartition, i64>,
     earlier: BTreeMap<TopicPartition, Earlier>,
+    /// Where `current` began before the open transaction took its offsets.
+    in_transaction: BTreeMap<TopicPartition, i64>,
+    /// The partitions that an abort has rewound since the application last asked for records.
+    rewound: BTreeSet<TopicPartition>,
 }
 
 /// The uncommitted records of a partition's earlier assignments.
@@ -57,7 +61,54 @@ impl Uncommitted {
             self.starts.insert(partition.clone(), committed);
             self.current.insert(partition.clone(), committed..committed);
         }
-        self.rewinds.remove(partition).filter(|offset| Some(*offset) > committed)
+
+        let rewind = self.rewinds.remove(partition).filter(|offset| Some(*offset) > committed)?;
+        self.current.insert(partition.clone(), rewind..rewind);
+        Some(rewind)
+    }
+
+    /// The offset from which on nothing of the present assignment is committed, if that is known.
+    pub(super) fn start(&self, partition: &TopicPartition) -> Option<i64> {
+        self.current.get(partition).map(|open| open.start)
+    }
+
+    /// The same, but only if a record has been returned from there on.
+    pub(super) fn first_record(&self, partition: &TopicPartition) -> Option<i64> {
+        self.current.get(partition).filter(|open| !open.is_empty()).map(|open| open.start)
+    }
+
+    /// Forgets the present assignment of all other partitions.
+    pub(super) fn retain(&mut self, is_assigned: impl Fn(&TopicPartition) -> bool) {
+        self.current.retain(|partition, _| is_assigned(partition));
+        self.in_transaction.retain(|partition, _| is_assigned(partition));
+    }
+
+    pub(super) fn forget_earlier(&mut self) {
+        self.earlier.clear();
+    }
+
+    /// Records that a transaction has taken the partition's records from `first` on.
+    pub(super) fn enter_transaction(&mut self, partition: &TopicPartition, first: i64) {
+        self.in_transaction.entry(partition.clone()).or_insert(first);
+    }
+
+    /// Returns where the input of the transaction began.
+    pub(super) fn end_transaction(&mut self) -> BTreeMap<TopicPartition, i64> {
+        std::mem::take(&mut self.in_transaction)
+    }
+
+    /// Makes [`Uncommitted::found`] return this offset, unless the group has committed a later one.
+    pub(super) fn rewind_unless_committed(&mut self, partition: &TopicPartition, offset: i64) {
+        self.rewinds.insert(partition.clone(), offset);
+    }
+
+    /// Records that an abort has taken back the records that the application holds.
+    pub(super) fn rewound(&mut self, partition: TopicPartition) {
+        self.rewound.insert(partition);
+    }
+
+    pub(super) fn is_rewound(&self, partition: &TopicPartition) -> bool {
+        self.rewound.contains(partition)
     }
 
     pub(super) fn returned(&mut self, partition: &TopicPartition, offsets: Range<i64>) {
@@ -84,6 +135,7 @@ impl Uncommitted {
     /// Records that the position has moved to `offset`, or to one that is not known yet.
     pub(super) fn moved(&mut self, partition: &TopicPartition, offset: Option<i64>) {
         self.rewinds.remove(partition);
+        self.rewound.remove(partition);
         match self.current.get_mut(partition).zip(offset) {
             Some((open, offset)) if open.is_empty() => *open = offset..offset,
             Some((open, offset)) => *open = open.start.min(offset)..open.end.min(offset),
@@ -164,6 +216,11 @@ impl Uncommitted {
         offset: i64,
         is_looking_up: bool,
     ) -> Option<i64> {
+        // An abort has ordered the same rewind already, and knows better whether it is needed.
+        if is_looking_up && self.rewinds.get(partition).is_some_and(|first| *first <= offset) {
+            return None;
+        }
+
         let earlier = self.earlier.get_mut(partition).filter(|earlier| earlier.stage != Stage::GivenUp);
         let Some(earlier) = earlier.filter(|earlier| earlier.offsets.contains(&offset)) else {
             return Some(offset);
@@ -179,6 +236,7 @@ impl Uncommitted {
 
     /// Records that the application asks for more records.
     pub(super) fn receives(&mut self) {
+        self.rewound.clear();
         for earlier in self.earlier.values_mut() {
             earlier.acknowledged = earlier.rejected;
             if earlier.stage == Stage::Dismissed {

@@ -15,7 +15,8 @@ use std::time::{Duration, Instant};
 use protocol::batch::{HEADER_SIZE, RecordData};
 
 use self::turns::WaitingSends;
-use super::delivery::{Delivery, Outcome, Position, Receiver};
+use super::delivery::{Delivery, Position, Receiver};
+use super::failures::Failures;
 use super::lane::{Batch, BatchResult, Identity, Pace, PartitionQueue};
 use crate::metadata::Partition;
 use crate::partitioner::{Chooser, KeyHash, Partitioner};
@@ -63,6 +64,7 @@ struct QueueEntry {
 /// The batch queues of all partitions that the producer knows.
 #[derive(Debug)]
 pub(super) struct Accumulator {
+    pub(super) failures: Arc<Failures>,
     rules: Rules,
     topics: HashMap<Arc<str>, Topic, foldhash::fast::RandomState>,
     queues: Vec<QueueEntry>,
@@ -136,6 +138,7 @@ pub(super) fn memory_of(record: &RecordData<'_>) -> usize {
 impl Accumulator {
     pub(super) fn new(rules: Rules) -> Self {
         Self {
+            failures: Arc::default(),
             rules,
             topics: HashMap::default(),
             queues: Vec::new(),
@@ -343,7 +346,7 @@ impl Accumulator {
         }
         finished.map_or(0, |(batch, result)| {
             let reserved = batch.reserved;
-            batch.finish(Outcome::Done(result));
+            batch.finish(result, &self.failures);
             reserved
         })
     }

@@ -8,6 +8,7 @@ use futures_util::FutureExt;
 use futures_util::future::Shared;
 use tokio::sync::oneshot;
 
+use super::failures::Failure;
 use crate::error::{Error, Result};
 
 /// The broker's acknowledgement of a batch.
@@ -22,11 +23,11 @@ pub(super) struct Written {
 /// The result of a batch.
 #[derive(Debug, Clone)]
 pub(super) enum Outcome {
-    Done(Result<Written>),
+    Done(std::result::Result<Written, Arc<Failure>>),
     /// The delivery timeout expired while the batch was in flight. `end` resolves when the producer has
     /// finished with the batch.
     Late {
-        error: Error,
+        failure: Arc<Failure>,
         end: Arc<Receiver>,
     },
     /// The batch was too large for the broker. Each half has a result of its own.
@@ -60,7 +61,8 @@ pub struct Position {
     pub timestamp: i64,
 }
 
-/// A future for the result of sending one record. The record is sent even if this is dropped.
+/// A future for the result of sending one record. The record is sent even if this is dropped, and
+/// [`Producer::flush`](crate::Producer::flush) then returns its error.
 ///
 /// It resolves to the record's [`Position`], or fails after a non-retriable error or when `retries` or
 /// `delivery.timeout.ms` runs out. A failed record may still have been written, for example if a response was
@@ -82,7 +84,7 @@ pub struct Position {
 /// # }
 /// ```
 #[derive(Debug)]
-#[must_use = "a failed send goes unnoticed unless its result is checked"]
+#[must_use = "await the delivery, or drop it and check the result of `flush`"]
 pub struct Delivery {
     pub(super) outcome: Receiver,
     /// The index of the record in its batch.
@@ -96,9 +98,11 @@ impl Future for Delivery {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let written = loop {
             let outcome = ready!(self.outcome.poll_unpin(context));
-            match outcome.unwrap_or(Outcome::Done(Err(Error::Closed))) {
-                Outcome::Done(result) => break result?,
-                Outcome::Late { error, .. } => return Poll::Ready(Err(error)),
+            match outcome.map_err(|_| Error::Closed)? {
+                Outcome::Done(Ok(written)) => break written,
+                Outcome::Done(Err(failure)) | Outcome::Late { failure, .. } => {
+                    return Poll::Ready(Err(failure.see()));
+                }
                 Outcome::Split { at, halves } => {
                     let is_second = self.index >= at;
                     self.outcome = halves[usize::from(is_second)].clone();

@@ -24,6 +24,7 @@ use protocol::compress::{Codec, LOG_RATIO, max_decompressed};
 use tokio::sync::oneshot;
 
 use super::delivery::{Outcome, Receiver, Written, outcome};
+use super::failures::Failures;
 use crate::error::{Error, Result};
 
 /// The minimum spare capacity of a new batch after its first record, in bytes.
@@ -58,6 +59,8 @@ pub(super) struct Batch {
     failures: u32,
     /// Whether an earlier attempt may have been written despite failing.
     may_be_written: bool,
+    /// Whether its deliveries have been told of a timeout.
+    is_given_up: bool,
     reply: oneshot::Sender<Outcome>,
     pub(super) outcome: Receiver,
 }
@@ -81,6 +84,7 @@ impl Batch {
             last_error: None,
             failures: 0,
             may_be_written: false,
+            is_given_up: false,
             reply,
             outcome,
         }
@@ -151,7 +155,7 @@ impl Batch {
 
         halves[0].reserved = self.reserved / 2;
         halves[1].reserved = self.reserved - halves[0].reserved;
-        self.finish(Outcome::Split {
+        let _ = self.reply.send(Outcome::Split {
             at,
             halves: Arc::new([0, 1].map(|half: usize| halves[half].outcome.clone())),
         });
@@ -174,16 +178,20 @@ impl Batch {
     }
 
     /// Reports a timeout to the deliveries of an in-flight batch. The lane still tracks the batch.
-    pub(super) fn give_up(&mut self, error: Error) {
-        let (reply, end) = outcome();
+    pub(super) fn give_up(&mut self, error: Error, failures: &Failures) {
+        let failure = failures.add(error, self.count);
+        self.is_given_up = true;
+
         // Sending fails only if all receivers were dropped.
-        let _ = std::mem::replace(&mut self.reply, reply).send(Outcome::Late { error, end: Arc::new(end) });
+        let (reply, end) = outcome();
+        let _ = std::mem::replace(&mut self.reply, reply).send(Outcome::Late { failure, end: Arc::new(end) });
     }
 
-    /// Reports the outcome to the batch's deliveries.
-    pub(super) fn finish(self, outcome: Outcome) {
+    /// Reports the result to the batch's deliveries.
+    pub(super) fn finish(self, result: Result<Written>, failures: &Failures) {
+        let unreported = if self.is_given_up { 0 } else { self.count };
         // Sending fails only if all receivers were dropped.
-        let _ = self.reply.send(outcome);
+        let _ = self.reply.send(Outcome::Done(result.map_err(|error| failures.add(error, unreported))));
     }
 }
 
@@ -258,8 +266,7 @@ pub(super) struct Pace {
 
 impl Pace {
     fn backoff_after(&self, failures: u32) -> Duration {
-        let doubled = self.backoff.saturating_mul(1 << failures.saturating_sub(1).min(16));
-        doubled.min(self.backoff_max.max(self.backoff))
+        crate::retry::doubled(self.backoff, self.backoff_max, failures)
     }
 }
 

@@ -21,7 +21,8 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::accumulator::{Accumulator, Plan, Taken};
-use super::delivery::{Outcome, Written};
+use super::delivery::Written;
+use super::failures::Failures;
 use super::lane::{Batch, BatchResult, Identity};
 use super::memory::Memory;
 use super::request::{ProduceOptions, VERSIONS, put_produce};
@@ -41,6 +42,7 @@ pub(super) struct Shared {
     pub(super) client: Client,
     pub(super) accumulator: Mutex<Accumulator>,
     pub(super) memory: Memory,
+    pub(super) failures: Arc<Failures>,
     /// Metadata from before this time may lack partitions that the application has added for this producer.
     pub(super) created: Instant,
     /// Wakes the sender.
@@ -169,7 +171,7 @@ impl Sender {
                 if let Some(transactions) = &self.shared.transactions {
                     transactions.lock().fail(&error);
                 }
-                taken.batch.finish(Outcome::Done(Err(error)));
+                taken.batch.finish(Err(error), &self.shared.failures);
             }
 
             if plan.needs_identity {
@@ -203,7 +205,7 @@ impl Sender {
     fn finish(&self, abandoned: Vec<Batch>, failure: &Error) {
         for batch in abandoned {
             self.shared.memory.give_back(batch.reserved);
-            batch.finish(Outcome::Done(Err(failure.clone())));
+            batch.finish(Err(failure.clone()), &self.shared.failures);
         }
     }
 
@@ -487,7 +489,7 @@ impl Shared {
             if let Some(transactions) = &self.transactions {
                 transactions.lock().fail(&error);
             }
-            taken.batch.give_up(error);
+            taken.batch.give_up(error, &self.failures);
         }
 
         response.await

@@ -12,7 +12,7 @@ use protocol::batch::{BatchHeader, RecordData, batches, increment_sequence};
 use protocol::compress::Codec;
 
 use super::accumulator::{Accumulator, Addressed, Rules, Taken};
-use super::delivery::{Delivery, Outcome, Written};
+use super::delivery::{Delivery, Written};
 use super::lane::{BatchResult, Identity, Pace};
 use crate::error::Error;
 use crate::partitioner::Partitioner;
@@ -165,7 +165,7 @@ impl World {
             let plan = self.accumulator.plan(self.now, |_, _| Some(Some(NODE)));
             for taken in plan.expired {
                 self.reserved -= taken.batch.reserved;
-                taken.batch.finish(Outcome::Done(Err(rejection(ErrorCode::REQUEST_TIMED_OUT))));
+                taken.batch.finish(Err(rejection(ErrorCode::REQUEST_TIMED_OUT)), &self.accumulator.failures);
             }
             if plan.needs_identity {
                 self.ids += 1;

@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use protocol::messages::txn_offset_commit_request::{
@@ -25,7 +26,7 @@ use protocol::{ErrorCode, StrBytes};
 use super::lane::{BatchResult, Identity};
 use super::{Producer, SkipLingerGuard};
 use crate::client::{Client, timeout_ms};
-use crate::consumer::{GroupCredentials, Member};
+use crate::consumer::GroupCredentials;
 use crate::error::{Error, Result};
 use crate::partition::{TopicPartition, by_topic};
 use crate::target::Target;
@@ -125,6 +126,32 @@ impl Transactions {
         }
     }
 
+    fn begin_end(&mut self, is_commit: bool) -> Result<()> {
+        self.check_not_fenced()?;
+        match self.state {
+            State::Open => {}
+            State::Ending(before) if before == is_commit => {}
+            State::Ending(_) => {
+                return Err(Error::Transaction(
+                    "cannot switch between commit and abort once either has started",
+                ));
+            }
+            State::New | State::Ready => return Err(Error::Transaction("no transaction is open")),
+        }
+
+        if !is_commit {
+            // Setting a failure makes the sender discard the queued batches.
+            self.failure.get_or_insert(Error::Transaction("the transaction was aborted"));
+        }
+        self.state = State::Ending(is_commit);
+        Ok(())
+    }
+
+    /// Whether the coordinator has forgotten the transactional id, as it does after a long idle time.
+    fn has_expired(&self) -> bool {
+        self.failure.as_ref().and_then(Error::code) == Some(ErrorCode::INVALID_PRODUCER_ID_MAPPING)
+    }
+
     /// Checks that records and offsets can be added to the transaction.
     pub(super) fn check_open(&self) -> Result<()> {
         self.check_not_fenced()?;
@@ -167,7 +194,7 @@ impl Transactions {
 
     /// Marks the transaction as failed, and the producer as fenced if the error says so.
     pub(super) fn fail(&mut self, error: &Error) {
-        if let Some(ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_ID_MAPPING) = error.code() {
+        if error.code() == Some(ErrorCode::PRODUCER_FENCED) {
             self.fenced.get_or_insert_with(|| error.clone());
         }
         self.failure.get_or_insert_with(|| error.clone());
@@ -256,7 +283,7 @@ impl Producer {
     }
 
     /// Adds a consumer group's offsets to the transaction, so that they are committed with it. Each offset is
-    /// that of the next record to read. Set `enable.auto.commit=false` on the consumer.
+    /// that of the next record to read.
     ///
     /// ```no_run
     /// # use minikafka_client::{Consumer, Producer, Result};
@@ -280,6 +307,7 @@ impl Producer {
     ///
     /// Returns [`Error::NotAssigned`] if the consumer has given up a partition since it returned uncommitted
     /// records from it, even if it has that partition again. Another member may have processed those records.
+    /// Returns [`Error::Transaction`] if an abort has rewound the consumer, and it has not received since.
     pub async fn send_offsets<P: Into<TopicPartition>>(
         &self,
         offsets: impl IntoIterator<Item = (P, i64)>,
@@ -297,10 +325,10 @@ impl Producer {
             return Ok(());
         }
 
-        let member = Member::of(group);
-        member.check(&offsets).inspect_err(|error| self.fail(error))?;
+        self.shared.client.inputs().add(&group.input);
+        group.input.check(&offsets).inspect_err(|error| self.fail(error))?;
         self.store_offsets(open, &offsets, group).await.inspect_err(|error| self.fail(error))?;
-        member.sent(&offsets);
+        group.input.sent(&offsets);
         Ok(())
     }
 
@@ -364,15 +392,17 @@ impl Producer {
     /// - [`Error::Transaction`] if no transaction is open, or an abort has started.
     /// - [`Error::Refused`] if the coordinator rejects the commit, for example from a fenced producer.
     pub async fn commit(&self) -> Result<()> {
-        self.end(true).await
+        self.begin_end(true)?;
+        self.end(true).await?;
+        self.shared.client.inputs().committed();
+        Ok(())
     }
 
     /// Aborts the transaction. Unsent records fail, its offsets are discarded, and `read_committed` consumers
     /// skip the records that were already written.
     ///
-    /// **Aborting does not rewind the consumer.** Before you poll again, call
-    /// [`Consumer::seek`](crate::Consumer::seek) for each partition that is still assigned, with the first
-    /// offset that the transaction consumed. Otherwise the next commit skips those records.
+    /// It rewinds the consumers of this client, and any whose offsets this client has sent, to their first
+    /// records that are not committed. Discard the records that you hold, and receive them again.
     ///
     /// ```no_run
     /// # async fn example(producer: minikafka_client::Producer) -> minikafka_client::Result<()> {
@@ -390,39 +420,30 @@ impl Producer {
     /// Fails if no transaction is open, a commit is in progress, the producer has been fenced, or the
     /// coordinator does not respond in time. After a timeout, call `abort` again.
     pub async fn abort(&self) -> Result<()> {
+        // The transaction of a fenced producer is aborted too.
+        let begun = self.begin_end(false);
+        if !matches!(begun, Err(Error::Transaction(_))) {
+            let may_be_committed = self.transactions(|transactions| Ok(transactions.may_be_committed))?;
+            self.shared.client.inputs().aborted(may_be_committed, Instant::now());
+        }
+
+        begun?;
         self.end(false).await
     }
 
+    fn begin_end(&self, is_commit: bool) -> Result<()> {
+        // `append` checks the state under this lock, so no record can join the transaction after this.
+        let _accumulator = self.shared.accumulator.lock();
+        self.transactions(|transactions| transactions.begin_end(is_commit))
+    }
+
     async fn end(&self, is_commit: bool) -> Result<()> {
-        {
-            // `append` checks the state under this lock, so no record can join the transaction after this.
-            let _accumulator = self.shared.accumulator.lock();
-            self.transactions(|transactions| {
-                transactions.check_not_fenced()?;
-                match transactions.state {
-                    State::Open => {}
-                    State::Ending(before) if before == is_commit => {}
-                    State::Ending(_) => {
-                        return Err(Error::Transaction(
-                            "cannot switch between commit and abort once either has started",
-                        ));
-                    }
-                    State::New | State::Ready => return Err(Error::Transaction("no transaction is open")),
-                }
-
-                if !is_commit {
-                    // Setting a failure makes the sender discard the queued batches.
-                    transactions.failure.get_or_insert(Error::Transaction("the transaction was aborted"));
-                }
-                transactions.state = State::Ending(is_commit);
-                Ok(())
-            })?;
-        }
-
         // Wait for all Produce and AddPartitionsToTxn requests. A late response would otherwise be applied to
         // the next transaction.
-        self.wait_for_batches(true).await;
+        self.wait_for_batches(true).await?;
         drop(self.shared.adding.lock().await);
+        // A failed batch has failed the transaction, whose end reports that.
+        let _ = self.shared.failures.take_first();
 
         let (id, identity, protocol, is_empty) = self.transactions(|transactions| {
             if let Some(error) = transactions.failure.clone().filter(|_| is_commit) {
@@ -430,7 +451,13 @@ impl Producer {
                 return Err(Error::MustAbort(Arc::new(error)));
             }
             let Transactions { identity, protocol, .. } = *transactions;
-            Ok((transactions.id(), identity, protocol, transactions.is_empty()))
+            // An expired id needs a new producer id, even if nothing has reached the coordinator.
+            Ok((
+                transactions.id(),
+                identity,
+                protocol,
+                transactions.is_empty() && !transactions.has_expired(),
+            ))
         })?;
 
         let renewed = match is_empty {
@@ -477,9 +504,8 @@ impl Producer {
         let max = protocol.versions()[2];
         let response =
             match self.shared.client.call_until_accepted(Target::Transaction(id), max, &request).await {
-                // Either the coordinator has already aborted the transaction, or another producer has taken
-                // over the transactional id. The InitProducerId request that follows distinguishes the two
-                // cases.
+                // The coordinator has already aborted the transaction or forgotten its id, or another producer
+                // has taken over. Only in the last case does the InitProducerId request that follows fail.
                 Err(error) if !is_commit && is_fenced(&error) => return Ok(None),
                 // Nothing of this transaction has reached the coordinator, so it has none to abort.
                 Err(error) if !may_be_committed && error.code() == Some(ErrorCode::INVALID_TXN_STATE) => {
@@ -538,7 +564,14 @@ impl Producer {
 }
 
 fn is_fenced(error: &Error) -> bool {
-    matches!(error.code(), Some(ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH))
+    matches!(
+        error.code(),
+        Some(
+            ErrorCode::PRODUCER_FENCED
+                | ErrorCode::INVALID_PRODUCER_EPOCH
+                | ErrorCode::INVALID_PRODUCER_ID_MAPPING
+        )
+    )
 }
 
 /// Sends AddPartitionsToTxn, which only the explicit protocol needs.

@@ -17,6 +17,8 @@ pub enum Acknowledge {
 
 /// The acknowledgement type for an offset that has no record.
 const GAP: i8 = 0;
+/// The acknowledgement type that renews a lock (KIP-1222).
+const RENEW: i8 = 4;
 
 /// One partition's acknowledgements, as a map from a range's first offset to its last offset and type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,6 +28,10 @@ impl Acknowledgements {
     /// Acknowledges the offsets `first..=last`. If `how` is `None`, marks them as a gap.
     pub(super) fn add_all(&mut self, first: i64, last: i64, how: Option<Acknowledge>) {
         self.0.insert(first, (last, how.map_or(GAP, |how| how as i8)));
+    }
+
+    pub(super) fn add_renewal(&mut self, offset: i64) {
+        self.0.insert(offset, (offset, RENEW));
     }
 
     /// Builds the batches for a request, merging consecutive single offsets into one batch.

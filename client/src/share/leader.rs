@@ -20,8 +20,9 @@ use tokio::task::JoinHandle;
 use uuid::Uuid;
 
 use super::acknowledgements::{Acknowledge, Acknowledgements};
+use super::locks::Lock;
 use super::session::{Fetch, Request, Session, has_moved};
-use super::{Event, Fetched, Partition, SharedRecord, acquired};
+use super::{Event, Fetched, Partition, SharedRecord, acquired, start};
 use crate::client::{Client, accepted, timeout_ms};
 use crate::connections::Connections;
 use crate::error::{Error, Result};
@@ -30,7 +31,11 @@ use crate::partition::TopicPartition;
 use crate::records::Reading;
 
 /// The versions of ShareFetch and ShareAcknowledge that are used.
-const VERSIONS: std::ops::RangeInclusive<i16> = 1..=1;
+const VERSIONS: std::ops::RangeInclusive<i16> = 1..=FIRST_VERSION_WITH_RENEWAL;
+/// This version also has [`RECORD_LIMIT`].
+const FIRST_VERSION_WITH_RENEWAL: i16 = 2;
+/// The acquire mode in which a broker acquires no more than `max_records`, instead of whole batches (KIP-1206).
+const RECORD_LIMIT: i8 = 1;
 /// How long acknowledgements are delayed, so that they can be batched together or piggybacked on a
 /// ShareFetch.
 const ACKNOWLEDGE_LINGER: Duration = Duration::from_millis(100);
@@ -62,14 +67,23 @@ impl Leader {
             node: node.clone(),
             session: session.clone(),
             events: events.clone(),
+            knows_start: false,
         };
         Self { session, node: sender, task: net::tasks::spawn(task.run(updates)) }
     }
 
     /// Asks the task to fetch these partitions. The task reports the result with one [`Event::Fetched`].
-    pub(super) fn fetch(&self, node: Arc<Node>, partitions: BTreeSet<Partition>) {
-        self.session.lock().pending_fetch = Some(partitions);
+    pub(super) fn fetch(&self, node: Arc<Node>, partitions: BTreeSet<Partition>, max_records: usize) {
+        let mut session = self.session.lock();
+        session.pending_fetch = Some(partitions);
+        session.max_records = max_records;
+        drop(session);
         self.node.send_replace(node);
+    }
+
+    /// Returns whether the application may have this record, because its lock holds.
+    pub(super) fn may_start(&self, shared: &SharedRecord, now: Instant) -> bool {
+        self.session.lock().locks.start(shared.partition, shared.record.offset, &shared.token, now)
     }
 
     pub(super) fn acknowledge(&self, partition: Partition, offset: i64, how: Acknowledge) {
@@ -102,6 +116,8 @@ struct Task {
     node: Arc<Node>,
     session: Arc<Mutex<Session>>,
     events: mpsc::UnboundedSender<Event>,
+    /// Whether this broker knows where a new group starts.
+    knows_start: bool,
 }
 
 impl Task {
@@ -109,24 +125,42 @@ impl Task {
         loop {
             let is_closing = updates.has_changed().is_err();
             self.node = updates.borrow_and_update().clone();
+            self.report_stuck();
+
             let request = self.session.lock().next(is_closing, Instant::now());
             match request {
                 Some(request) => self.exchange(request).await,
                 None if is_closing => return self.session.lock().failure.take().map_or(Ok(()), Err),
-                None => {
-                    // An error means that the consumer is closing, which the next loop iteration detects.
-                    let _ = updates.changed().await;
-                    if self.session.lock().pending_fetch.is_none() {
-                        let _ = tokio::time::timeout(ACKNOWLEDGE_LINGER, updates.changed()).await;
-                    }
-                }
+                None => self.wait(&mut updates).await,
             }
+        }
+    }
+
+    /// Waits until a renewal is due, or the consumer has something to send or is closing.
+    async fn wait(&self, updates: &mut watch::Receiver<Arc<Node>>) {
+        let renew_at = self.session.lock().locks.next_renewal();
+        let limit = renew_at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
+
+        let is_updated = tokio::time::timeout(limit, updates.changed()).await.is_ok();
+        if is_updated && self.session.lock().pending_fetch.is_none() {
+            let _ = tokio::time::timeout(ACKNOWLEDGE_LINGER, updates.changed()).await;
+        }
+    }
+
+    fn report_stuck(&self) {
+        let limit = self.client.config().max_poll_interval;
+        let stuck = self.session.lock().locks.stop_renewing(limit, Instant::now());
+
+        if let Some(((topic, index), offset)) = stuck.first().copied() {
+            let partition =
+                TopicPartition::new(self.client.metadata().name_of(topic).unwrap_or_default(), index);
+            let _ = self.events.send(Event::Failed(Error::Stuck { partition, offset, limit }));
         }
     }
 
     /// Sends one request, updates the session with the result, and passes any fetched records to the
     /// consumer.
-    async fn exchange(&self, request: Request) {
+    async fn exchange(&mut self, request: Request) {
         let is_awaited = request.fetch.as_ref().is_some_and(|fetch| fetch.max_wait.is_some());
         let mut fetched = Fetched::default();
         let response = match &request.fetch {
@@ -170,6 +204,7 @@ impl Task {
             group_id: Some(self.client.config().group_id.clone()),
             member_id: Some(self.member_id.clone()),
             share_session_epoch: request.epoch,
+            is_renew_ack: request.is_renewal,
             topics: topics.map(|(topic_id, partitions)| AcknowledgeTopic { topic_id, partitions }).collect(),
             ..ShareAcknowledgeRequest::default()
         };
@@ -193,14 +228,23 @@ impl Task {
         Ok(results)
     }
 
-    async fn fetch(&self, request: &Request, fetch: &Fetch, fetched: &mut Fetched) -> Result<Results> {
+    async fn fetch(&mut self, request: &Request, fetch: &Fetch, fetched: &mut Fetched) -> Result<Results> {
+        if !self.knows_start {
+            start::configure(&self.client, &self.node).await?;
+            self.knows_start = true;
+        }
+
         let request = self.fetch_request(request, fetch);
         let response = self.connections.to(&self.node).await?.request(VERSIONS, |_| request).await;
-        let (_, response) = response.map_err(|error| Error::connection(&self.node, error))?;
+        let (version, response) = response.map_err(|error| Error::connection(&self.node, error))?;
         accepted("ShareFetch", &self.node, response.error_code, response.error_message.as_deref())?;
 
-        let lock_ms = u64::try_from(response.acquisition_lock_timeout_ms).unwrap_or_default();
-        let expiry = Instant::now() + Duration::from_millis(lock_ms);
+        let acquired_at = Instant::now();
+        let duration =
+            Duration::from_millis(response.acquisition_lock_timeout_ms.try_into().unwrap_or_default());
+        let is_renewable = version >= FIRST_VERSION_WITH_RENEWAL;
+        let lock = Lock { acquired_at, expiry: acquired_at + duration, is_renewable, duration };
+
         let mut results = Results::new();
         for topic in response.responses {
             for part in topic.partitions {
@@ -210,7 +254,7 @@ impl Task {
                     partition,
                     accepted("ShareFetch", &self.node, part.acknowledge_error_code, message),
                 );
-                self.receive(partition, part, expiry, fetched);
+                self.receive(partition, part, lock, fetched);
             }
         }
         Ok(results)
@@ -228,7 +272,7 @@ impl Task {
                 .unwrap_or_default(),
         });
         let forgotten = by_id(&fetch.forgotten, |key| key.1);
-        let count = fetch.max_wait.map_or(0, |_| i32::try_from(config.max_poll_records).unwrap_or(i32::MAX));
+        let count = i32::try_from(fetch.max_records).unwrap_or(i32::MAX);
 
         ShareFetchRequest {
             group_id: Some(config.group_id.clone()),
@@ -239,6 +283,7 @@ impl Task {
             max_bytes: config.fetch_max_bytes,
             max_records: count,
             batch_size: count,
+            share_acquire_mode: RECORD_LIMIT,
             topics: topics.map(|(topic_id, partitions)| FetchTopic { topic_id, partitions }).collect(),
             forgotten_topics_data: forgotten
                 .map(|(topic_id, partitions)| ForgottenTopic { topic_id, partitions })
@@ -249,13 +294,14 @@ impl Task {
 
     /// Decodes the records that this member acquired from a partition, tracks their acquisition locks, and
     /// adds the records to `fetched`.
-    fn receive(&self, partition: Partition, part: PartitionData, expiry: Instant, fetched: &mut Fetched) {
+    fn receive(&self, partition: Partition, part: PartitionData, lock: Lock, fetched: &mut Fetched) {
         // Look up the topic name even in stale metadata, because the records have already been acquired.
         let Some(name) = self.client.metadata().name_of(partition.0) else { return };
         if let Err(error) = accepted("ShareFetch", &self.node, part.error_code, part.error_message.as_deref())
         {
             if has_moved(ErrorCode(part.error_code)) {
                 self.client.metadata().invalidate(&name);
+                self.session.lock().locks.lose(|lost| *lost == partition);
             }
             return fetched.failures.push(error);
         }
@@ -268,10 +314,16 @@ impl Task {
 
         let locks = &mut self.session.lock().locks;
         for (record, delivery_count) in found {
-            locks.acquired(partition, record.offset, expiry);
-            fetched.records.push(SharedRecord { record, delivery_count, partition, leader: self.node.id });
+            let token = locks.acquired(partition, record.offset, lock);
+            fetched.records.push(SharedRecord {
+                record,
+                delivery_count,
+                partition,
+                leader: self.node.id,
+                token,
+            });
         }
-        locks.queue(partition, expiry, skipped);
+        locks.queue(partition, lock.expiry, skipped);
         fetched.failures.extend(failures);
     }
 }

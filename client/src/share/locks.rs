@@ -6,7 +6,8 @@
 //! together, so for each partition a request acknowledges records from only one response.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use super::Partition;
 use super::acknowledgements::{Acknowledge, Acknowledgements};
@@ -18,10 +19,37 @@ type Expiry = Option<Instant>;
 /// The acknowledgements of one request.
 pub(super) type Outgoing = BTreeMap<Partition, (Expiry, Acknowledgements)>;
 
+/// Stands for one delivery of a record. Its lock is renewed for as long as the record has this.
+pub(super) type Token = Arc<()>;
+
+/// The acquisition locks from one response.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Lock {
+    pub(super) acquired_at: Instant,
+    pub(super) expiry: Instant,
+    /// False if the broker or the group does not support renewals, or the record no longer needs them.
+    pub(super) is_renewable: bool,
+    pub(super) duration: Duration,
+}
+
+#[derive(Debug)]
+struct Held {
+    lock: Lock,
+    token: Weak<()>,
+    /// Whether the application has received the record.
+    is_started: bool,
+}
+
+impl Held {
+    fn renew_at(&self) -> Option<Instant> {
+        self.lock.is_renewable.then(|| self.lock.expiry - self.lock.duration / 2)
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Locks {
-    /// The lock expiry of each record that the application has yet to acknowledge, by partition and offset.
-    held: BTreeMap<(Partition, i64), Instant>,
+    /// The records that the application has yet to acknowledge, by partition and offset.
+    held: BTreeMap<(Partition, i64), Held>,
     /// The acknowledgements waiting to be sent, grouped by partition and lock expiry. No entry is empty.
     unsent: BTreeMap<(Partition, Expiry), Acknowledgements>,
 }
@@ -29,14 +57,85 @@ pub(super) struct Locks {
 impl Locks {
     /// Tracks the lock on a newly acquired record, and discards any unsent acknowledgement of the record's
     /// previous delivery.
-    pub(super) fn acquired(&mut self, partition: Partition, offset: i64, expiry: Instant) {
+    pub(super) fn acquired(&mut self, partition: Partition, offset: i64, lock: Lock) -> Token {
+        let token = Token::default();
         self.take_unsent(partition, offset);
-        self.held.insert((partition, offset), expiry);
+        self.held
+            .insert((partition, offset), Held { lock, token: Arc::downgrade(&token), is_started: false });
+        token
+    }
+
+    /// Returns whether the application may have this delivery, because its lock holds.
+    pub(super) fn start(&mut self, partition: Partition, offset: i64, token: &Token, now: Instant) -> bool {
+        let Some(held) = self.held.get_mut(&(partition, offset)) else { return false };
+
+        // The broker's lock began before its response arrived, so it ends somewhat earlier.
+        let holds = now + held.lock.duration / 10 < held.lock.expiry;
+        let may_start = holds && held.token.ptr_eq(&Arc::downgrade(token));
+        held.is_started |= may_start;
+        may_start
+    }
+
+    pub(super) fn next_renewal(&self) -> Option<Instant> {
+        self.held.values().filter_map(Held::renew_at).min()
+    }
+
+    /// Ends the renewals of the records that were dropped, or have been held for `limit`. Returns those that
+    /// the application is still working on.
+    pub(super) fn stop_renewing(&mut self, limit: Duration, now: Instant) -> Vec<(Partition, i64)> {
+        let mut stuck = Vec::new();
+        for (record, held) in
+            self.held.iter_mut().filter(|(_, held)| held.renew_at().is_some_and(|at| at <= now))
+        {
+            let is_alive = held.token.strong_count() > 0;
+            let is_overdue = now.duration_since(held.lock.acquired_at) >= limit;
+            held.lock.is_renewable = is_alive && !is_overdue;
+            stuck.extend((is_alive && is_overdue && held.is_started).then_some(*record));
+        }
+        stuck
+    }
+
+    /// The renewals for the next request: for each partition, the locks from one response that are due.
+    pub(super) fn due_renewals(&self, now: Instant) -> Outgoing {
+        let mut due = Outgoing::new();
+        for ((partition, offset), held) in &self.held {
+            if held.renew_at().is_some_and(|at| at <= now) {
+                let own = Some(held.lock.expiry);
+                let (expiry, renewals) = due.entry(*partition).or_insert((own, Acknowledgements::default()));
+                if *expiry == own {
+                    renewals.add_renewal(*offset);
+                }
+            }
+        }
+        due
+    }
+
+    /// Applies the result of a partition's renewals. A lock that was refused may still last until its expiry.
+    pub(super) fn renewed(
+        &mut self,
+        partition: Partition,
+        sent: &Acknowledgements,
+        is_renewed: bool,
+        now: Instant,
+    ) {
+        for offset in sent.0.keys() {
+            match self.held.get_mut(&(partition, *offset)) {
+                Some(Held { lock, .. }) if is_renewed => lock.expiry = now + lock.duration,
+                Some(Held { lock, .. }) => lock.is_renewable = false,
+                None => {}
+            }
+        }
+    }
+
+    /// Records that the broker has released the locks of these partitions.
+    pub(super) fn lose(&mut self, is_lost: impl Fn(&Partition) -> bool) {
+        self.held.retain(|(partition, _), _| !is_lost(partition));
     }
 
     /// Queues an acknowledgement, replacing any unsent acknowledgement of the same record.
     pub(super) fn acknowledge(&mut self, partition: Partition, offset: i64, how: Acknowledge) {
-        let expiry = self.held.remove(&(partition, offset)).or_else(|| self.take_unsent(partition, offset));
+        let held = self.held.remove(&(partition, offset));
+        let expiry = held.map(|held| held.lock.expiry).or_else(|| self.take_unsent(partition, offset));
         self.unsent.entry((partition, expiry)).or_default().add_all(offset, offset, Some(how));
     }
 
@@ -77,7 +176,54 @@ impl Locks {
 
     /// Removes the expired locks, and returns whether any unacknowledged record is still locked.
     pub(super) fn holds_any(&mut self, now: Instant) -> bool {
-        self.held.retain(|_, expiry| now < *expiry);
+        self.held.retain(|_, held| now < held.lock.expiry);
         !self.held.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const JOBS: Partition = (uuid::Uuid::nil(), 0);
+    const LOCK: Duration = Duration::from_secs(30);
+
+    fn acquire(locks: &mut Locks, offset: i64, now: Instant) -> Token {
+        locks.acquired(
+            JOBS,
+            offset,
+            Lock { acquired_at: now, expiry: now + LOCK, is_renewable: true, duration: LOCK },
+        )
+    }
+
+    #[test]
+    fn record_is_not_started_if_its_lock_has_expired_or_belongs_to_a_later_delivery() {
+        let now = Instant::now();
+        let mut locks = Locks::default();
+        let earlier = acquire(&mut locks, 0, now);
+        let token = acquire(&mut locks, 0, now);
+
+        assert!(!locks.start(JOBS, 0, &earlier, now));
+        assert!(!locks.start(JOBS, 0, &token, now + LOCK));
+        assert!(locks.start(JOBS, 0, &token, now));
+    }
+
+    #[test]
+    fn lock_is_renewed_until_its_record_is_dropped_or_stuck() {
+        let start = Instant::now();
+        let mut locks = Locks::default();
+        let token = acquire(&mut locks, 0, start);
+        drop(acquire(&mut locks, 1, start));
+        locks.start(JOBS, 0, &token, start);
+
+        let now = locks.next_renewal().unwrap();
+        assert_eq!(locks.stop_renewing(LOCK, now), []);
+        let (_, renewals) = &locks.due_renewals(now)[&JOBS];
+        assert_eq!(Vec::from_iter(renewals.0.keys()), [&0]);
+
+        locks.renewed(JOBS, renewals, true, now);
+        assert_eq!(locks.next_renewal(), Some(start + LOCK));
+        assert_eq!(locks.stop_renewing(LOCK, start + LOCK), [(JOBS, 0)]);
+        assert_eq!(locks.next_renewal(), None);
     }
 }

@@ -55,12 +55,23 @@ pub(super) struct Member {
     pub(super) failures: mpsc::Sender<Error>,
     /// A channel that closes when the consumer is closed or dropped.
     pub(super) stopped: watch::Receiver<()>,
+    /// Whether the member has yet to leave.
+    pub(super) has_joined: bool,
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        if self.has_joined {
+            let request = self.request(LEAVE_EPOCH);
+            crate::leave::without_runtime(&self.client, |_| request.clone());
+        }
+    }
 }
 
 impl Member {
     /// Sends heartbeats until the consumer is closed or dropped, then leaves the group. On a fatal error,
     /// reports the error to the consumer and stops without leaving.
-    pub(super) async fn run(self) {
+    pub(super) async fn run(mut self) {
         let warnings = LogPause::new();
         let mut membership = Membership { epoch: JOIN_EPOCH, heartbeat_at: Instant::now() };
         let mut stopped = self.stopped.clone();
@@ -72,9 +83,12 @@ impl Member {
             tokio::select! {
                 _ = stopped.changed() => break,
                 result = heartbeat => match result {
-                    Ok(()) => {}
+                    Ok(()) => self.has_joined = true,
                     // Sending fails only if the consumer was dropped.
-                    Err(error) if ends_membership(&error) => return drop(self.assign.send(Err(error))),
+                    Err(error) if ends_membership(&error) => {
+                        self.has_joined = false;
+                        return drop(self.assign.send(Err(error)));
+                    }
                     Err(error) => {
                         if warnings.is_over(tokio::time::Instant::now()) {
                             tracing::warn!("the heartbeat to the share group has failed, retrying: {error}");
@@ -100,6 +114,7 @@ impl Member {
                 );
             }
         }
+        self.has_joined = false;
     }
 
     /// Builds a heartbeat. The subscription never changes, so it is sent only when joining.

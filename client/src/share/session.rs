@@ -30,6 +30,8 @@ const WAIT_WHILE_HOLDING: Duration = Duration::from_millis(500);
 pub(super) struct Request {
     pub(super) epoch: i32,
     pub(super) acknowledgements: Outgoing,
+    /// Whether the acknowledgements only renew locks.
+    pub(super) is_renewal: bool,
     pub(super) fetch: Option<Fetch>,
 }
 
@@ -40,6 +42,7 @@ pub(super) struct Fetch {
     /// An upper limit on the fetch wait, which applies in addition to `fetch.max.wait.ms`. `None` if the
     /// request only reopens the session and acquires no records.
     pub(super) max_wait: Option<Duration>,
+    pub(super) max_records: usize,
 }
 
 #[derive(Debug, Default)]
@@ -48,6 +51,8 @@ pub(super) struct Session {
     partitions: BTreeSet<Partition>,
     /// The partitions of a fetch that the consumer has requested, but that has not been sent yet.
     pub(super) pending_fetch: Option<BTreeSet<Partition>>,
+    /// How many records that fetch may acquire.
+    pub(super) max_records: usize,
     pub(super) locks: Locks,
     /// The first permanent acknowledgement failure since the consumer last ran out of records.
     pub(super) failure: Option<Error>,
@@ -61,11 +66,17 @@ impl Session {
             self.pending_fetch = None;
         }
 
+        let renewals = if is_closing { Outgoing::new() } else { self.locks.due_renewals(now) };
+
         // Acknowledgements need an open session, so open one first without acquiring records.
-        let mut request = Request { epoch: self.epoch, acknowledgements: Outgoing::new(), fetch: None };
-        if self.epoch == INITIAL_EPOCH && self.locks.has_unsent() {
+        let mut request =
+            Request { epoch: self.epoch, acknowledgements: Outgoing::new(), is_renewal: false, fetch: None };
+        if self.epoch == INITIAL_EPOCH && (self.locks.has_unsent() || !renewals.is_empty()) {
             request.fetch = Some(self.fetch(self.partitions.clone(), None));
             return Some(request);
+        }
+        if !renewals.is_empty() {
+            return Some(Request { acknowledgements: renewals, is_renewal: true, ..request });
         }
 
         // If the acknowledgements need several requests, do not delay them with a fetch.
@@ -96,7 +107,14 @@ impl Session {
         if self.epoch == INITIAL_EPOCH {
             known.clear();
         }
-        Fetch { added: &self.partitions - &known, forgotten: &known - &self.partitions, max_wait }
+
+        let max_records = max_wait.map_or(0, |_| self.max_records);
+        Fetch {
+            added: &self.partitions - &known,
+            forgotten: &known - &self.partitions,
+            max_wait,
+            max_records,
+        }
     }
 
     /// Handles a response, given the `result` of each partition's acknowledgements. Returns whether any
@@ -109,12 +127,38 @@ impl Session {
     ) -> bool {
         // The epoch wraps to 1, because 0 would open a new session.
         self.epoch = request.epoch.checked_add(1).unwrap_or(1);
-        self.complete_acknowledgements(request.acknowledgements, result, now)
+        if !request.is_renewal {
+            return self.complete_acknowledgements(request.acknowledgements, result, now);
+        }
+
+        let mut retries = false;
+        for (partition, (expiry, renewals)) in &request.acknowledgements {
+            match result(partition) {
+                Ok(()) => self.locks.renewed(*partition, renewals, true, now),
+                Err(error) if may_keep_locks(&error) && Some(now) < *expiry => retries = true,
+                Err(error) if error.code().is_some_and(has_moved) => {
+                    self.locks.lose(|lost| lost == partition)
+                }
+                Err(error) => {
+                    tracing::warn!(
+                        "the locks of records of partition {} cannot be renewed: {error}",
+                        partition.1
+                    );
+                    self.locks.renewed(*partition, renewals, false, now);
+                }
+            }
+        }
+        retries
     }
 
     /// Handles the failure of a whole request.
     pub(super) fn failed(&mut self, request: Request, error: &Error, now: Instant) {
         self.epoch = INITIAL_EPOCH;
+        self.locks.lose(|_| !may_keep_locks(error));
+        if request.is_renewal {
+            return;
+        }
+
         // A request that opens a session carries no acknowledgements, so apply its error to those that would
         // have been sent next.
         let failed =

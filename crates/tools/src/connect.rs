@@ -83,10 +83,8 @@ pub(crate) fn to_registry(properties: &Properties) -> Thrown<registry::Schemas> 
 /// Like [`connect`], with a function that is told what is left out.
 pub(crate) fn connect_telling(properties: &Properties, on_ignored: fn(&ConfigError)) -> Thrown<Client> {
     let client_id = "adminclient-1".to_owned();
-    let mut config = Config::default();
+    let mut config = Config::like_java();
     config.client_id = client_id;
-    // Java's default. The properties may change it.
-    config.allow_auto_create_topics = true;
     let java_options =
         ["SCHEMA_REGISTRY_OPTS", "KAFKA_OPTS"].map(|name| std::env::var(name).unwrap_or_default()).join(" ");
     let uses_http = properties.contains_key("sasl.oauthbearer.token.endpoint.url");

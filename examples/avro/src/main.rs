@@ -2,7 +2,7 @@
 //!
 //! Start `minikafka dev`, which has a registry, and run `cargo run` in this directory.
 
-use minikafka_client::{Client, OffsetReset, Record};
+use minikafka_client::{Client, Record};
 use schema_registry_converter::async_impl::avro::{AvroDecoder, AvroEncoder};
 use schema_registry_converter::async_impl::schema_registry::SrSettings;
 use schema_registry_converter::avro_common::get_supplied_schema;
@@ -26,8 +26,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
     let servers = args.next().unwrap_or_else(|| "127.0.0.1:9092".to_owned());
     let registry = SrSettings::new(args.next().unwrap_or_else(|| format!("http://{servers}/schema-registry")));
-    let builder = Client::builder().bootstrap_servers(servers).group_id("avro");
-    let client = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
+    let client = Client::builder().bootstrap_servers(servers).group_id("avro").build()?;
 
     // The encoder registers the schema, and puts its id in front of the value.
     let schema = get_supplied_schema(&apache_avro::Schema::parse_str(SCHEMA)?);
@@ -42,5 +41,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let record = consumer.recv().await?;
     let decoded = AvroDecoder::new(registry).decode(record.value.as_deref()).await?;
     println!("read {:?}", apache_avro::from_value::<Order>(&decoded.value)?);
+    consumer.commit().await?;
     Ok(consumer.close().await?)
 }

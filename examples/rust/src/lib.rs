@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use minikafka_client::{Client, Consumer, OffsetReset, Producer, Received, Record, Result};
+use minikafka_client::{Client, Consumer, Producer, Received, Record, Result};
 
 /// One run of the application. After an error it is stopped, and a new one goes on at the last commit.
 pub struct Billing {
@@ -18,7 +18,6 @@ impl Billing {
         let client = Client::builder()
             .bootstrap_servers(bootstrap)
             .group_id("billing")
-            .auto_offset_reset(OffsetReset::Earliest)
             .enable_auto_commit(false)
             .build()?;
         let mut orders = client.consumer()?;

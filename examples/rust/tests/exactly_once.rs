@@ -1,6 +1,6 @@
 //! A processor writes each invoice once, even if its first transaction fails and a response is lost.
 
-use minikafka_client::{Client, OffsetReset, Producer, Received, Record};
+use minikafka_client::{Client, Producer, Received, Record};
 use minikafka_kit::Cluster;
 
 async fn write_invoices(orders: &[Received], producer: &Producer) -> minikafka_client::Result<()> {
@@ -20,7 +20,7 @@ async fn each_order_gets_one_invoice_despite_faults() -> Result<(), Box<dyn std:
     let lost = kafka.when("EndTxn").times(1).lose_response().await?;
 
     let builder = Client::builder().bootstrap_servers(kafka.bootstrap()).group_id("billing");
-    let client = builder.transactional_id("billing-1").auto_offset_reset(OffsetReset::Earliest).build()?;
+    let client = builder.transactional_id("billing-1").build()?;
     let mut processor = client.processor(["orders"])?;
     assert_eq!(processor.process(write_invoices).await?, 2);
     processor.close().await?;

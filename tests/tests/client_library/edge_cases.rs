@@ -16,7 +16,7 @@ async fn fill(client: &Client, partition: i32, count: usize, size: usize) {
     for _ in 0..count {
         drop(producer.send(Record::to("t").partition(partition).value(&value)).await.unwrap());
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
 }
 
 #[test]

@@ -287,6 +287,7 @@ async fn a_rebalance_listener_can_seek_and_is_notified_of_lost_partitions() {
         assert!(read(&mut consumer, 5).await.into_iter().eq(45..50), "{group}");
         let state = async || client.admin().describe_groups(&[&group]).await.all().unwrap().remove(0).1.state;
         until_async("the member that does not poll leaves", state, |state| state == "Empty").await;
+        assert!(matches!(consumer.recv().await, Err(client::Error::Stuck { offset: 49, .. })), "{group}");
         assert!(read(&mut consumer, 5).await.into_iter().eq(45..50), "{group}");
         assert_eq!(*diary.lines.lock().await, ["assigned 1", "lost 1", "assigned 1"], "{group}");
         consumer.unsubscribe();
@@ -346,7 +347,7 @@ async fn unsubscribe_releases_partitions_without_another_poll() {
         create(&client, &group, 1).await;
         send(&client, &group, 0..2).await;
         let mut first = member(builder(&node, protocol, &group), &group);
-        assert_eq!(read(&mut first, 1).await, [0]);
+        assert_eq!(read(&mut first, 2).await, [0, 1]);
         first.unsubscribe();
         let mut second = member(builder(&node, protocol, &group), &group);
         assert_eq!(read(&mut second, 1).await, [1], "{group}");

@@ -141,6 +141,7 @@ async fn commits_include_the_leader_epoch() {
     consumer.commit_offsets([(("orders", 0), 1)]).await.unwrap();
     assert_eq!(committed().await, (1, Some(epoch)));
     read(&mut consumer, 1).await;
+    consumer.commit().await.unwrap();
     consumer.close().await.unwrap();
     assert_eq!(committed().await, (2, Some(epoch)));
     let mut next = member(builder(&node, "billing"), GroupProtocol::Classic);

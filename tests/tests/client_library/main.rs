@@ -6,6 +6,7 @@ mod admin;
 mod bootstrap;
 mod configs_and_tokens;
 mod consumer;
+mod defaults;
 mod edge_cases;
 mod examples;
 mod fetching;
@@ -16,6 +17,7 @@ mod producer;
 mod random_applications;
 mod settings;
 mod transactions;
+mod workers;
 
 use std::time::Duration;
 

@@ -23,7 +23,7 @@ async fn with_orders(counts: &[usize]) -> (Node, Client) {
             drop(producer.send(Record::to("orders").partition(partition).value(&[0; 100])).await.unwrap());
         }
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     (node, client)
 }
 
@@ -113,13 +113,14 @@ async fn stuck_partition_has_bounded_records_and_buffers_and_holds_up_no_other()
 #[tokio::test]
 async fn revoked_stream_ends_and_the_next_owner_starts_after_its_record_in_progress() {
     let (node, _) = with_orders(&[3]).await;
-    let mut first = subscribed(builder(&node).client_id("b")).by_partition();
+    // The range assignor gives the partition to the member whose id sorts first.
+    let by_range = |id| builder(&node).client_id(id).set("partition.assignment.strategy", "range").unwrap();
+    let mut first = subscribed(by_range("b")).by_partition();
     let mut stream = soon(first.recv()).await.unwrap();
     tokio::spawn(async move { while first.recv().await.is_ok() {} });
     let in_progress = soon(stream.recv()).await.unwrap();
 
-    // The range assignor gives the partition to the member whose id sorts first.
-    let mut second = subscribed(builder(&node).client_id("a"));
+    let mut second = subscribed(by_range("a"));
     let later = soon(async { [stream.recv().await, stream.recv().await, stream.recv().await] }).await;
     assert!(later[2].is_none());
     drop(later);
@@ -212,7 +213,7 @@ async fn record_that_is_never_finished_delays_a_cooperative_rebalance_only_for_t
     };
     let mut first = cooperative().concurrent();
     let _stuck = (soon(first.recv()).await.unwrap(), soon(first.recv()).await.unwrap());
-    tokio::spawn(async move { first.recv().await });
+    tokio::spawn(async move { while let Err(Error::Stuck { .. }) = first.recv().await {} });
 
     assert_eq!(soon(cooperative().recv()).await.unwrap().offset, 0);
 }

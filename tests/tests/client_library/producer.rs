@@ -44,7 +44,7 @@ async fn records_are_partitioned_by_key_and_keep_their_order() {
         let (key, value) = (format!("customer-{}", number % 50), number.to_string());
         sent.push((key.clone(), producer.send(Record::to("orders").key(&key).value(&value)).await.unwrap()));
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     for (key, delivery) in sent {
         assert_eq!(delivery.await.unwrap().partition, partition_for_key(key.as_bytes(), 3));
     }
@@ -98,7 +98,7 @@ async fn a_broker_restart_does_not_lose_duplicate_or_reorder_records() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         }
-        producer.flush().await;
+        producer.flush().await.unwrap();
     });
     tokio::time::sleep(Duration::from_millis(50)).await;
     let node = tokio::task::spawn_blocking(move || {
@@ -125,7 +125,7 @@ async fn the_producer_enforces_buffer_and_record_size_limits() {
     for _ in 0..200 {
         drop(producer.send(Record::to("small").value(&value[..500])).await.unwrap());
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     let too_large =
         producer.send(Record::to("small").value(&vec![0; 2000])).await.unwrap().await.unwrap_err();
     assert_eq!(too_large.code(), Some(ErrorCode::MESSAGE_TOO_LARGE));
@@ -152,7 +152,7 @@ async fn a_batch_that_is_too_large_is_split() {
             value[..4].copy_from_slice(&number.to_be_bytes());
             sent.push(producer.send(Record::to("small").value(&value)).await.unwrap());
         }
-        producer.flush().await;
+        producer.flush().await.unwrap();
         if !transactional_id.is_empty() {
             producer.commit().await.unwrap();
         }
@@ -205,7 +205,7 @@ async fn all_batches_arrive_with_acks_0() {
     for _ in 0..300 {
         drop(producer.send(Record::to("orders").value(&value)).await.unwrap());
     }
-    tokio::time::timeout(Duration::from_secs(30), producer.flush()).await.unwrap();
+    tokio::time::timeout(Duration::from_secs(30), producer.flush()).await.unwrap().unwrap();
     assert_eq!(all_records(&client, "orders", 300).await.len(), 300);
 }
 

@@ -4,6 +4,7 @@
 //! `MINIKAFKA_APPLICATIONS` sets the number of seeds for each test, and `MINIKAFKA_SEED` the first one.
 
 mod consuming;
+mod defaults;
 mod marking;
 mod sharing;
 mod transforming;
@@ -12,7 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use client::{Client, ClientBuilder, GroupProtocol, OffsetReset, Received, Record};
+use client::{Client, ClientBuilder, GroupProtocol, Received, Record};
 use futures_util::{StreamExt, stream};
 use minikafka_tests::dev::Dev;
 use minikafka_tests::random::Random;
@@ -35,13 +36,28 @@ struct Run {
     random: Random,
     /// The settings of the members.
     builder: ClientBuilder,
+    /// The longest time between two disturbances.
+    max_pause_ms: u64,
+}
+
+fn for_each_seed(test: impl AsyncFn(&mut Run)) {
+    with_seeds(3, test);
+}
+
+/// The default heartbeat interval makes each of these runs last for many seconds.
+fn for_each_seed_with_defaults(test: impl AsyncFn(&mut Run)) {
+    with_seeds(1, async |run| {
+        run.builder = Client::builder().bootstrap_servers(run.dev.bootstrap()).group_id(GROUP);
+        run.max_pause_ms = 1000;
+        test(run).await;
+    });
 }
 
 /// Calls `test` for each seed. Odd seeds use a single thread, as `#[tokio::test]` does.
-fn for_each_seed(test: impl AsyncFn(&mut Run)) {
+fn with_seeds(default_count: u64, test: impl AsyncFn(&mut Run)) {
     let number = |name: &str| std::env::var(name).ok().map(|number| number.parse::<u64>().unwrap());
     let first = number("MINIKAFKA_SEED").unwrap_or(0);
-    for seed in first..first + number("MINIKAFKA_APPLICATIONS").unwrap_or(3) {
+    for seed in first..first + number("MINIKAFKA_APPLICATIONS").unwrap_or(default_count) {
         println!("MINIKAFKA_SEED={seed}");
         let mut runtime = match seed % 2 {
             0 => tokio::runtime::Builder::new_multi_thread(),
@@ -74,9 +90,7 @@ impl Run {
         let mut random = Random::of_round(seed, 0);
         let builder = Client::builder()
             .bootstrap_servers(dev.bootstrap())
-            .client_id("application")
             .group_id(GROUP)
-            .auto_offset_reset(OffsetReset::Earliest)
             .auto_commit_interval(Duration::from_millis(100))
             .retry_backoff(Duration::from_millis(20))
             .retry_backoff_max(Duration::from_millis(100))
@@ -94,17 +108,12 @@ impl Run {
             1 => classic("cooperative-sticky"),
             _ => builder.group_protocol(GroupProtocol::Consumer),
         };
-        Self { dev, random, builder }
+        Self { dev, random, builder, max_pause_ms: 200 }
     }
 
     /// A client that no fault is aimed at.
     fn observer(&self) -> Client {
-        Client::builder()
-            .bootstrap_servers(self.dev.bootstrap())
-            .set("isolation.level", "read_committed")
-            .unwrap()
-            .build()
-            .unwrap()
+        Client::builder().bootstrap_servers(self.dev.bootstrap()).client_id("observer").build().unwrap()
     }
 
     /// Writes the numbers with overlapping sends into a small buffer, and checks that each has its place in the order.
@@ -124,7 +133,7 @@ impl Run {
     }
 
     fn inject(&mut self, mut when: Value, then: Value, at: &str) {
-        when["client"] = "application".into();
+        when["client"] = client::Config::default().client_id.into();
         self.dev
             .post("rules", json!({"when": when, "then": then, "at": at, "times": self.random.between(1, 3)}));
     }
@@ -158,7 +167,7 @@ impl Run {
                     );
                 }
             }
-            sleep(Duration::from_millis(self.random.between(0, 200))).await;
+            sleep(Duration::from_millis(self.random.between(0, self.max_pause_ms))).await;
         }
 
         let deadline = Instant::now() + TIME_LIMIT;

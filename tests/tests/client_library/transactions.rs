@@ -110,12 +110,7 @@ async fn offsets_are_committed_and_aborted_with_their_transaction() {
     let reader = client(&node, "");
     create(&reader, "a", 1).await;
     let producer = producer(&node, "t").await;
-    let group = GroupCredentials {
-        group_id: "g".into(),
-        member_id: String::new(),
-        generation: -1,
-        instance_id: None,
-    };
+    let mut group = GroupCredentials::new("g");
     let offset = async || {
         let committed = reader.admin().committed("g", None).await.unwrap();
         committed.get(&TopicPartition::new("a", 0)).map(|found| found.offset)
@@ -129,9 +124,9 @@ async fn offsets_are_committed_and_aborted_with_their_transaction() {
     producer.send_offsets([(("a", 0), 9)], &group).await.unwrap();
     producer.abort().await.unwrap();
     assert_eq!(offset().await, Some(5));
-    let outdated = GroupCredentials { generation: 7, member_id: "nobody".into(), ..group };
+    (group.generation, group.member_id) = (7, "nobody".into());
     producer.begin().unwrap();
-    assert!(producer.send_offsets([(("a", 0), 9)], &outdated).await.is_err());
+    assert!(producer.send_offsets([(("a", 0), 9)], &group).await.is_err());
     assert!(producer.commit().await.is_err(), "a part of the transaction has failed");
     producer.abort().await.unwrap();
 }

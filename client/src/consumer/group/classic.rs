@@ -33,6 +33,8 @@ use crate::text::{text, topic_name};
 const PROTOCOL_TYPE: &str = "consumer";
 /// The highest version of the consumer protocol's subscription and assignment formats, used to encode both.
 const EMBEDDED_VERSION: i16 = 3;
+const NO_COMMON_ASSIGNOR: &str = "the group's members use another protocol or assignor. Set \
+    partition.assignment.strategy to one that they have, such as range for librdkafka's default";
 
 pub(super) struct Task {
     client: Client,
@@ -63,6 +65,7 @@ impl Task {
 
         // Leave explicitly, so that the other members need not wait for the session timeout.
         let _ = tokio::time::timeout(REBALANCE_MARGIN, self.leave()).await;
+        self.membership.left();
     }
 
     /// Runs the state machine until a fatal error occurs.
@@ -186,7 +189,11 @@ impl Task {
         // topics. It computes one anyway, which the coordinator of a stable group ignores.
         let members = body.members.into_iter().filter_map(|found| member(found, is_sticky)).collect();
         let joined = self.membership.joined(ErrorCode(body.error_code), credentials, &protocol, members);
-        joined.map_err(|code| Error::Refused { api: "JoinGroup", node, code, message: None })
+        joined.map_err(|code| {
+            let message =
+                (code == ErrorCode::INCONSISTENT_GROUP_PROTOCOL).then(|| NO_COMMON_ASSIGNOR.to_owned());
+            Error::Refused { api: "JoinGroup", node, code, message }
+        })
     }
 
     /// Encodes this member's subscription for the group leader.
@@ -281,26 +288,35 @@ impl Task {
         beaten.map_err(|code| Error::Refused { api: "Heartbeat", node, code, message: None })
     }
 
-    /// Sends LeaveGroup, except for a static member, which is expected to return.
-    async fn leave(&self) {
+    /// Builds LeaveGroup for a version. `None` for no member, and for a static one, which is expected to return.
+    fn leave_request(&self) -> Option<impl Fn(i16) -> LeaveGroupRequest + use<>> {
         let member = text(&self.membership.credentials.member_id);
         if member.is_empty() || self.instance().is_some() {
-            return;
+            return None;
         }
 
-        let request = |version: i16| {
-            let request = LeaveGroupRequest::default().with_group_id(self.group());
-            if version < 3 {
-                return request.with_member_id(member.clone());
-            }
-            request.with_members(vec![MemberIdentity::default().with_member_id(member.clone())])
-        };
+        let request = LeaveGroupRequest::default().with_group_id(self.group());
+        Some(move |version: i16| match version {
+            ..3 => request.clone().with_member_id(member.clone()),
+            _ => request.clone().with_members(vec![MemberIdentity::default().with_member_id(member.clone())]),
+        })
+    }
 
+    async fn leave(&self) {
+        let Some(request) = self.leave_request() else { return };
         let left = self.client.call_as(Target::Group(&self.client.config().group_id), request).await;
         if let Err(error) = left {
             tracing::debug!(
                 "cannot leave the group; the member will be removed when its session times out: {error}"
             );
+        }
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        if let Some(request) = self.leave_request() {
+            crate::leave::without_runtime(&self.client, request);
         }
     }
 }

@@ -56,6 +56,7 @@ impl Task {
         if let Some(epoch) = self.membership.leaving() {
             // Leave explicitly, so that the other members need not wait for the session timeout.
             let _ = tokio::time::timeout(REBALANCE_MARGIN, self.leave(epoch)).await;
+            self.membership.left();
         }
     }
 
@@ -206,6 +207,15 @@ impl Task {
             tracing::debug!(
                 "cannot leave the group; the member will be removed when its session times out: {error}"
             );
+        }
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        if let Some(epoch) = self.membership.leaving() {
+            let request = self.named(epoch);
+            crate::leave::without_runtime(&self.client, |_| request.clone());
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use super::{Effect, State};
+use super::{Effect, Processing, State};
 use crate::config::Config;
 use crate::consumer::membership::Credentials;
 use crate::consumer::offsets::{Offsets, with_epochs};
@@ -39,13 +39,25 @@ pub(super) struct Commits {
     /// When the next auto-commit becomes due. `None` if there are none.
     pub(super) next_at: Option<Instant>,
     is_due: bool,
+    is_automatic: bool,
 }
 
 impl Commits {
     pub(super) fn new(config: &Config, now: Instant) -> Self {
         let is_automatic = config.enable_auto_commit && !config.group_id.is_empty();
         let next_at = now.checked_add(config.auto_commit_interval).filter(|_| is_automatic);
-        Self { committed: Offsets::new(), latest: 0, released_at: BTreeMap::new(), next_at, is_due: false }
+        Self {
+            committed: Offsets::new(),
+            latest: 0,
+            released_at: BTreeMap::new(),
+            next_at,
+            is_due: false,
+            is_automatic,
+        }
+    }
+
+    pub(super) fn is_automatic(&self) -> bool {
+        self.is_automatic
     }
 
     pub(super) fn becomes_due(&mut self, config: &Config, now: Instant) -> bool {
@@ -82,10 +94,46 @@ impl Commits {
 }
 
 impl State {
-    /// The positions that have not been committed yet.
-    pub(in crate::consumer) fn uncommitted_positions(&self) -> Offsets {
-        let positions = self.assignment().filter_map(|p| Some((p.clone(), self.committable(p)?)));
-        self.commits.without_committed(&positions.collect())
+    /// The offsets for the application's own commit, which says that it has processed all that it has received.
+    pub(in crate::consumer) fn confirmed_offsets(&mut self) -> Offsets {
+        self.all_processed();
+        self.processed_offsets()
+    }
+
+    /// Turns auto-commit on, if there is a group.
+    pub(in crate::consumer) fn commit_automatically(&mut self, now: Instant) {
+        let config = self.client.config();
+        self.commits.is_automatic = !config.group_id.is_empty();
+        self.commits.next_at =
+            now.checked_add(config.auto_commit_interval).filter(|_| self.commits.is_automatic);
+    }
+
+    /// Whether processed records are committed without a call. The input of a transaction is not processed
+    /// before that commits.
+    pub(super) fn has_auto_commit(&self) -> bool {
+        self.commits.is_automatic
+            && (!self.is_transactional || matches!(self.processing, Processing::Marked(_)))
+    }
+
+    /// The offsets to commit when the consumer closes. Warns about the records that they leave out.
+    pub(in crate::consumer) fn last_offsets(&mut self) -> Offsets {
+        if self.client.config().is_like_java {
+            self.all_processed();
+        }
+
+        for partition in self.assignment().filter(|_| self.commits.is_automatic) {
+            let first = match self.has_auto_commit() {
+                true => self.processing.first_unprocessed(partition).map(|at| at.offset),
+                false => self.uncommitted.first_record(partition),
+            };
+            if let Some(first) = first.filter(|first| self.position(partition) > Some(*first)) {
+                tracing::warn!(
+                    "{partition}: closing with unconfirmed records. The group gets them again, from offset {first}"
+                );
+            }
+        }
+
+        if self.has_auto_commit() { self.processed_offsets() } else { Offsets::new() }
     }
 
     /// Checks offsets that the application has chosen, and adds their leader epochs.
@@ -116,7 +164,10 @@ impl State {
         // Until this commit succeeds, the coordinator may hold either the old or the new offset, so a later
         // commit of the old offset must not be skipped.
         self.commits.committed.retain(|partition, _| !offsets.contains_key(partition));
-        self.progress.committed(&offsets);
+        if let Some(progress) = self.progress() {
+            progress.committed(&offsets);
+        }
+
         self.commits.latest += 1;
         self.effects.push(Effect::Commit(Commit { offsets, reply, number: self.commits.latest, tenure }));
     }
@@ -131,11 +182,11 @@ impl State {
     }
 
     pub(super) fn commit_if_due(&mut self) {
-        if !std::mem::take(&mut self.commits.is_due) || self.is_expelled() {
+        if !std::mem::take(&mut self.commits.is_due) || self.is_expelled() || !self.has_auto_commit() {
             return;
         }
 
-        let offsets = self.uncommitted_positions();
+        let offsets = self.processed_offsets();
         if !offsets.is_empty() {
             self.commit(offsets, self.tenure(), None);
         }
@@ -158,36 +209,12 @@ impl State {
     pub(in crate::consumer) fn committed(&mut self, commit: &Commit) {
         for (partition, at) in &commit.offsets {
             let is_assigned = self.positions.is_assigned(partition);
-            self.uncommitted.committed(partition, at.offset, is_assigned && self.subscription.is_some());
+            self.uncommitted.committed(partition, at.offset, is_assigned);
 
             // A later commit may replace these offsets.
             if is_assigned && commit.number == self.commits.latest {
                 self.commits.found(partition, *at);
             }
-        }
-    }
-
-    /// Fails if a transaction with these offsets may contain records of an assignment that has ended.
-    pub(in crate::consumer) fn check_transaction(
-        &mut self,
-        offsets: &BTreeMap<TopicPartition, i64>,
-    ) -> Result<()> {
-        let lost =
-            offsets.keys().find(|partition| self.is_expelled() && self.positions.is_assigned(partition));
-        match self
-            .uncommitted
-            .reject(offsets, |partition| self.positions.position(partition))
-            .or(lost.cloned())
-        {
-            Some(partition) => Err(Error::NotAssigned(partition)),
-            None => Ok(()),
-        }
-    }
-
-    /// Records that the coordinator has added these offsets to a transaction.
-    pub(in crate::consumer) fn sent_in_transaction(&mut self, offsets: &BTreeMap<TopicPartition, i64>) {
-        for (partition, next) in offsets {
-            self.uncommitted.committed(partition, *next, self.positions.is_assigned(partition));
         }
     }
 }

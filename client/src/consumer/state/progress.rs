@@ -2,12 +2,10 @@
 //! requested at any moment, from any task.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use super::State;
+use super::{Processing, State};
 use crate::consumer::offsets::Offsets;
 use crate::consumer::positions::{OffsetAndEpoch, RequestedPartition};
-use crate::consumer::statistics::{ConsumerStatistics, PartitionStatistics};
 use crate::partition::TopicPartition;
 
 /// The progress of an application whose records count as processed when it asks for more.
@@ -19,13 +17,6 @@ pub(super) struct Progress {
     behind: Vec<(Arc<TopicPartition>, OffsetAndEpoch)>,
 }
 
-/// The counters behind [`ConsumerStatistics`].
-#[derive(Debug, Default)]
-pub(in crate::consumer) struct Counters {
-    pub(in crate::consumer) retries: u64,
-    pub(in crate::consumer) throttle_time: Duration,
-}
-
 impl Progress {
     /// Records that the application takes a chunk, at this position.
     pub(super) fn lend(&mut self, requested: &RequestedPartition, position: Option<OffsetAndEpoch>) {
@@ -35,8 +26,18 @@ impl Progress {
         self.lent = Some(requested.clone());
     }
 
-    pub(super) fn all_processed(&mut self) {
-        self.behind.clear();
+    pub(super) fn take_back(&mut self) {
+        self.lent = None;
+    }
+
+    /// The partition whose chunk the application holds.
+    pub(super) fn lent(&self) -> Option<&TopicPartition> {
+        self.lent.as_ref().map(|requested| &*requested.partition)
+    }
+
+    /// The first record of the application's last call.
+    pub(super) fn oldest(&self) -> Option<(&TopicPartition, i64)> {
+        self.behind.first().map(|(partition, at)| (&**partition, at.offset))
     }
 
     /// Records a commit. What the application commits itself is processed, so no handle may go behind it.
@@ -52,7 +53,7 @@ impl Progress {
         self.behind.retain(|(partition, _)| keep(partition));
     }
 
-    fn processed(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
+    pub(super) fn processed(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
         self.behind.iter().find(|(other, _)| **other == *partition).map(|(_, at)| *at)
     }
 }
@@ -61,46 +62,28 @@ impl State {
     /// Records that the application has asked for more records when its chunk was at `offset`. So it has
     /// processed that chunk up to there, and all earlier chunks.
     pub(in crate::consumer) fn processed_up_to(&mut self, offset: i64) {
-        self.progress.all_processed();
-        if let Some(lent) = self.progress.lent.as_ref().filter(|lent| self.positions.is_current(lent)) {
-            self.progress.behind.push((lent.partition.clone(), offset.into()));
+        let Processing::InOrder { progress, .. } = &mut self.processing else { return };
+        progress.behind.clear();
+        if let Some(lent) = progress.lent.as_ref().filter(|lent| self.positions.is_current(lent)) {
+            progress.behind.push((lent.partition.clone(), offset.into()));
         }
     }
 
-    /// The offset to commit when the application asks for a commit, or between two records.
-    pub(super) fn committable(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
-        let window = self.tracking.as_ref().and_then(|tracking| tracking.window(partition));
-        window.and_then(|window| window.start()).or_else(|| self.positions.position_and_epoch(partition))
+    /// Records that the application has processed all that it has received, unless it marks its records.
+    pub(super) fn all_processed(&mut self) {
+        if let Some(progress) = self.progress() {
+            progress.behind.clear();
+        }
     }
 
     /// The offset before which all records are processed, even if the application is in the middle of one.
-    fn processed_offset(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
-        self.progress.processed(partition).or_else(|| self.committable(partition))
+    pub(super) fn processed_offset(&self, partition: &TopicPartition) -> Option<OffsetAndEpoch> {
+        self.processing.first_unprocessed(partition).or_else(|| self.positions.position_and_epoch(partition))
     }
 
-    /// The offsets for a commit from another task.
+    /// The processed offsets that have not been committed yet.
     pub(in crate::consumer) fn processed_offsets(&self) -> Offsets {
         let offsets = self.assignment().filter_map(|p| Some((p.clone(), self.processed_offset(p)?)));
         self.commits.without_committed(&offsets.collect())
-    }
-
-    pub(in crate::consumer) fn statistics(&self) -> ConsumerStatistics {
-        let of_partition = |partition: &TopicPartition| {
-            let processed_offset = self.processed_offset(partition).map(|at| at.offset);
-            let (end_offset, buffered_bytes) = self.positions.fetch_progress(partition);
-            let window = self.tracking.as_ref().and_then(|tracking| tracking.window(partition));
-            PartitionStatistics {
-                processed_offset,
-                end_offset,
-                lag: end_offset.zip(processed_offset).map(|(end, processed)| (end - processed).max(0)),
-                buffered_bytes,
-                in_progress: window.map_or(0, |window| window.in_progress()),
-            }
-        };
-
-        let partitions =
-            self.assignment().map(|partition| (partition.clone(), of_partition(partition))).collect();
-        let Counters { retries, throttle_time } = self.counters;
-        ConsumerStatistics { partitions, retries, throttle_time }
     }
 }

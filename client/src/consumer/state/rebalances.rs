@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{Command, Effect, Job, State};
+use super::{Command, Effect, Job, Processing, State};
 use crate::client::Absent;
 use crate::consumer::membership::{Credentials, Release};
 use crate::consumer::offsets::Offsets;
+use crate::consumer::positions::SeekTarget;
 use crate::consumer::subscription::Subscription;
-use crate::consumer::uncommitted::Uncommitted;
 use crate::error::{Error, Result};
 use crate::partition::TopicPartition;
 
@@ -93,12 +93,13 @@ impl State {
             self.effects.push(Effect::SendCommand(Command::Subscribe(Subscription::none())));
         }
 
-        (self.subscription, self.is_reading) = (None, false);
+        self.subscription = None;
+        self.is_reading = false;
         self.to_create.clear();
         if !partitions.is_empty() {
             // The application now answers for the ownership of its partitions, and commits without a
             // generation.
-            self.uncommitted = Uncommitted::default();
+            self.uncommitted.forget_earlier();
         }
         partitions.iter().filter(|p| !self.positions.is_assigned(p)).for_each(|p| self.invalidate_topic(p));
         self.set_assignment(partitions);
@@ -108,8 +109,8 @@ impl State {
         self.positions.assign(partitions);
         self.positions.restrict_to(|topic| self.subscription.as_ref().is_none_or(|all| all.includes(topic)));
         self.commits.retain(|partition| self.positions.is_assigned(partition));
-        self.progress.retain(|partition| self.positions.is_assigned(partition));
-        self.track_assignment();
+        self.uncommitted.retain(|partition| self.positions.is_assigned(partition));
+        self.follow_assignment();
         self.assignment_version += 1;
         self.needs_plan = true;
     }
@@ -142,13 +143,19 @@ impl State {
             self.member.tenure += 1;
             self.effects.push(Effect::Wake);
         }
+
+        if let Processing::Marked(tracking) = &self.processing
+            && self.is_expelled()
+        {
+            tracking.end_leases();
+        }
     }
 
     /// Ends the consumer for good.
     pub(in crate::consumer) fn end(&mut self) {
         self.expel();
         self.member.has_ended = true;
-        self.track_assignment();
+        self.follow_assignment();
         self.effects.push(Effect::Wake);
     }
 
@@ -203,9 +210,11 @@ impl State {
     /// stops delivering their records.
     fn must_wait_for_records(&mut self) -> bool {
         let is_member = self.subscription.is_some() && !self.is_expelled();
-        match (&mut self.tracking, self.member.events.front()) {
-            (Some(tracking), Some((_, GroupEvent::Release(partitions, Release::InOrder)))) if is_member => {
-                !tracking.may_revoke(partitions, &mut self.effects)
+        match (&mut self.processing, self.member.events.front()) {
+            (Processing::Marked(tracking), Some((_, GroupEvent::Release(partitions, Release::InOrder))))
+                if is_member =>
+            {
+                tracking.drain(partitions, &mut self.effects) > 0
             }
             _ => false,
         }
@@ -242,8 +251,8 @@ impl State {
         self.log_change(if is_lost { "lost" } else { "revoked" }, &partitions);
 
         let positions: Offsets =
-            partitions.iter().filter_map(|p| Some((p.clone(), self.committable(p)?))).collect();
-        let is_automatic = self.client.config().enable_auto_commit && !is_lost;
+            partitions.iter().filter_map(|p| Some((p.clone(), self.processed_offset(p)?))).collect();
+        let is_automatic = self.has_auto_commit() && !is_lost;
         let to_commit =
             if is_automatic { self.commits.without_committed(&positions) } else { Offsets::new() };
         partitions.iter().for_each(|partition| self.uncommitted.releasing(partition, is_lost));
@@ -275,7 +284,7 @@ impl State {
             let all: BTreeSet<_> = self.assignment().chain(&new).cloned().collect();
             self.set_assignment(all);
             for (partition, offset) in starts.into_iter().filter(|(partition, _)| new.contains(partition)) {
-                self.positions.seek(&partition, Ok(offset));
+                self.positions.seek(&partition, SeekTarget::Offset(offset));
             }
         } else {
             // The subscription has ended meanwhile, and the listener must undo what it has prepared.
@@ -316,7 +325,9 @@ impl State {
 
         self.expel();
         self.positions.forget_requests();
-        (self.is_refreshing_metadata, self.needs_plan) = (false, true);
+        self.is_refreshing_metadata = false;
+        self.checks.is_finding_ends = false;
+        self.needs_plan = true;
         true
     }
 

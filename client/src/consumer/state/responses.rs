@@ -12,7 +12,9 @@ use super::{Effect, State};
 use crate::admin::{Committed, FoundOffset, OffsetAt};
 use crate::config::{IsolationLevel, OffsetReset};
 use crate::consumer::buffer::Buffered;
-use crate::consumer::positions::{FetchTarget, NO_EPOCH, OffsetAndEpoch, RequestedPartition};
+use crate::consumer::positions::{
+    FetchTarget, NO_EPOCH, OffsetAndEpoch, RequestedPartition, Reset, SeekTarget,
+};
 use crate::error::{Error, Result};
 use crate::node::Node;
 use crate::partition::TopicPartition;
@@ -53,14 +55,11 @@ impl State {
                 epoch: committed.leader_epoch.unwrap_or(NO_EPOCH),
             });
             at.into_iter().for_each(|at| self.commits.found(&requested.partition, at));
-            let rewind = self
-                .subscription
-                .as_ref()
-                .and_then(|_| self.uncommitted.found(&requested.partition, at.map(|at| at.offset)));
+            let rewind = self.uncommitted.found(&requested.partition, at.map(|at| at.offset));
 
             match rewind.map(OffsetAndEpoch::from).or(at) {
                 Some(at) => self.positions.resume(requested, at),
-                None => self.reset(requested, "the group has no committed offset", now),
+                None => self.reset(requested, Reset::NoOffset, now),
             }
         }
     }
@@ -73,13 +72,13 @@ impl State {
         now: Instant,
     ) {
         self.needs_plan = true;
-        for (requested, _) in requested {
+        for (requested, at) in requested {
             match found.remove(&*requested.partition) {
                 Some(Ok(FoundOffset { offset: Some(offset), .. })) => {
-                    self.positions.found(requested, Ok(offset))
+                    self.offset_found(requested, *at, offset)
                 }
                 // All records are older than the timestamp, so start at the end.
-                Some(Ok(_)) => self.positions.found(requested, Err(OffsetAt::Latest)),
+                Some(Ok(_)) => self.positions.found(requested, SeekTarget::Lookup(OffsetAt::Latest)),
                 Some(Err(error)) => self.failed(requested, error, now),
                 None => self.positions.failed(requested, now, self.client.config().retry_backoff),
             }
@@ -87,7 +86,7 @@ impl State {
     }
 
     /// Schedules a retry after a backoff. A non-retriable error is also queued for the application.
-    fn failed(&mut self, requested: &RequestedPartition, error: Error, now: Instant) {
+    pub(super) fn failed(&mut self, requested: &RequestedPartition, error: Error, now: Instant) {
         let pause = if error.is_retriable() {
             tracing::debug!("{}: {error}", requested.partition);
             self.client.config().retry_backoff
@@ -95,7 +94,7 @@ impl State {
             self.report(Some(requested), error);
             self.client.config().retry_backoff_max
         };
-        self.counters.retries += 1;
+        self.checks.retries += 1;
         self.positions.failed(requested, now, pause);
     }
 
@@ -124,7 +123,7 @@ impl State {
         for (target, part) in targets.into_iter().zip(parts) {
             match part.take() {
                 Some(part) => self.fetched_part(node, target, part, now),
-                None => drop(self.positions.fetched(&target.requested, None)),
+                None => self.positions.unchanged(&target.requested, now),
             }
         }
     }
@@ -141,11 +140,12 @@ impl State {
                 self.diverged(&target, part.diverging_epoch.end_offset, part.diverging_epoch.epoch, now);
             }
             ErrorCode::NONE => {
-                let end_offset = match self.client.config().isolation_level {
-                    IsolationLevel::ReadUncommitted => part.high_watermark,
-                    IsolationLevel::ReadCommitted => part.last_stable_offset,
-                };
-                self.positions.set_end_offset(requested, end_offset);
+                let is_blocked = self.client.config().isolation_level == IsolationLevel::ReadCommitted
+                    && (0..part.high_watermark).contains(&part.last_stable_offset);
+                if let Some(end) = self.positions.end_mut(&requested.partition) {
+                    end.found(part.high_watermark, now);
+                    end.set_blocked(is_blocked.then_some(part.last_stable_offset), now);
+                }
 
                 let records = part.records.unwrap_or_default();
                 if records.is_empty() {
@@ -171,13 +171,17 @@ impl State {
                     reading,
                 );
                 if self.positions.fetched(requested, Some((chunk.end(), size))) {
-                    self.buffer_chunk(Buffered::new(target.requested, chunk));
+                    self.processing.push(
+                        Buffered::new(target.requested, chunk),
+                        &self.positions,
+                        &mut self.effects,
+                    );
                 }
             }
             // A follower may be lagging, so ask the leader before resetting the offset.
             ErrorCode::OFFSET_OUT_OF_RANGE if self.positions.return_to_leader(requested) => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
-                self.reset(requested, &format!("offset {} is out of range", target.offset), now);
+                self.reset(requested, Reset::OutOfRange(target.offset), now);
             }
             ErrorCode::CORRUPT_MESSAGE => self.corrupt(node, &target, now),
             code => {
@@ -227,11 +231,11 @@ impl State {
             return;
         }
 
-        let why = format!("the log was truncated at offset {offset}, before offset {}", target.offset);
+        let why = Reset::Truncated { at: offset, position: target.offset };
         // Without a leader election, the log can diverge only if the topic was recreated.
         let had_election = target.leader_epoch > target.last_epoch;
         if !had_election || self.client.config().auto_offset_reset == OffsetReset::None {
-            return self.reset(requested, &why, now);
+            return self.reset(requested, why, now);
         }
 
         tracing::warn!("{}: {why}", requested.partition);

@@ -1,6 +1,7 @@
 //! The rules of a consumer's state, without a broker.
 
 use bytes::Bytes;
+use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
 use protocol::messages::fetch_response::PartitionData;
 use protocol::messages::metadata_response::{
@@ -42,7 +43,7 @@ fn reading() -> State {
         &MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]),
         Instant::now(),
     );
-    state.positions.seek(&name(), Ok(0));
+    state.positions.seek(&name(), SeekTarget::Offset(0));
     let Some(Effect::Fetch(node, targets)) = effects(&mut state).pop() else { panic!("no fetch") };
 
     let mut batch = BatchBuilder::new(0);
@@ -69,7 +70,8 @@ fn callback(state: &mut State) -> Option<Callback> {
 }
 
 fn commit(state: &mut State) -> Commit {
-    state.commit(state.uncommitted_positions(), state.tenure(), None);
+    let offsets = state.confirmed_offsets();
+    state.commit(offsets, state.tenure(), None);
     let Some(Effect::Commit(commit)) = effects(state).pop() else { panic!("no commit") };
     commit
 }

@@ -3,18 +3,25 @@
 //! Each assigned partition has its own buffer and [`Window`], so a slow partition holds up no other. Records
 //! are taken under the state's lock, one at a time, so the state always knows which ones are in progress.
 //!
-//! Invariant: a partition is handed back to the group only when none of its records is in progress, unless
-//! it is lost anyway, or that has taken `max.poll.interval.ms`.
+//! Invariants:
+//! - A partition is handed back to the group only when none of its records is in progress, unless it is lost
+//!   anyway, or that has taken `max.poll.interval.ms`.
+//! - The unprocessed records of all partitions together have a limit. A partition that has none may still
+//!   deliver one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::{Effect, Job, State};
+use super::{Effect, Job};
+use crate::config::Config;
 use crate::consumer::buffer::Buffered;
-use crate::consumer::window::Window;
+use crate::consumer::positions::{OffsetAndEpoch, Positions};
+use crate::consumer::window::{Attempt, Load, Window};
+use crate::error::Error;
 use crate::partition::TopicPartition;
 use crate::records::Received;
 
@@ -23,66 +30,95 @@ use crate::records::Received;
 pub(in crate::consumer) enum Delivery {
     /// From all partitions through one call.
     Merged,
+    /// The same, but each partition has at most one record in progress.
+    Ordered,
     ByPartition,
 }
 
 /// One assignment of a partition. It becomes void when the partition is revoked or lost.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(in crate::consumer) struct Lease {
-    pub(in crate::consumer) partition: Arc<TopicPartition>,
-    id: u64,
+    pub(in crate::consumer) partition: TopicPartition,
+    pub(in crate::consumer) ended: CancellationToken,
 }
 
 /// Identifies a delivered record.
 #[derive(Debug)]
 pub(in crate::consumer) struct Ticket {
-    lease: Lease,
-    number: u64,
+    pub(in crate::consumer) lease: Arc<Lease>,
+    pub(in crate::consumer) attempt: Attempt,
 }
 
 /// The partition of a stream has been revoked or lost, or the consumer has ended.
 #[derive(Debug)]
 pub(in crate::consumer) struct Ended;
 
-#[derive(Debug)]
-pub(super) struct Tracking {
-    delivery: Delivery,
-    partitions: BTreeMap<TopicPartition, Tracked>,
-    /// The partitions that may have something for the application: a record, or else a new stream.
-    ready: VecDeque<Lease>,
-    next_id: u64,
-    /// When the earliest backoff of a window ends.
-    retry_at: Option<Instant>,
-    revocation: Revocation,
+/// What a partition can deliver next.
+pub(super) enum Next {
+    Nothing,
+    /// A record that the application has dropped.
+    Again(Ticket, Received),
+    /// The next record of this chunk. The rest goes to [`Tracking::put_back`].
+    From(Buffered),
 }
 
-/// The wait of a revocation for the records in progress. With cooperative rebalancing, the group itself sets
-/// no limit for it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Revocation {
-    None,
-    /// It has just begun, and has no deadline yet.
-    Begun,
-    Until(Instant),
-    Overdue,
+#[derive(Debug)]
+pub(super) struct Tracking {
+    pub(super) delivery: Delivery,
+    partitions: BTreeMap<TopicPartition, Tracked>,
+    /// The partitions that may have something for the application: a record, or else a new stream.
+    ready: VecDeque<Arc<Lease>>,
+    /// The sum over all windows, and its limit.
+    load: Load,
+    limit: Load,
+    /// The partitions that the limit has stopped.
+    waiting: VecDeque<Arc<Lease>>,
+    /// When the earliest backoff of a window ends.
+    pub(super) retry_at: Option<Instant>,
 }
 
 #[derive(Debug)]
 struct Tracked {
-    lease: Lease,
+    lease: Arc<Lease>,
+    _ends_lease: DropGuard,
     chunks: VecDeque<Buffered>,
     window: Window,
     /// Whether it is in [`Tracking::ready`].
     is_ready: bool,
+    /// Whether it is in [`Tracking::waiting`].
+    is_waiting: bool,
     /// Wakes the partition's stream, while the application has one.
     stream: Option<Arc<Notify>>,
-    /// Set when the partition is about to be revoked. No further record is delivered.
-    is_draining: bool,
+    /// Set when the partition is about to be given up. No further record is delivered.
+    drain: Option<Drain>,
+}
+
+/// The wait for a partition's records in progress. With cooperative rebalancing, the group itself sets no
+/// limit for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Drain {
+    Begun,
+    Since(Instant),
+    Overdue,
 }
 
 impl Tracked {
+    fn new(partition: &TopicPartition) -> Self {
+        let ended = CancellationToken::new();
+        Self {
+            _ends_lease: ended.clone().drop_guard(),
+            lease: Arc::new(Lease { partition: partition.clone(), ended }),
+            chunks: VecDeque::new(),
+            window: Window::default(),
+            is_ready: false,
+            is_waiting: false,
+            stream: None,
+            drain: None,
+        }
+    }
+
     /// Lets the application look at this partition again.
-    fn signal(&mut self, ready: &mut VecDeque<Lease>, effects: &mut Vec<Effect>) {
+    fn signal(&mut self, ready: &mut VecDeque<Arc<Lease>>, effects: &mut Vec<Effect>) {
         if let Some(stream) = &self.stream {
             effects.push(Effect::WakeStream(stream.clone()));
         } else if !std::mem::replace(&mut self.is_ready, true) {
@@ -90,15 +126,79 @@ impl Tracked {
             effects.push(Effect::Wake);
         }
     }
+
+    /// Changes the window, and keeps the `total` load up to date.
+    fn change_window<T>(&mut self, total: &mut Load, change: impl FnOnce(&mut Window) -> T) -> T {
+        total.subtract(self.window.load());
+        let result = change(&mut self.window);
+        total.add(self.window.load());
+        result
+    }
 }
 
+/// The partition of a lease that is not void.
+fn leased<'a>(
+    partitions: &'a mut BTreeMap<TopicPartition, Tracked>,
+    lease: &Arc<Lease>,
+) -> Option<&'a mut Tracked> {
+    partitions.get_mut(&lease.partition).filter(|tracked| Arc::ptr_eq(&tracked.lease, lease))
+}
+
+/// The assignment.
 impl Tracking {
-    fn get(&mut self, lease: &Lease) -> Option<&mut Tracked> {
-        self.partitions.get_mut(&*lease.partition).filter(|tracked| tracked.lease.id == lease.id)
+    pub(super) fn new(delivery: Delivery, config: &Config) -> Self {
+        let bytes = usize::try_from(config.fetch_max_bytes).unwrap_or_default();
+        Self {
+            delivery,
+            partitions: BTreeMap::new(),
+            ready: VecDeque::new(),
+            load: Load::default(),
+            limit: Load { records: config.max_poll_records.max(1), bytes },
+            waiting: VecDeque::new(),
+            retry_at: None,
+        }
     }
 
     pub(super) fn window(&self, partition: &TopicPartition) -> Option<&Window> {
         self.partitions.get(partition).map(|tracked| &tracked.window)
+    }
+
+    /// Follows a change of the assignment, and ends the streams of the partitions that are gone.
+    pub(super) fn assign(&mut self, assignment: &BTreeSet<&TopicPartition>, effects: &mut Vec<Effect>) {
+        for (_, gone) in self.partitions.extract_if(.., |partition, _| !assignment.contains(partition)) {
+            self.load.subtract(gone.window.load());
+            effects.extend(gone.stream.map(Effect::WakeStream));
+        }
+
+        for &partition in assignment {
+            let tracked = self.partitions.entry(partition.clone()).or_insert_with(|| Tracked::new(partition));
+            tracked.signal(&mut self.ready, effects);
+        }
+    }
+
+    /// Tells the application to stop all work, because other members may own the partitions by now.
+    pub(super) fn end_leases(&self) {
+        self.partitions.values().for_each(|tracked| tracked.lease.ended.cancel());
+    }
+
+    /// Stops delivering the records of these partitions. Returns how many of them are worth waiting for.
+    pub(super) fn drain<'a>(
+        &mut self,
+        partitions: impl IntoIterator<Item = &'a TopicPartition>,
+        effects: &mut Vec<Effect>,
+    ) -> usize {
+        let mut in_progress = 0;
+        for partition in partitions {
+            let Some(tracked) = self.partitions.get_mut(partition) else { continue };
+            if tracked.drain.is_none() {
+                tracked.drain = Some(Drain::Begun);
+                effects.extend(tracked.stream.clone().map(Effect::WakeStream));
+            }
+            if tracked.drain != Some(Drain::Overdue) {
+                in_progress += tracked.window.in_progress();
+            }
+        }
+        in_progress
     }
 
     /// Lets the application look at a partition again, for example after it was resumed.
@@ -108,74 +208,178 @@ impl Tracking {
         }
     }
 
+    /// Forgets the delivered records of a partition whose position has moved.
+    pub(super) fn moved(&mut self, partition: &TopicPartition, effects: &mut Vec<Effect>) {
+        if let Some(tracked) = self.partitions.get_mut(partition) {
+            tracked.change_window(&mut self.load, Window::clear);
+            tracked.signal(&mut self.ready, effects);
+            self.signal_waiting(effects);
+        }
+    }
+}
+
+/// Deliveries.
+impl Tracking {
     pub(super) fn push(&mut self, buffered: Buffered, effects: &mut Vec<Effect>) {
         if let Some(tracked) = self.partitions.get_mut(&*buffered.requested.partition) {
             // After a seek, the earlier chunks are stale. They must not pile up while nothing is taken.
-            tracked
-                .chunks
-                .retain(|earlier| earlier.requested.position_version == buffered.requested.position_version);
+            let version = buffered.requested.position_version;
+            tracked.chunks.retain(|earlier| earlier.requested.position_version == version);
             tracked.chunks.push_back(buffered);
             tracked.signal(&mut self.ready, effects);
         }
     }
 
-    /// Stops delivering the records of these partitions. Returns whether none of them is in progress.
-    fn drain(&mut self, partitions: &BTreeSet<TopicPartition>, effects: &mut Vec<Effect>) -> bool {
-        let mut is_idle = true;
-        for partition in partitions {
-            let Some(tracked) = self.partitions.get_mut(partition) else { continue };
-            if !std::mem::replace(&mut tracked.is_draining, true) {
-                effects.extend(tracked.stream.clone().map(Effect::WakeStream));
+    /// Takes the partition whose turn it is. It gets another turn through [`Tracking::signal`].
+    pub(super) fn next_ready(&mut self) -> Option<Arc<Lease>> {
+        loop {
+            let lease = self.ready.pop_front()?;
+            if let Some(tracked) = leased(&mut self.partitions, &lease) {
+                tracked.is_ready = false;
+                return Some(lease);
             }
-            is_idle &= tracked.window.in_progress() == 0;
         }
-        is_idle
     }
 
-    /// Stops delivering the records of these partitions. Returns whether they can be revoked now.
-    pub(super) fn may_revoke(
-        &mut self,
-        partitions: &BTreeSet<TopicPartition>,
-        effects: &mut Vec<Effect>,
-    ) -> bool {
-        let is_idle = self.drain(partitions, effects);
-        if !is_idle && self.revocation == Revocation::None {
-            self.revocation = Revocation::Begun;
+    /// The next partition that needs a stream, and what wakes that stream.
+    pub(super) fn open_stream(&mut self) -> Option<(Arc<Lease>, Arc<Notify>)> {
+        loop {
+            let lease = self.next_ready()?;
+            let tracked = leased(&mut self.partitions, &lease)?;
+            if tracked.drain.is_none() && tracked.window.not_before.is_none() {
+                return Some((lease, tracked.stream.insert(Arc::default()).clone()));
+            }
         }
-        is_idle || self.revocation == Revocation::Overdue
     }
 
-    /// Sets the deadline of a revocation that has just begun.
-    pub(super) fn limit_revocation(
+    /// Records that the application has dropped a stream. If the partition is still assigned, it gets a new
+    /// one at `retry_at`.
+    pub(super) fn stream_dropped(
         &mut self,
-        deadline: impl FnOnce() -> Option<Instant>,
+        lease: &Arc<Lease>,
+        retry_at: Instant,
         effects: &mut Vec<Effect>,
     ) {
-        if self.revocation == Revocation::Begun
-            && let Some(deadline) = deadline()
-        {
-            self.revocation = Revocation::Until(deadline);
+        let Some(tracked) = leased(&mut self.partitions, lease) else { return };
+        tracked.stream = None;
+        tracked.window.not_before = tracked.window.not_before.max(Some(retry_at));
+        self.back_off_until(retry_at, effects);
+    }
+
+    pub(super) fn next(&mut self, lease: &Arc<Lease>, is_paused: bool) -> Result<Next, Ended> {
+        let tracked = leased(&mut self.partitions, lease).filter(|tracked| tracked.drain.is_none());
+        let tracked = tracked.ok_or(Ended)?;
+        let window = &mut tracked.window;
+
+        let is_busy = self.delivery == Delivery::Ordered && window.in_progress() > 0;
+        if is_paused || is_busy || window.not_before.is_some() {
+            return Ok(Next::Nothing);
+        }
+
+        // Dropped records come before new ones, which keeps the order for a worker that takes one at a time.
+        if let Some((attempt, record)) = window.redeliver() {
+            return Ok(Next::Again(Ticket { lease: lease.clone(), attempt }, record));
+        }
+        if window.len() >= self.limit.records {
+            return Ok(Next::Nothing);
+        }
+
+        if window.len() > 0 && !self.load.is_below(self.limit) {
+            if !std::mem::replace(&mut tracked.is_waiting, true) {
+                self.waiting.push_back(lease.clone());
+            }
+            return Ok(Next::Nothing);
+        }
+        Ok(tracked.chunks.pop_front().map_or(Next::Nothing, Next::From))
+    }
+
+    /// Records the first delivery of a record. `before` is the partition's position before it.
+    pub(super) fn deliver(
+        &mut self,
+        lease: &Arc<Lease>,
+        before: OffsetAndEpoch,
+        record: &Received,
+        now: Instant,
+    ) -> Option<Ticket> {
+        let tracked = leased(&mut self.partitions, lease)?;
+        let attempt = tracked.change_window(&mut self.load, |window| window.deliver(before, record, now));
+        Some(Ticket { lease: lease.clone(), attempt })
+    }
+
+    pub(super) fn put_back(&mut self, buffered: Buffered) {
+        if let Some(tracked) = self.partitions.get_mut(&*buffered.requested.partition) {
+            tracked.chunks.push_front(buffered);
+        }
+    }
+
+    pub(super) fn processed(&mut self, ticket: &Ticket, effects: &mut Vec<Effect>) {
+        let Some(tracked) = leased(&mut self.partitions, &ticket.lease) else { return };
+        tracked.change_window(&mut self.load, |window| window.processed(ticket.attempt.number));
+
+        match tracked.drain {
+            Some(_) => effects.push(Effect::Wake),
+            None => tracked.signal(&mut self.ready, effects),
+        }
+        self.signal_waiting(effects);
+    }
+
+    /// Records that the application has dropped a record without processing it.
+    pub(super) fn dropped(
+        &mut self,
+        ticket: &Ticket,
+        record: Received,
+        retry_at: Instant,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(tracked) = leased(&mut self.partitions, &ticket.lease) else { return };
+        let Ticket { lease, attempt } = ticket;
+        let offset = record.offset;
+        let is_news = tracked.window.not_before.is_none() && !lease.ended.is_cancelled();
+
+        let is_kept = tracked.window.dropped(attempt.number, record, retry_at);
+        if tracked.drain.is_some() {
+            return effects.push(Effect::Wake);
+        }
+        if !is_kept {
+            return tracked.signal(&mut self.ready, effects);
+        }
+
+        if is_news {
+            tracing::warn!(
+                "{}: offset {offset} was not marked as processed in attempt {}, and will be delivered again",
+                lease.partition,
+                attempt.count
+            );
+        }
+        self.back_off_until(retry_at, effects);
+    }
+
+    /// Gives the room that has become free to the partition that has waited longest. It may not need it, so
+    /// all get a turn once half of the room is free.
+    fn signal_waiting(&mut self, effects: &mut Vec<Effect>) {
+        let half = Load { records: self.limit.records.div_ceil(2), bytes: self.limit.bytes.div_ceil(2) };
+        let turns = if self.load.is_below(half) { self.waiting.len() } else { self.waiting.len().min(1) };
+
+        for lease in self.waiting.drain(..turns) {
+            if let Some(tracked) = leased(&mut self.partitions, &lease) {
+                tracked.is_waiting = false;
+                tracked.signal(&mut self.ready, effects);
+            }
+        }
+    }
+}
+
+/// Timers.
+impl Tracking {
+    fn back_off_until(&mut self, at: Instant, effects: &mut Vec<Effect>) {
+        if self.retry_at.is_none_or(|earliest| at < earliest) {
+            self.retry_at = Some(at);
             effects.push(Effect::Run(Job::Reschedule));
         }
     }
 
-    /// When to call [`Tracking::tick`].
-    pub(super) fn next_timer(&self) -> Option<Instant> {
-        match self.revocation {
-            Revocation::Until(deadline) => Some(self.retry_at.map_or(deadline, |at| at.min(deadline))),
-            _ => self.retry_at,
-        }
-    }
-
-    /// Ends the waits and backoffs that have elapsed.
+    /// Ends the backoffs that have elapsed.
     pub(super) fn tick(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if matches!(self.revocation, Revocation::Until(deadline) if deadline <= now) {
-            tracing::warn!(
-                "revoking partitions whose records are still in progress after max.poll.interval.ms"
-            );
-            self.revocation = Revocation::Overdue;
-            effects.push(Effect::Wake);
-        }
         if self.retry_at.is_none_or(|at| now < at) {
             return;
         }
@@ -188,186 +392,29 @@ impl Tracking {
         self.retry_at = self.partitions.values().filter_map(|tracked| tracked.window.not_before).min();
     }
 
-    fn back_off_until(&mut self, at: Instant, effects: &mut Vec<Effect>) {
-        if self.retry_at.is_none_or(|earliest| at < earliest) {
-            self.retry_at = Some(at);
-            effects.push(Effect::Run(Job::Reschedule));
-        }
-    }
-}
-
-impl State {
-    /// From now on, a record counts as processed only when the application says so.
-    pub(in crate::consumer) fn track(&mut self, delivery: Delivery) {
-        let (partitions, ready) = (BTreeMap::new(), VecDeque::new());
-        self.tracking = Some(Tracking {
-            delivery,
-            partitions,
-            ready,
-            next_id: 0,
-            retry_at: None,
-            revocation: Revocation::None,
-        });
-        self.progress.all_processed();
-        self.positions.fetch_independently();
-        self.track_assignment();
-
-        for buffered in self.buffer.take_all() {
-            self.buffer_chunk(buffered);
-        }
-    }
-
-    /// Follows a change of the assignment, and ends the streams of the partitions that are gone.
-    pub(super) fn track_assignment(&mut self) {
-        let Some(tracking) = &mut self.tracking else { return };
-        let is_assigned = |partition: &_| self.positions.is_assigned(partition) && !self.member.has_ended;
-
-        if tracking
-            .partitions
-            .iter()
-            .all(|(partition, tracked)| !tracked.is_draining || !is_assigned(partition))
-        {
-            tracking.revocation = Revocation::None;
-        }
-
-        let gone = tracking.partitions.extract_if(.., |partition, _| !is_assigned(partition));
-        self.effects.extend(gone.filter_map(|(_, tracked)| tracked.stream).map(Effect::WakeStream));
-
-        for partition in self.positions.assignment().filter(|partition| is_assigned(partition)) {
-            tracking.next_id += 1;
-            let new = || Tracked {
-                lease: Lease { partition: Arc::new(partition.clone()), id: tracking.next_id },
-                chunks: VecDeque::new(),
-                window: Window::default(),
-                is_ready: false,
-                stream: None,
-                is_draining: false,
-            };
-            let tracked = tracking.partitions.entry(partition.clone()).or_insert_with(new);
-            tracked.signal(&mut tracking.ready, &mut self.effects);
-        }
-    }
-
-    /// The next record of any partition. The partitions take turns.
-    pub(in crate::consumer) fn take_any(&mut self) -> Option<(Ticket, Received)> {
-        loop {
-            let lease = self.tracking.as_mut()?.ready.pop_front()?;
-            let taken = self.take(&lease).ok().flatten();
-
-            let tracking = self.tracking.as_mut()?;
-            if taken.is_some() {
-                tracking.ready.push_back(lease);
-                return taken;
-            }
-            if let Some(tracked) = tracking.get(&lease) {
-                tracked.is_ready = false;
-            }
-        }
-    }
-
-    /// The next partition that needs a stream, and what wakes that stream.
-    pub(in crate::consumer) fn open_stream(&mut self) -> Option<(Lease, Arc<Notify>)> {
-        let tracking =
-            self.tracking.as_mut().filter(|tracking| tracking.delivery == Delivery::ByPartition)?;
-        loop {
-            let lease = tracking.ready.pop_front()?;
-            let Some(tracked) = tracking.get(&lease) else { continue };
-            tracked.is_ready = false;
-            if !tracked.is_draining && tracked.window.not_before.is_none() {
-                return Some((lease, tracked.stream.insert(Arc::default()).clone()));
-            }
-        }
-    }
-
-    /// Records that the application has dropped a stream. If the partition is still assigned, it gets a new
-    /// one after a backoff.
-    pub(in crate::consumer) fn stream_dropped(&mut self, lease: &Lease, now: Instant) {
-        let retry_at = now + self.client.config().retry_backoff;
-        let Some(tracking) = &mut self.tracking else { return };
-        let Some(tracked) = tracking.get(lease) else { return };
-
-        (tracked.stream, tracked.window.not_before) = (None, Some(retry_at));
-        tracking.back_off_until(retry_at, &mut self.effects);
-    }
-
-    /// The next record of one partition, if one may be delivered now.
-    pub(in crate::consumer) fn take(&mut self, lease: &Lease) -> Result<Option<(Ticket, Received)>, Ended> {
-        let (is_expelled, limit) = (self.is_expelled(), self.client.config().max_poll_records.max(1));
-        let ticket = |number| Ticket { lease: lease.clone(), number };
-
-        loop {
-            let tracked = self.tracking.as_mut().and_then(|tracking| tracking.get(lease)).ok_or(Ended)?;
-            if tracked.is_draining || is_expelled {
-                return Err(Ended);
-            }
-            if tracked.window.not_before.is_some() || self.positions.is_held(&lease.partition) {
-                return Ok(None);
+    /// Ends the drains that have taken `limit`, and returns an error for each record that has.
+    pub(super) fn overdue(
+        &mut self,
+        positions: &Positions,
+        limit: Duration,
+        now: Instant,
+        effects: &mut Vec<Effect>,
+    ) -> Vec<Error> {
+        let mut errors = Vec::new();
+        for (partition, tracked) in &mut self.partitions {
+            match tracked.drain {
+                Some(Drain::Begun) => tracked.drain = Some(Drain::Since(now)),
+                Some(Drain::Since(since)) if now.duration_since(since) >= limit => {
+                    tracing::warn!("{partition}: its records in progress no longer delay its revocation");
+                    tracked.drain = Some(Drain::Overdue);
+                    effects.push(Effect::Wake);
+                }
+                _ => {}
             }
 
-            // Dropped records come before new ones, which keeps the order for a worker that takes one at a
-            // time.
-            if let Some((number, record)) = tracked.window.redeliver() {
-                return Ok(Some((ticket(number), record)));
-            }
-            if tracked.window.len() >= limit {
-                return Ok(None);
-            }
-
-            // Skip the chunks that a seek or a truncation has made stale.
-            let Some(mut buffered) = tracked.chunks.pop_front() else { return Ok(None) };
-            let before = self.positions.position_and_epoch(&lease.partition);
-            let Some(before) = before.filter(|_| self.positions.is_current(&buffered.requested)) else {
-                continue;
-            };
-
-            let taken = buffered.next().map(|record| (ticket(tracked.window.deliver(before)), record));
-            if let Some(buffered) = self.advance(buffered)
-                && let Some(tracked) = self.tracking.as_mut().and_then(|tracking| tracking.get(lease))
-            {
-                tracked.chunks.push_front(buffered);
-            }
-            if taken.is_some() {
-                return Ok(taken);
-            }
+            let stuck = tracked.window.stuck(limit, positions.is_held(partition), now);
+            errors.extend(stuck.map(|offset| Error::Stuck { partition: partition.clone(), offset, limit }));
         }
-    }
-
-    pub(in crate::consumer) fn processed(&mut self, ticket: &Ticket) {
-        let limit = self.client.config().max_poll_records.max(1);
-        let Some(tracking) = &mut self.tracking else { return };
-        let Some(tracked) = tracking.get(&ticket.lease) else { return };
-
-        let was_full = tracked.window.len() >= limit;
-        tracked.window.processed(ticket.number);
-
-        if tracked.is_draining && tracked.window.in_progress() == 0 {
-            self.effects.push(Effect::Wake);
-        } else if was_full && tracked.window.len() < limit {
-            tracking.signal(&ticket.lease.partition, &mut self.effects);
-        }
-    }
-
-    /// Records that the application has dropped a record without processing it.
-    pub(in crate::consumer) fn dropped(&mut self, ticket: &Ticket, record: Received, now: Instant) {
-        let retry_at = now + self.client.config().retry_backoff;
-        let Some(tracking) = &mut self.tracking else { return };
-        let Some(tracked) = tracking.get(&ticket.lease) else { return };
-
-        if tracked.is_draining {
-            self.effects.push(Effect::Wake);
-        } else if tracked.window.not_before.is_none() {
-            let (partition, offset) = (&ticket.lease.partition, record.offset);
-            tracing::warn!(
-                "{partition}: offset {offset} was not marked as processed, and will be delivered again"
-            );
-        }
-        tracked.window.dropped(ticket.number, record, retry_at);
-        tracking.back_off_until(retry_at, &mut self.effects);
-    }
-
-    /// Stops all deliveries, before the consumer closes. Returns whether no record is in progress.
-    pub(in crate::consumer) fn drain_all(&mut self) -> bool {
-        let all = self.assignment().cloned().collect();
-        self.tracking.as_mut().is_none_or(|tracking| tracking.drain(&all, &mut self.effects))
+        errors
     }
 }

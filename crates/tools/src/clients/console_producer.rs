@@ -156,7 +156,8 @@ impl Task {
     async fn run(&self) -> Thrown<u8> {
         let mut progress = Progress::default();
         let ended = self.send_input(&mut progress).await;
-        self.producer.flush().await;
+        // Each record's result is reported below.
+        let _ = self.producer.flush().await;
         while let Some(mut sent) = progress.open.pop_front() {
             let result = sent.result().await;
             self.report(&sent, result, &mut progress);
@@ -203,8 +204,8 @@ impl Task {
                 progress.lines += 1;
                 let Some(mut sent) = self.send_line(&text, progress).await? else { return Ok(()) };
                 if self.in_step {
-                    // Nothing follows that the batch could wait for.
-                    self.producer.flush().await;
+                    // Nothing follows that the batch could wait for. Its result has any error.
+                    let _ = self.producer.flush().await;
                     sent.result().await?;
                 } else if let Err(error) = &sent.delivery {
                     // This may have taken `max.block.ms`, and so may each line after it.

@@ -138,7 +138,8 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     }
 
     drop(sender);
-    producer.flush().await;
+    // The results are counted one by one.
+    let _ = producer.flush().await;
     if transactions.is_some() {
         producer.commit().await?;
     }

@@ -73,7 +73,8 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     };
 
     drop(results);
-    task.producer.flush().await;
+    // The results are printed one by one.
+    let _ = task.producer.flush().await;
     // Only a panic has no number.
     let acked = telling.await.unwrap_or_default();
 

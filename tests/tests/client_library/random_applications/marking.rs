@@ -35,7 +35,7 @@ fn each_partition_has_one_worker_at_a_time_which_gets_its_records_in_order() {
 type Busy = Arc<Mutex<BTreeMap<i32, i64>>>;
 
 /// Runs the members until all offsets are committed, and checks each commit that it sees on the way.
-async fn check_commits<F: Future<Output = ()> + Send + 'static>(
+pub(super) async fn check_commits<F: Future<Output = ()> + Send + 'static>(
     run: &mut Run,
     faults: &[(&str, Value)],
     member: impl Fn(ClientBuilder, Random, CancellationToken) -> F,

@@ -1,6 +1,6 @@
 //! Members of a share group: every record is processed.
 
-use client::{Acknowledge, Alteration, Resource};
+use client::Acknowledge;
 
 use super::*;
 
@@ -8,14 +8,6 @@ use super::*;
 fn each_record_reaches_a_share_consumer() {
     for_each_seed(async |run| {
         run.produce().await;
-        let earliest = vec![("share.auto.offset.reset".to_owned(), Alteration::Set("earliest".to_owned()))];
-        run.observer()
-            .admin()
-            .alter_configs(&[(Resource::Group(GROUP.to_owned()), earliest)])
-            .await
-            .unwrap()
-            .all()
-            .unwrap();
 
         let processed = Processed::default();
         let member = |builder, random, stop| member(builder, random, stop, processed.clone());

@@ -6,58 +6,59 @@ use super::*;
 
 #[test]
 fn each_input_is_written_exactly_once() {
-    check_exactly_once(member);
+    for_each_seed(async |run| check_exactly_once(run, member).await);
 }
 
 #[test]
 fn processor_writes_each_input_exactly_once_even_if_its_calls_fail_or_are_cancelled() {
-    check_exactly_once(processor_member);
+    for_each_seed(async |run| check_exactly_once(run, processor_member).await);
 }
 
-fn check_exactly_once<F: Future<Output = ()> + Send + 'static>(
-    member: fn(ClientBuilder, Random, CancellationToken) -> F,
+pub(super) async fn check_exactly_once<F: Future<Output = ()> + Send + 'static>(
+    run: &mut Run,
+    member: impl Fn(ClientBuilder, Random, CancellationToken) -> F,
 ) {
-    for_each_seed(async |run| {
-        run.produce().await;
-        let mut faults = consumer_faults();
-        faults.extend([
-            ("Heartbeat,ConsumerGroupHeartbeat", json!({"removeMember": true})),
-            ("Produce,TxnOffsetCommit,EndTxn", json!({"close": true})),
-        ]);
+    run.produce().await;
+    let mut faults = consumer_faults();
+    faults.extend([
+        ("Heartbeat,ConsumerGroupHeartbeat", json!({"removeMember": true})),
+        ("Produce,TxnOffsetCommit,EndTxn", json!({"close": true})),
+    ]);
 
-        let observer = run.observer();
-        let admin = observer.admin();
-        let is_committed = async || {
-            let committed = admin.committed(GROUP, None).await.unwrap_or_default();
-            committed.values().map(|committed| committed.offset).sum::<i64>() == RECORDS as i64
-        };
-        run.run_members(&faults, member, is_committed).await;
+    let observer = run.observer();
+    let admin = observer.admin();
+    let is_committed = async || {
+        let committed = admin.committed(GROUP, None).await.unwrap_or_default();
+        committed.values().map(|committed| committed.offset).sum::<i64>() == RECORDS as i64
+    };
+    run.run_members(&faults, member, is_committed).await;
 
-        // A last record marks the end of each partition.
-        let (producer, mut consumer) = (observer.producer().unwrap(), observer.consumer().unwrap());
-        consumer.assign((0..PARTITIONS as i32).map(|partition| ("output", partition)));
-        for partition in 0..PARTITIONS as i32 {
-            producer.send(Record::to("output").partition(partition)).await.unwrap().await.unwrap();
-            consumer.seek_to(("output", partition), OffsetAt::Earliest).unwrap();
+    // A last record marks the end of each partition.
+    let (producer, mut consumer) = (observer.producer().unwrap(), observer.consumer().unwrap());
+    consumer.assign((0..PARTITIONS as i32).map(|partition| ("output", partition)));
+    for partition in 0..PARTITIONS as i32 {
+        producer.send(Record::to("output").partition(partition)).await.unwrap().await.unwrap();
+        consumer.seek_to(("output", partition), OffsetAt::Earliest).unwrap();
+    }
+    let (mut written, mut open) = (vec![Vec::new(); PARTITIONS as usize], PARTITIONS);
+    while open > 0 {
+        let record = timeout(TIME_LIMIT, consumer.recv()).await.unwrap().unwrap();
+        if record.value.is_some() {
+            written[record.partition as usize].push(number(&record))
+        } else {
+            open -= 1
         }
-        let (mut written, mut open) = (vec![Vec::new(); PARTITIONS as usize], PARTITIONS);
-        while open > 0 {
-            let record = timeout(TIME_LIMIT, consumer.recv()).await.unwrap().unwrap();
-            if record.value.is_some() {
-                written[record.partition as usize].push(number(&record))
-            } else {
-                open -= 1
-            }
-        }
+    }
 
-        for (first, written) in (0..).zip(written) {
-            assert_eq!(written, Vec::from_iter((first..RECORDS).step_by(PARTITIONS as usize)));
-        }
-    });
+    for (first, written) in (0..).zip(written) {
+        assert_eq!(written, Vec::from_iter((first..RECORDS).step_by(PARTITIONS as usize)));
+    }
 }
 
 async fn member(builder: ClientBuilder, mut random: Random, stop: CancellationToken) {
-    let builder = builder.enable_auto_commit(false).set("isolation.level", "read_committed").unwrap();
+    // Half of the members leave the rewind to the abort.
+    let seeks_back = random.between(0, 2) == 0;
+    let builder = builder.enable_auto_commit(false);
     let producer =
         builder.clone().transactional_id(random.number().to_string()).build().unwrap().producer().unwrap();
     producer.init_transactions().await.unwrap();
@@ -80,7 +81,7 @@ async fn member(builder: ClientBuilder, mut random: Random, stop: CancellationTo
         producer.begin().unwrap();
         if copy(&producer, &consumer, &records, &mut random).await.is_err() {
             producer.abort().await.unwrap();
-            for record in records.iter().rev() {
+            for record in records.iter().rev().filter(|_| seeks_back) {
                 // The partition may be gone.
                 let _ = consumer.seek((INPUT, record.partition), record.offset);
             }

@@ -1,0 +1,84 @@
+//! Keeps the positions in step with the transactions that commit them.
+
+use std::collections::BTreeMap;
+
+use super::{Processing, State};
+use crate::consumer::positions::SeekTarget;
+use crate::error::{Error, Result};
+use crate::partition::TopicPartition;
+
+impl State {
+    /// The positions that are ahead of what is committed or has been sent in a transaction.
+    pub(in crate::consumer) fn unsent_positions(&self) -> BTreeMap<TopicPartition, i64> {
+        let ahead = self.assignment().filter_map(|partition| {
+            let committed = self.uncommitted.start(partition).unwrap_or(0);
+            self.position(partition)
+                .filter(|position| *position > committed)
+                .map(|at| (partition.clone(), at))
+        });
+        ahead.collect()
+    }
+
+    /// Fails if a transaction with these offsets may contain records of an assignment that has ended, or would
+    /// pass over the input of an aborted one.
+    pub(in crate::consumer) fn check_transaction(
+        &mut self,
+        offsets: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<()> {
+        let lost =
+            offsets.keys().find(|partition| self.is_expelled() && self.positions.is_assigned(partition));
+        let outdated = self.uncommitted.reject(offsets, |partition| self.positions.position(partition));
+        if let Some(partition) = outdated.or(lost.cloned()) {
+            return Err(Error::NotAssigned(partition));
+        }
+
+        if offsets.keys().any(|partition| self.uncommitted.is_rewound(partition)) {
+            return Err(Error::Transaction(
+                "an abort has rewound the consumer, so its records must be received again",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Records that the coordinator has added these offsets to a transaction.
+    pub(in crate::consumer) fn sent_in_transaction(&mut self, offsets: &BTreeMap<TopicPartition, i64>) {
+        for (partition, next) in offsets {
+            if let Some(first) = self.uncommitted.start(partition).or(self.position(partition)) {
+                self.uncommitted.enter_transaction(partition, first);
+            }
+            self.uncommitted.committed(partition, *next, self.positions.is_assigned(partition));
+        }
+    }
+
+    pub(in crate::consumer) fn transaction_committed(&mut self) {
+        self.uncommitted.end_transaction();
+    }
+
+    /// Goes back to the first record of each partition that is not committed. If a commit of the transaction
+    /// was sent, only the coordinator knows where that is.
+    pub(in crate::consumer) fn transaction_aborted(&mut self, may_be_committed: bool) {
+        let sent = self.uncommitted.end_transaction();
+        // An application that marks its records gets the others again anyway.
+        let Processing::InOrder { progress, .. } = &self.processing else { return };
+        // The position does not show how far the application has read the chunk that it holds.
+        let lent = progress.lent().cloned();
+
+        for partition in Vec::from_iter(self.assignment().cloned()) {
+            let Some(position) = self.position(&partition) else { continue };
+            let first =
+                sent.get(&partition).copied().or(self.uncommitted.start(&partition)).unwrap_or(position);
+            if first >= position && lent.as_ref() != Some(&partition) {
+                continue;
+            }
+
+            if may_be_committed && sent.contains_key(&partition) {
+                self.move_to(&partition, SeekTarget::Committed);
+                self.uncommitted.rewind_unless_committed(&partition, first);
+            } else {
+                self.move_to(&partition, SeekTarget::Offset(first));
+            }
+            self.uncommitted.rewound(partition);
+        }
+        self.wake();
+    }
+}

@@ -1,0 +1,158 @@
+//! The loop that the library owns, for consumers and share consumers.
+
+use std::cell::{Cell, RefCell};
+use std::future::pending;
+use std::panic::AssertUnwindSafe;
+use std::time::Duration;
+
+use client::{Error, Order, Received, Result};
+use futures_util::FutureExt;
+use minikafka_tests::dev::Dev;
+use minikafka_tests::node::{Node, Target};
+use minikafka_tests::wait::{in_time, until_async};
+use serde_json::json;
+use tokio::sync::{Barrier, Notify};
+
+use super::consumer::{number, send};
+use super::defaults::{builder, committed, member, members, with_orders};
+use super::{client_of, create, node};
+
+const FAILURE: Error = Error::Transaction("the handler fails");
+
+#[tokio::test]
+async fn failed_or_panicking_handler_ends_the_loop_which_commits_the_earlier_records_and_leaves() {
+    let (node, client) = with_orders(10).await;
+
+    let fails = async |order: &Received| if order.offset == 3 { Err(FAILURE) } else { Ok(()) };
+    let error = in_time("an error", member(builder(&node)).run(pending::<()>(), fails)).await.unwrap_err();
+    assert_eq!(error.to_string(), FAILURE.to_string());
+    assert_eq!((committed(&client).await, members(&client).await), (Some(3), 0));
+
+    let panics = async |order: &Received| Result::Ok(assert_ne!(order.offset, 5));
+    let run = member(builder(&node).enable_auto_commit(false)).run(pending::<()>(), panics);
+    in_time("a panic", AssertUnwindSafe(run).catch_unwind()).await.unwrap_err();
+    assert_eq!((committed(&client).await, members(&client).await), (Some(5), 0));
+}
+
+#[tokio::test]
+async fn failing_record_is_retried_in_place_and_then_skipped() {
+    let (node, client) = with_orders(3).await;
+    let (calls, done) = (RefCell::new(Vec::new()), Notify::new());
+    let handler = async |order: &Received| {
+        calls.borrow_mut().push(order.offset);
+        match order.offset {
+            1 => Err(FAILURE),
+            2 => Ok(done.notify_one()),
+            _ => Ok(()),
+        }
+    };
+
+    let worker = member(builder(&node)).worker().concurrency(4).retries(2).skip_failed();
+    in_time("the end", worker.run(done.notified(), handler)).await.unwrap();
+
+    assert_eq!((calls.take(), committed(&client).await), (vec![0, 1, 1, 1, 2], Some(3)));
+}
+
+#[tokio::test]
+async fn as_many_handlers_run_together_as_the_concurrency_allows() {
+    let (node, client) = node();
+    create(&client, "orders", 4).await;
+    send(&client, "orders", 0..100).await;
+
+    for (order, concurrency, together) in [(Order::Partition, 16, 4), (Order::Any, 16, 16)] {
+        let (all_started, started, stop) = (Barrier::new(together + 1), Cell::new(0), Notify::new());
+        let handler = async |_: &Received| {
+            started.set(started.get() + 1);
+            all_started.wait().await;
+            Result::Ok(stop.notify_one())
+        };
+        let shutdown = async {
+            until_async("all have started", async || started.get(), |count| *count >= together).await;
+            all_started.wait().await;
+        };
+
+        let consumer = member(builder(&node).group_id(format!("{order:?}")));
+        let run = consumer.worker().concurrency(concurrency).order(order).run(shutdown, handler);
+        in_time("the end", run).await.unwrap();
+        assert_eq!(started.get(), together);
+    }
+}
+
+#[tokio::test]
+async fn hung_handler_is_an_error_after_the_poll_interval_or_at_shutdown() {
+    let (node, client) = with_orders(3).await;
+    let second = Duration::from_secs(1);
+    let hangs = Notify::new();
+    let handler = async |order: &Received| {
+        if order.offset == 1 {
+            hangs.notify_one();
+            pending::<()>().await;
+        }
+        Ok(())
+    };
+
+    let consumer = member(builder(&node).request_timeout(2 * second));
+    let result = in_time("an error", consumer.run(hangs.notified(), &handler)).await;
+    assert!(matches!(result, Err(Error::Unfinished(1))), "{result:?}");
+
+    let consumer = member(builder(&node).request_timeout(2 * second).max_poll_interval(second));
+    let result = in_time("an error", consumer.run(pending::<()>(), &handler)).await;
+    assert!(matches!(result, Err(Error::Stuck { offset: 1, .. })), "{result:?}");
+    assert_eq!(committed(&client).await, Some(1));
+}
+
+#[tokio::test]
+async fn handler_of_a_lost_partition_is_cancelled() {
+    let dev = Dev::start(&[]);
+    dev.put("topics/orders", json!({"partitions": 1}));
+    dev.post("topics/orders/records", json!([{"value": "7"}]));
+    let (calls, done) = (Cell::new(0), Notify::new());
+    let handler = async |_: &Received| {
+        if calls.replace(calls.get() + 1) == 0 {
+            dev.post(
+                "rules",
+                json!({"when": {"api": "Heartbeat"}, "then": {"removeMember": true}, "times": 1}),
+            );
+            pending::<()>().await;
+        }
+        Result::Ok(done.notify_one())
+    };
+
+    let builder = client::Client::builder().bootstrap_servers(dev.bootstrap()).group_id("billing");
+    let consumer = member(builder.heartbeat_interval(Duration::from_millis(50)));
+    in_time("the second call", consumer.run(done.notified(), handler)).await.unwrap();
+
+    assert_eq!(calls.get(), 2);
+}
+
+#[tokio::test]
+async fn new_share_group_gets_existing_jobs_and_a_slow_one_keeps_its_lock_but_no_other() {
+    let settings = [
+        ("group.share.min.record.lock.duration.ms", "1000"),
+        ("group.share.record.lock.duration.ms", "2000"),
+        ("group.share.min.heartbeat.interval.ms", "100"),
+        ("group.share.heartbeat.interval.ms", "100"),
+    ];
+    let node = Node::fresh(Target::from_env(), &settings);
+    create(&client_of(&node), "jobs", 1).await;
+    send(&client_of(&node), "jobs", 0..50).await;
+    let client = builder(&node).build().unwrap();
+
+    let mut slow = client.share_consumer(["jobs"]).unwrap();
+    let job = in_time("a job", slow.recv()).await.unwrap();
+
+    // The other member asks for more during two whole locks.
+    let (numbers, all_done) = (RefCell::new(Vec::new()), Notify::new());
+    let handler = async |job: &Received| {
+        numbers.borrow_mut().push(number(job));
+        Result::Ok(if numbers.borrow().len() == 49 {
+            all_done.notify_one()
+        })
+    };
+    let shutdown = all_done.notified().then(|()| tokio::time::sleep(Duration::from_secs(4)));
+    in_time("the others", client.share_consumer(["jobs"]).unwrap().run(shutdown, handler)).await.unwrap();
+
+    assert_eq!(numbers.take(), Vec::from_iter(1..50));
+    slow.acknowledge(&job, client::Acknowledge::Accept);
+    slow.close().await.unwrap();
+}
