@@ -86,7 +86,7 @@ use crate::records::Received;
 /// a `transactional.id`, the offsets of `recv` and `poll` are left to its transactions.
 ///
 /// A subscribed consumer must ask for records at least every `max.poll.interval.ms`. Otherwise it leaves the
-/// group, and its next call returns [`Error::Stuck`] for the record that it had.
+/// group, and its next commit fails. With auto-commit, its next call returns [`Error::Stuck`] instead.
 #[derive(Debug)]
 pub struct Consumer {
     shared: Arc<Shared>,

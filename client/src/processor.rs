@@ -258,11 +258,7 @@ impl Processor {
     /// offsets without records, because markers and aborted records move the positions too.
     async fn begin(&mut self) -> Result<Option<(Vec<Received>, BTreeMap<TopicPartition, i64>)>> {
         let interval = self.client.config().auto_commit_interval.max(MIN_IDLE_COMMIT_INTERVAL);
-        let records = match self.consumer.poll_up_to(self.batch_limit, interval).await {
-            // The batch that took so long has been dealt with.
-            Err(Error::Stuck { .. }) => return Ok(None),
-            records => records?,
-        };
+        let records = self.consumer.poll_up_to(self.batch_limit, interval).await?;
 
         // A reset or a seek may have replaced a position already.
         let mut offsets = self.consumer.unsent_positions();

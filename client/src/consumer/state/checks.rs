@@ -80,11 +80,14 @@ impl State {
     }
 
     /// Records that the member leaves its group because the application has not asked for a record in time.
+    /// Without auto-commit, the application learns of that when its commit fails.
     pub(in crate::consumer) fn poll_timed_out(&mut self) {
         let config = self.client.config();
         let Processing::InOrder { progress, .. } = &self.processing else { return };
 
-        if let Some((partition, offset)) = progress.oldest().filter(|_| !config.is_like_java) {
+        if let Some((partition, offset)) =
+            progress.oldest().filter(|_| self.has_auto_commit() && !config.is_like_java)
+        {
             let limit = config.max_poll_interval;
             self.report(None, Error::Stuck { partition: partition.clone(), offset, limit });
         }
