@@ -111,6 +111,7 @@ impl Kind {
             | (Self::NotEnoughReplicas, "Produce")
             | (Self::MemberRemoved, "OffsetCommit" | "TxnOffsetCommit") => &[First, Second, Last],
             (Self::LostResponse | Self::RemovedAfterCommit, "OffsetCommit")
+            | (Self::LostResponse, "ShareAcknowledge")
             | (Self::Rebalance, "Heartbeat")
             | (Self::LeaderLoss | Self::TransactionAborted | Self::BrokerFreeze, "Produce")
             | (Self::RecordRejected | Self::SlowProduce, "Produce")
@@ -120,6 +121,8 @@ impl Kind {
             | (Self::BootstrapDown, "ApiVersions")
             | (Self::RegistryOutage, "RegistryGetSchema")
             | (Self::TransactionTimeout | Self::ProducerFenced, "EndTxn") => &[First],
+            // A share consumer's second fetch carries its first acknowledgements.
+            (Self::LostResponse, "ShareFetch") => &[First, Second],
             (Self::RejectedAfterCommit, "Produce") => &[Last],
             _ => &[],
         }

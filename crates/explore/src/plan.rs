@@ -22,12 +22,14 @@ use crate::baseline::{
 use crate::fault::{Fault, Kind, Occurrence};
 use crate::options::Options;
 
-const APIS: [&str; 8] = [
+const APIS: [&str; 10] = [
     "Produce",
     "OffsetCommit",
     "TxnOffsetCommit",
     "EndTxn",
     "Fetch",
+    "ShareFetch",
+    "ShareAcknowledge",
     "Heartbeat",
     "ApiVersions",
     "RegistryGetSchema",
