@@ -504,7 +504,7 @@ impl Client {
     }
 
     /// Refreshes the list of nodes and the metadata of these topics.
-    async fn learn(&self, topics: &[&str], absent: Absent) -> Result<()> {
+    pub(crate) async fn learn(&self, topics: &[&str], absent: Absent) -> Result<()> {
         self.look_up(topics, absent).await.map(drop)
     }
 

@@ -206,7 +206,8 @@ pub enum OffsetReset {
     /// At the first record.
     #[default]
     Earliest,
-    /// At the end. That offset is committed first, so the group skips no record after it.
+    /// At the end. That offset is committed first, so the group skips no record after it. A partition that is
+    /// created later also starts at its end, once a member gets it.
     Latest,
     /// The consumer returns an error.
     None,
@@ -457,8 +458,8 @@ keys! {
 
 impl Config {
     /// The Java client's defaults, for Kafka's console tools. Its consumers also follow `auto.offset.reset` when
-    /// their offset is out of range, report no gap or poll timeout, and commit all returned records when they
-    /// close. This method is intended only for minikafka's own crates.
+    /// their offset is out of range, report no gap or poll timeout, auto-commit despite a `transactional.id`, and
+    /// commit all returned records when they close. This method is intended only for minikafka's own crates.
     #[doc(hidden)]
     pub fn like_java() -> Self {
         Self {

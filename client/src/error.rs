@@ -106,13 +106,8 @@ pub enum Error {
         source: RecordError,
     },
     /// Records were deleted before the consumer could read them, usually by retention. It goes on after them.
-    #[error("{partition}: the offsets {} to {} were deleted before they were read", .offsets.start, .offsets.end - 1)]
-    Gap {
-        /// The partition.
-        partition: TopicPartition,
-        /// The offsets that were deleted.
-        offsets: Range<i64>,
-    },
+    #[error("records were deleted before they were read: {}", list(.0))]
+    Gap(Vec<(TopicPartition, Range<i64>)>),
     /// A record was not processed in time, because its handler hangs or keeps failing. The group gets it again.
     #[error("{partition}: the record at offset {offset} was not processed within {} ms", .limit.as_millis())]
     Stuck {
@@ -146,6 +141,12 @@ pub enum Error {
         /// Why the last attempt failed.
         last: Arc<Error>,
     },
+}
+
+fn list(gaps: &[(TopicPartition, Range<i64>)]) -> String {
+    let gaps =
+        gaps.iter().map(|(partition, gap)| format!("{partition} from {} to {}", gap.start, gap.end - 1));
+    Vec::from_iter(gaps).join(", ")
 }
 
 /// Describes a connection error without the node's address.
@@ -188,7 +189,7 @@ impl Error {
             | Error::Tls { .. }
             | Error::TooLarge { .. }
             | Error::Unreadable { .. }
-            | Error::Gap { .. }
+            | Error::Gap(_)
             | Error::Stuck { .. }
             | Error::Unfinished(_)
             | Error::NotAssigned(_)

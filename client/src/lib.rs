@@ -49,7 +49,8 @@
 //!
 //! **Producers are idempotent by default**, so their retries neither duplicate nor reorder the records of a
 //! partition. Setting `acks` to 0 or 1, or `retries` to 0, turns idempotence off. [`Producer::send`] buffers a
-//! record. It is written once its [`Delivery`] or a later [`Producer::flush`] returns `Ok`. A record that times
+//! record. It is written once its [`Delivery`] returns `Ok`.
+//! [`Producer::flush`] returns an error that no delivery has returned. A record that times
 //! out (`delivery.timeout.ms`) may still have been written, so sending it again can create a duplicate.
 //!
 //! **Consumers deliver at least once.** Only processed records are committed, also in a rebalance and in
@@ -58,8 +59,8 @@
 //! that is left. A record that is not processed within `max.poll.interval.ms` causes [`Error::Stuck`].
 //!
 //! **A [`Processor`] writes exactly once.** To run the transactions yourself, set a `transactional.id`, and add
-//! the consumer's offsets to each with [`Producer::send_offsets`]. Such a consumer does not auto-commit, and
-//! [`Producer::abort`] rewinds it.
+//! the consumer's offsets to each with [`Producer::send_offsets`]. Records from `recv` and `poll` are then not
+//! auto-committed, and [`Producer::abort`] makes them come again.
 //!
 //! **A record belongs to the assignment that delivered it.** Once its partition has been revoked or lost,
 //! commits and transactions for it fail with [`Error::NotAssigned`], even if the consumer has that partition

@@ -64,6 +64,10 @@ pub struct Processor {
     stage: Stage,
     /// The most records for the next transaction.
     batch_limit: usize,
+    /// Whether the transactional id is random, so that no other instance can have it.
+    has_own_id: bool,
+    /// Whether the last `write` has outlasted `transaction.timeout.ms`.
+    has_timed_out: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,7 +98,8 @@ impl Client {
         let mut config = self.config().clone();
         config.isolation_level = IsolationLevel::ReadCommitted;
         config.enable_auto_commit = false;
-        if config.transactional_id.is_empty() {
+        let has_own_id = config.transactional_id.is_empty();
+        if has_own_id {
             config.transactional_id = format!("{}-{:08x}{:08x}", config.group_id, random(), random());
         }
 
@@ -103,7 +108,15 @@ impl Client {
         let producer = client.producer()?;
         let mut consumer = client.consumer()?;
         consumer.subscribe(topics)?;
-        Ok(Processor { client, consumer, producer, stage: Stage::New, batch_limit })
+        Ok(Processor {
+            client,
+            consumer,
+            producer,
+            stage: Stage::New,
+            batch_limit,
+            has_own_id,
+            has_timed_out: false,
+        })
     }
 }
 
@@ -180,6 +193,7 @@ impl Processor {
                 false => tokio::time::timeout(max_poll_interval, write(&records, &self.producer)).await.ok(),
             };
             let took = began.elapsed();
+            self.has_timed_out = took >= self.client.config().transaction_timeout;
 
             let failure = match written {
                 Some(Ok(())) => match self.commit(offsets).await {
@@ -291,28 +305,40 @@ impl Processor {
 
     /// Does whatever is needed before a new transaction can begin.
     async fn finish(&mut self) -> Result<()> {
-        if self.stage == Stage::Committing && self.finish_commit().await.is_ok() {
-            return Ok(());
+        while self.stage != Stage::Idle {
+            let finished = match self.stage {
+                Stage::Committing => {
+                    // After a failure, the abort follows.
+                    let _ = self.finish_commit().await;
+                    continue;
+                }
+                Stage::New => {
+                    self.until_resolved("cannot get a producer id yet", || self.producer.init_transactions())
+                        .await
+                }
+                _ => self.until_resolved("cannot abort the transaction yet", || self.producer.abort()).await,
+            };
+
+            match finished {
+                Ok(()) => self.stage = Stage::Idle,
+                Err(error) if error.code() == Some(ErrorCode::PRODUCER_FENCED) => self.fenced(error)?,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts again with a new producer if the cause is a timeout, which fences a producer before
+    /// `transaction.version` 2. Otherwise leaves the group, so that other members get the partitions.
+    fn fenced(&mut self, error: Error) -> Result<()> {
+        if self.stage == Stage::New || !(self.has_own_id || self.has_timed_out) {
+            self.consumer.unsubscribe();
+            return Err(error);
         }
 
-        let finished = match self.stage {
-            Stage::Idle => return Ok(()),
-            Stage::New => {
-                self.until_resolved("cannot get a producer id yet", || self.producer.init_transactions())
-                    .await
-            }
-            Stage::Open | Stage::Committing | Stage::Aborting => {
-                self.until_resolved("cannot abort the transaction yet", || self.producer.abort()).await
-            }
-        };
-
-        match &finished {
-            Ok(()) => self.stage = Stage::Idle,
-            // Its partitions would otherwise stay with a member that can never process them.
-            Err(error) if error.code() == Some(ErrorCode::PRODUCER_FENCED) => self.consumer.unsubscribe(),
-            Err(_) => {}
-        }
-        finished
+        self.producer = self.client.producer()?;
+        self.stage = Stage::New;
+        Ok(())
     }
 
     /// Repeats a call for as long as it fails with a retriable error.
@@ -344,7 +370,7 @@ fn stuck(record: &Received, limit: Duration) -> Error {
 
 /// Whether a new transaction can succeed after one has failed with this error.
 fn is_transient(error: &Error) -> bool {
-    const CODES: [ErrorCode; 12] = [
+    const CODES: [ErrorCode; 13] = [
         // The group has rebalanced.
         ErrorCode::ILLEGAL_GENERATION,
         ErrorCode::UNKNOWN_MEMBER_ID,
@@ -360,6 +386,8 @@ fn is_transient(error: &Error) -> bool {
         ErrorCode::CONCURRENT_TRANSACTIONS,
         // The transactional id has expired. The abort gets a new producer id.
         ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+        // The abort fails if another instance is the cause.
+        ErrorCode::PRODUCER_FENCED,
     ];
     match error {
         Error::MustAbort(cause) => is_transient(cause),

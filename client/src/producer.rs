@@ -319,26 +319,31 @@ impl Producer {
     ///
     /// # Errors
     ///
-    /// Returns the first error since the last flush that its record's [`Delivery`] has not returned. Other
-    /// records may have failed too.
+    /// Returns the first error since the last flush that its record's [`Delivery`] has not returned, or that of
+    /// a record that it has waited for. Other records may have failed too. All clones share one list of errors, so
+    /// a task that needs the result of its own records awaits their deliveries.
     pub async fn flush(&self) -> Result<()> {
         let waited = self.wait_for_batches(false).await;
         self.shared.failures.take_first().and(waited)
     }
 
     /// Waits for the results of all current batches. With `include_expired`, it also waits for the requests
-    /// of batches whose delivery timeout expired in flight. Fails only if the sender has ended.
+    /// of batches whose delivery timeout expired in flight. Returns their first unseen error.
     async fn wait_for_batches(&self, include_expired: bool) -> Result<()> {
         let _skip_linger = SkipLingerGuard::new(&self.shared);
         let mut unfinished = self.shared.accumulator.lock().unfinished();
+        let mut result = Ok(());
         while let Some(outcome) = unfinished.pop() {
             match outcome.await.map_err(|_| Error::Closed)? {
                 Outcome::Split { halves, .. } => unfinished.extend(halves.iter().cloned()),
                 Outcome::Late { end, .. } if include_expired => unfinished.push((*end).clone()),
-                Outcome::Late { .. } | Outcome::Done(_) => {}
+                Outcome::Late { failure, .. } | Outcome::Done(Err(failure)) => {
+                    result = failure.unseen().and(result)
+                }
+                Outcome::Done(Ok(_)) => {}
             }
         }
-        Ok(())
+        result
     }
 
     /// Checks a record's size against the limits, and returns it as a number of memory permits.

@@ -21,7 +21,7 @@ mod worker;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use protocol::base64_id;
@@ -43,6 +43,9 @@ use crate::node::Node;
 use crate::records::Received;
 use crate::retry::{closed_without_response, closing_time, random};
 use crate::target::Target;
+
+/// The most of `fetch.max.wait.ms` that a stopping worker waits for.
+const MAX_LAST_FETCH_WAIT: Duration = Duration::from_secs(1);
 
 /// A topic id and a partition index.
 type Partition = (Uuid, i32);
@@ -75,14 +78,16 @@ pub struct SharedRecord {
 /// In a loop of your own, call [`ShareConsumer::recv`] and [`ShareConsumer::acknowledge`]. Acknowledgements are
 /// sent in the background, usually within 100 ms. [`ShareConsumer::close`] waits for them.
 ///
-/// The consumer acquires only as many records as you have lately started in 200 ms. It renews a record's
-/// acquisition lock until you acknowledge or drop the record, for at most `max.poll.interval.ms`. Once the lock
-/// expires, the record is delivered again, possibly to another member. Brokers before Kafka 4.2 hand out whole
-/// batches, and renew no locks.
+/// The consumer acquires from each broker only as many records as you have lately started in 200 ms, and releases
+/// those that you do not start within a second. It renews a record's acquisition lock until you acknowledge or
+/// drop the record, for at most `max.poll.interval.ms`. Once the lock expires, the record is delivered again,
+/// possibly to another member. Brokers before Kafka 4.2 hand out whole batches, and renew no locks. After a crash,
+/// a member's partitions can wait for its session to time out.
 ///
-/// With `auto.offset.reset=earliest`, the default, it sets the group's `share.auto.offset.reset` to `earliest`,
-/// unless the group has a value of its own. Without the permissions DescribeConfigs and AlterConfigs on the group,
-/// it logs a warning, and a new group starts at the end.
+/// A share group's start and isolation are settings on the brokers. Unless the group has values of its own, the
+/// consumer sets `share.auto.offset.reset=earliest` and `share.isolation.level=read_committed`, if that is what its
+/// own `auto.offset.reset` and `isolation.level` say. That needs the permissions DescribeConfigs and AlterConfigs on
+/// the group. Without them, a new group gets an error, and one that has started goes on with its settings.
 #[derive(Debug)]
 pub struct ShareConsumer {
     client: Client,
@@ -225,6 +230,24 @@ impl ShareConsumer {
                     return Err(Error::Closed);
                 },
             }
+        }
+    }
+
+    /// The next acquired record that has been delivered before, once the pending fetches have returned. A record
+    /// that closing members release again and again would reach its delivery limit without a single attempt.
+    async fn next_redelivered(&mut self) -> Option<SharedRecord> {
+        let limit = self.client.config().fetch_max_wait.min(MAX_LAST_FETCH_WAIT) * 2;
+        loop {
+            self.ready.retain(|shared| shared.delivery_count > 1);
+            if let Some(shared) = self.next_ready() {
+                return Some(shared);
+            }
+            if self.busy.is_empty() {
+                return None;
+            }
+
+            let event = timeout(limit, self.events.recv()).await.ok()??;
+            self.handle(event);
         }
     }
 

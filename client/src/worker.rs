@@ -74,7 +74,8 @@ impl<C> Worker<C> {
         Self { consumer, options }
     }
 
-    /// Sets how many handlers may run at a time. The default is 1, which is also the least.
+    /// Sets how many handlers may run at a time. The default is 1, which is also the least. For more than
+    /// `max.poll.records`, raise that too.
     pub fn concurrency(mut self, handlers: usize) -> Self {
         self.options.concurrency = handlers.max(1);
         self
@@ -101,9 +102,8 @@ pub(crate) trait Source {
 
     fn config(&self) -> &Config;
 
-    /// Waits for a record, of which `room` can start now. Without room, it still keeps the consumer going,
-    /// and returns its errors. It must be cancellation safe.
-    fn next(&mut self, room: usize) -> impl Future<Output = Result<Self::Record>> + Send;
+    /// Waits for a record. `None` means that there is no leftover. It must be cancellation safe.
+    fn next(&mut self, demand: Demand) -> impl Future<Output = Result<Option<Self::Record>>> + Send;
 
     fn received(record: &Self::Record) -> &Received;
 
@@ -113,6 +113,16 @@ pub(crate) trait Source {
     fn finish(&mut self, record: Self::Record, outcome: Outcome);
 
     fn close(self) -> impl Future<Output = Result<()>> + Send;
+}
+
+/// What the loop can start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Demand {
+    /// The consumer only keeps going, and returns its errors.
+    Nothing,
+    Records(usize),
+    /// The loop is stopping, and starts only a record that closing would put at risk.
+    Leftover,
 }
 
 /// What has become of a record.
@@ -167,29 +177,39 @@ async fn work<S: Source, E: From<Error> + Display>(
     let mut running = FuturesUnordered::new();
     let mut bytes = 0;
     let mut is_stopping = false;
+    let mut is_drained = false;
     let mut result = Ok(());
 
-    while !is_stopping || !running.is_empty() {
-        let room = if is_stopping || bytes >= max_bytes { 0 } else { options.concurrency - running.len() };
-        let failure: Option<E> = tokio::select! {
-            biased;
-            () = &mut shutdown, if !is_stopping => None,
-            () = &mut grace, if is_stopping => return result.and(Err(Error::Unfinished(running.len()).into())),
-            Some((record, outcome, failure)) = running.next() => {
-                bytes -= S::received(&record).size();
-                source.finish(record, outcome);
-                let Some(failure) = failure else { continue };
-                Some(failure)
-            }
-            next = source.next(room), if result.is_ok() => match next {
-                Ok(record) => {
-                    bytes += S::received(&record).size();
-                    running.push(attempts.process::<S, E>(record, &handler));
-                    continue;
-                }
-                Err(error) => Some(error.into()),
-            },
+    while !is_drained || !running.is_empty() {
+        let demand = match options.concurrency - running.len() {
+            room if room == 0 || bytes >= max_bytes || is_drained => Demand::Nothing,
+            _ if is_stopping => Demand::Leftover,
+            room => Demand::Records(room),
         };
+
+        let failure: Option<E> = tokio::select! {
+                   biased;
+                   () = &mut shutdown, if !is_stopping => None,
+                   () = &mut grace, if is_stopping => break,
+                   Some((record, outcome, failure)) = running.next() => {
+                       bytes -= S::received(&record).size();
+                       source.finish(record, outcome);
+                       let Some(failure) = failure else { continue };
+                       Some(failure)
+                   }
+                   next = source.next(demand), if result.is_ok() || demand == Demand::Leftover => match next {
+                       Ok(None) => {
+        is_drained = true;
+        continue;
+        }
+                       Ok(Some(record)) => {
+                           bytes += S::received(&record).size();
+                           running.push(attempts.process::<S, E>(record, &handler));
+                           continue;
+                       }
+                       Err(error) => Some(error.into()),
+                   },
+               };
 
         is_stopping = true;
         attempts.stopping.cancel();
@@ -199,7 +219,9 @@ async fn work<S: Source, E: From<Error> + Display>(
             None => {}
         }
     }
-    result
+
+    result?;
+    if running.is_empty() { Ok(()) } else { Err(Error::Unfinished(running.len()).into()) }
 }
 
 /// Calls the handler for a record until it succeeds or must give up.

@@ -112,12 +112,12 @@ const TABLE: &[Group] = &[
             ("partitioner.availability.timeout.ms", "0"),
             ("partitioner.rack.aware", "false"),
             ("sasl.login.refresh.window.jitter", "0.05"),
-            ("share.acquire.mode", "record_limit"),
             ("socket.connection.setup.timeout.max.ms", "30000"),
         ],
         Warned,
         "this client has no such setting",
     ),
+    (&[("share.acquire.mode", "record_limit")], Warned, "this client always uses record_limit"),
     (
         &[
             ("key.deserializer", "ByteArrayDeserializer"),

@@ -28,7 +28,7 @@ impl Consumer {
     /// # Errors
     ///
     /// Fails if the final commit is rejected or times out. Returns [`Error::Unfinished`] if pending records
-    /// were neither marked nor dropped in time.
+    /// were neither marked nor dropped in time, and any [`Error::Gap`] that no other call has returned.
     pub async fn close(mut self) -> Result<()> {
         let finished = self.wait_for_records().await;
 
@@ -76,7 +76,7 @@ impl Consumer {
         if let Some(task) = task {
             self.shared.close_timed_out.run_until_cancelled(task).await;
         }
-        committed
+        self.update(State::take_gaps).and(committed)
     }
 
     async fn finish_rebalance(&mut self) {

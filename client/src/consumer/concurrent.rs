@@ -114,10 +114,11 @@ impl fmt::Debug for PendingRecord {
 /// - **At least once.** A partition's offset is committed only up to its oldest unprocessed record. That
 ///   happens every `auto.commit.interval.ms`, before the partition is revoked, and in `close`. With
 ///   `enable.auto.commit=false`, only [`ConsumerHandle::commit`] commits.
-/// - **Bounded work.** No more is delivered while `max.poll.records` records or `fetch.max.bytes` are
-///   unprocessed, except one record of each partition that has none. A partition also stops
-///   `max.poll.records` after its oldest unprocessed record.
-/// - **Bounded memory.** Each partition buffers at most two fetch responses of `max.partition.fetch.bytes`.
+/// - **Bounded work.** While `max.poll.records` records or `fetch.max.bytes` are unprocessed, a partition
+///   delivers only up to an equal share of that. It also stops `max.poll.records` after its oldest unprocessed
+///   record.
+/// - **Bounded memory.** Each partition buffers at most two fetch responses, and one decompressed batch. A
+///   response has an equal share of `fetch.max.bytes`, or one batch if that is more.
 /// - **Independent partitions.** A slow or stopped partition does not stop the others.
 #[derive(Debug)]
 pub struct ConcurrentConsumer(Consumer);

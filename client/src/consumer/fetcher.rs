@@ -157,7 +157,9 @@ impl Fetcher {
         let config = self.shared.client.config();
         let name = |topic: &str| topic_name(if version < FIRST_VERSION_WITH_IDS { topic } else { "" });
         let partition = |at: &usize| {
-            let FetchTarget { requested, leader_epoch, offset, last_epoch, .. } = &targets[*at];
+            let FetchTarget { requested, leader_epoch, offset, last_epoch, max_bytes, .. } = &targets[*at];
+            let max_bytes =
+                config.max_partition_fetch_bytes.min(i32::try_from(*max_bytes).unwrap_or(i32::MAX));
             FetchPartition::default()
                 .with_partition(requested.partition.partition)
                 .with_current_leader_epoch(*leader_epoch)
@@ -167,7 +169,7 @@ impl Fetcher {
                 } else {
                     *last_epoch
                 })
-                .with_partition_max_bytes(config.max_partition_fetch_bytes)
+                .with_partition_max_bytes(max_bytes)
         };
         let topic_of = |at: &usize| &targets[*at].requested.partition.topic;
         let topics = changes.updated.chunk_by(|a, b| topic_of(a) == topic_of(b)).map(|run| {

@@ -36,8 +36,13 @@ pub(super) fn membership(
     inbox: mpsc::UnboundedReceiver<Command>,
 ) -> BoxFuture<'static, ()> {
     let (client, closed) = (shared.client.with_own_connections(), shared.closed.clone());
-    let channel =
-        ConsumerChannel { inbox, shared: shared.clone(), open_releases: 0, warnings: LogPause::new() };
+    let channel = ConsumerChannel {
+        inbox,
+        shared: shared.clone(),
+        open_releases: 0,
+        warnings: LogPause::new(),
+        unconfirmed_since: None,
+    };
     match shared.client.config().group_protocol {
         GroupProtocol::Classic => classic::Task::new(client, channel).run(closed).boxed(),
         GroupProtocol::Consumer => match epochs::new_id() {
@@ -54,6 +59,8 @@ struct ConsumerChannel {
     /// A member that is expelled during a release starts another. It may go on only when all have finished.
     open_releases: usize,
     warnings: LogPause,
+    /// When the first heartbeat was sent that the coordinator has not confirmed.
+    unconfirmed_since: Option<Instant>,
 }
 
 impl ConsumerChannel {
@@ -77,6 +84,21 @@ impl ConsumerChannel {
             }
             state.expel();
         });
+    }
+
+    /// How long the next heartbeat may take before the session must be assumed to have expired. A member that
+    /// is cut off would otherwise go on with partitions that others have.
+    fn session_left(&mut self, now: Instant) -> Duration {
+        let since = *self.unconfirmed_since.get_or_insert(now);
+        let config = self.shared.client.config();
+        if config.is_like_java { Duration::MAX } else { config.session_timeout.saturating_sub(now - since) }
+    }
+
+    fn session_expired(&mut self) {
+        tracing::warn!(
+            "the consumer gives up its partitions: no heartbeat has succeeded for a whole session"
+        );
+        self.unconfirmed_since = None;
     }
 
     /// Passes an error on to the application, unless it is retriable. Returns it if it ends the membership.

@@ -416,10 +416,15 @@ impl Membership {
             }
         }
 
+        self.lose_partitions();
+        Ok(())
+    }
+
+    /// Records that the member is no longer in its generation, and must join again.
+    pub(super) fn lose_partitions(&mut self) {
         self.credentials.generation = -1;
         let owned = std::mem::take(&mut self.owned);
         self.state = if owned.is_empty() { State::Joining } else { State::Telling(owned, Release::Lost) };
-        Ok(())
     }
 }
 

@@ -1,6 +1,7 @@
 //! The offsets that a consumer commits to its group coordinator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::{GroupId, OffsetCommitRequest};
@@ -8,11 +9,14 @@ use protocol::{ErrorCode, StrBytes};
 
 use super::membership::Credentials;
 use super::positions::OffsetAndEpoch;
-use crate::client::Client;
+use crate::client::{Absent, Client};
 use crate::error::{Error, Result};
 use crate::partition::{TopicPartition, by_topic};
 use crate::target::Target;
 use crate::text::{text, topic_name};
+
+/// How old the metadata may be that a commit is checked against.
+const TOPIC_ID_MAX_AGE: Duration = Duration::from_secs(1);
 
 /// The offset of the next record to read, by partition. Its leader epoch lets the partition's next owner
 /// detect log truncation (KIP-320).
@@ -26,19 +30,48 @@ pub(super) fn with_epochs<P: Into<TopicPartition>>(
 ) -> Offsets {
     let positions = offsets.into_iter().map(|(partition, offset)| {
         let partition = partition.into();
-        let at = position(&partition).filter(|at| at.offset == offset);
-        (partition, at.unwrap_or(offset.into()))
+        let at = position(&partition).map_or(offset.into(), |at| at.with_offset(offset));
+        (partition, at)
     });
     positions.collect()
 }
 
-/// Commits offsets.
+/// The partitions whose topic has been deleted and recreated since their offset was read. A commit names only
+/// the topic, so it would make the group skip records of the new one.
+pub(super) async fn recreated(client: &Client, offsets: &Offsets) -> BTreeSet<TopicPartition> {
+    let with_ids = || offsets.iter().filter(|(_, at)| !at.topic.is_nil());
+    let now = Instant::now();
+    let since = now.checked_sub(TOPIC_ID_MAX_AGE).unwrap_or(now);
+
+    let mut topics = Vec::from_iter(with_ids().map(|(partition, _)| partition.topic.as_str()));
+    topics.dedup();
+    topics.retain(|topic| client.metadata().read_since(topic, since, now).is_none());
+    if !topics.is_empty() {
+        // The coordinator may be reachable although this broker is not.
+        let _ = tokio::time::timeout(TOPIC_ID_MAX_AGE, client.learn(&topics, Absent::Stays)).await;
+    }
+
+    let metadata = client.metadata();
+    let id = |topic| metadata.last_known(topic, now).map(|(topic, _)| topic.id).filter(|id| !id.is_nil());
+    let recreated =
+        with_ids().filter(|(partition, at)| id(&partition.topic).is_some_and(|id| id != at.topic));
+    recreated.map(|(partition, _)| partition.clone()).collect()
+}
+
+/// Commits offsets, except those of recreated topics.
 pub(super) async fn store(client: &Client, credentials: &Credentials, offsets: &Offsets) -> Result<()> {
-    if offsets.is_empty() {
+    let recreated = recreated(client, offsets).await;
+    for partition in &recreated {
+        tracing::warn!(
+            "{partition}: its offset is not committed, because the topic was deleted and recreated"
+        );
+    }
+    if offsets.len() == recreated.len() {
         return Ok(());
     }
 
     let config = client.config();
+    let offsets = offsets.iter().filter(|(partition, _)| !recreated.contains(partition));
     let topics = by_topic(offsets).into_iter().map(|(topic, partitions)| {
         let partitions = partitions.into_iter().map(|(index, at)| {
             OffsetCommitRequestPartition::default()

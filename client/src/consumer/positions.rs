@@ -25,6 +25,8 @@ use crate::partition::TopicPartition;
 const MAX_BUFFERED_RESPONSES: usize = 2;
 /// The least that [`FetchTarget::max_wait`] can be.
 const MIN_FETCH_WAIT: Duration = Duration::from_millis(1);
+/// The least that [`FetchTarget::max_bytes`] can be: the default size of a batch.
+const MIN_SHARE_BYTES: usize = 16 * 1024;
 /// An unknown leader epoch, as after a seek.
 pub(super) const NO_EPOCH: i32 = -1;
 
@@ -47,6 +49,8 @@ pub(super) struct FetchTarget {
     pub(super) last_epoch: i32,
     /// A limit for `fetch.max.wait.ms`, if the broker has another partition that must be fetched soon.
     pub(super) max_wait: Option<Duration>,
+    /// A limit for `max.partition.fetch.bytes`.
+    pub(super) max_bytes: usize,
 }
 
 /// A broker's present address, and the partitions to fetch from it in sorted order.
@@ -73,6 +77,8 @@ pub(super) struct Requests {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SeekTarget {
     Offset(i64),
+    /// A position that the partition has had. It keeps its topic id, so a recreated topic is still noticed.
+    Earlier(OffsetAndEpoch),
     /// An offset that must be looked up with ListOffsets.
     Lookup(OffsetAt),
     /// The group's committed offset.
@@ -112,8 +118,6 @@ enum FetchState {
     At {
         position: OffsetAndEpoch,
         fetch_from: OffsetAndEpoch,
-        /// The id of the topic; zero until the first fetch.
-        topic: Uuid,
     },
 }
 
@@ -121,13 +125,14 @@ impl FetchState {
     fn of(target: SeekTarget) -> Self {
         match target {
             SeekTarget::Offset(offset) => FetchState::at(offset.into()),
+            SeekTarget::Earlier(position) => FetchState::at(position),
             SeekTarget::Lookup(at) => FetchState::Find(at),
             SeekTarget::Committed => FetchState::Unknown,
         }
     }
 
     fn at(at: OffsetAndEpoch) -> Self {
-        FetchState::At { position: at, fetch_from: at, topic: Uuid::nil() }
+        FetchState::At { position: at, fetch_from: at }
     }
 }
 
@@ -136,19 +141,27 @@ impl FetchState {
 pub(super) struct OffsetAndEpoch {
     pub(super) offset: i64,
     pub(super) epoch: i32,
+    /// The id of the topic that the offset belongs to; zero until it has been fetched from.
+    pub(super) topic: Uuid,
 }
 
 impl From<i64> for OffsetAndEpoch {
     fn from(offset: i64) -> Self {
-        OffsetAndEpoch { offset, epoch: NO_EPOCH }
+        OffsetAndEpoch { offset, epoch: NO_EPOCH, topic: Uuid::nil() }
     }
 }
 
 impl OffsetAndEpoch {
+    /// Another offset in the same topic. Its epoch is unknown.
+    pub(super) fn with_offset(self, offset: i64) -> Self {
+        if offset == self.offset { self } else { Self { offset, epoch: NO_EPOCH, ..self } }
+    }
+
     /// Moves to a new offset and leader epoch. If no batch was read, `epoch` is `None` and the current epoch
     /// is kept.
     fn advance(&mut self, (offset, epoch): (i64, Option<i32>)) {
-        *self = OffsetAndEpoch { offset, epoch: epoch.unwrap_or(self.epoch) };
+        self.offset = offset;
+        self.epoch = epoch.unwrap_or(self.epoch);
     }
 }
 
@@ -273,24 +286,14 @@ impl Positions {
         self.restart(partition, |tracked| tracked.fetch_state = FetchState::of(target));
     }
 
-    /// Moves to an earlier position of the same topic.
-    pub(super) fn go_back(&mut self, partition: &TopicPartition, earlier: OffsetAndEpoch) {
-        self.restart(partition, |tracked| match &mut tracked.fetch_state {
-            FetchState::At { position, .. } => *position = earlier,
-            other => *other = FetchState::at(earlier),
-        });
-    }
-
     /// Handles log truncation, where `epoch` ends at `offset` on the leader. Fetching resumes at that offset
     /// or at the current position, whichever is lower.
     pub(super) fn truncate(&mut self, requested: &RequestedPartition, offset: i64, epoch: i32) {
         if self.is_current(requested) {
             self.restart(&requested.partition, |tracked| {
                 if let FetchState::At { position, .. } = &mut tracked.fetch_state {
-                    *position = OffsetAndEpoch {
-                        offset: position.offset.min(offset),
-                        epoch: position.epoch.min(epoch),
-                    };
+                    position.offset = position.offset.min(offset);
+                    position.epoch = position.epoch.min(epoch);
                 }
             });
         }
@@ -382,14 +385,17 @@ impl Positions {
         let (skipped, max_waits) =
             self.backpressure(now, max_bytes, |tracked| Some(leader(tracked)?.node.id));
 
+        // No independent partition waits for another's buffer, so each may fill only its share.
+        let sharers = if self.is_independent { self.partitions.len().max(1) } else { 1 };
+        let share = (max_bytes / sharers).max(MIN_SHARE_BYTES);
+
         for tracked in self.partitions.values_mut() {
             // Clear an elapsed backoff, which would otherwise wake the consumer in a busy loop.
             tracked.not_before.take_if(|at| *at <= now);
-            if tracked.is_in_flight
-                || tracked.is_held()
-                || tracked.not_before.is_some()
-                || tracked.full_since.is_some()
-            {
+            // A paused partition still gets its position, so that `latest` does not move with the pause.
+            let has_position = matches!(tracked.fetch_state, FetchState::At { .. });
+            let is_stopped = has_position && (tracked.is_held() || tracked.full_since.is_some());
+            if tracked.is_in_flight || tracked.not_before.is_some() || is_stopped {
                 continue;
             }
 
@@ -406,7 +412,8 @@ impl Positions {
                 }
                 FetchState::Commit(offset) => requests.starts.push((requested, offset)),
                 FetchState::Find(at) => requests.list_offsets.push((requested, at)),
-                FetchState::At { mut position, mut fetch_from, topic: known } => {
+                FetchState::At { mut position, mut fetch_from } => {
+                    let known = position.topic;
                     // A new position needs the current topic id. Any other goes on while the metadata is
                     // refreshed.
                     let leader = leader(tracked);
@@ -434,11 +441,19 @@ impl Positions {
                         (position.epoch, fetch_from.epoch) = (NO_EPOCH, NO_EPOCH);
                     }
 
-                    tracked.fetch_state = FetchState::At { position, fetch_from, topic };
-                    let OffsetAndEpoch { offset, epoch: last_epoch } = fetch_from;
+                    position.topic = topic;
+                    tracked.fetch_state = FetchState::At { position, fetch_from };
+                    let OffsetAndEpoch { offset, epoch: last_epoch, .. } = fetch_from;
                     let max_wait = max_waits.get(&node.id).copied();
-                    let target =
-                        FetchTarget { requested, topic, offset, leader_epoch: epoch, last_epoch, max_wait };
+                    let target = FetchTarget {
+                        requested,
+                        topic,
+                        offset,
+                        leader_epoch: epoch,
+                        last_epoch,
+                        max_wait,
+                        max_bytes: share,
+                    };
                     requests.records.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(target);
                 }
             }

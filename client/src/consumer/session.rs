@@ -142,7 +142,15 @@ mod tests {
             let partition = Arc::new(TopicPartition::new("orders", *index));
             let (requested, topic) =
                 (RequestedPartition { partition, position_version: 1 }, Uuid::from_u128(1));
-            FetchTarget { requested, topic, offset: *offset, leader_epoch: 3, last_epoch: 3, max_wait: None }
+            FetchTarget {
+                requested,
+                topic,
+                offset: *offset,
+                leader_epoch: 3,
+                last_epoch: 3,
+                max_wait: None,
+                max_bytes: 1,
+            }
         };
         positions.iter().map(target).collect()
     }

@@ -46,6 +46,7 @@ use self::commits::Commits;
 use self::processing::Processing;
 use self::rebalances::Member;
 pub(super) use self::rebalances::{Callback, GroupEvent, RebalanceEvent};
+use self::resets::Gaps;
 pub(super) use self::tracking::{Delivery, Ended, Lease, Ticket};
 use super::buffer::Buffered;
 use super::positions::{FetchTarget, Leader, Positions, RequestedPartition, Requests, Reset, SeekTarget};
@@ -113,6 +114,7 @@ pub(super) struct State {
     /// Errors for the application. One about a position is dropped if the application has moved that
     /// position.
     failures: VecDeque<(Option<RequestedPartition>, Error)>,
+    gaps: Gaps,
     /// A panic of the listener, for the application to resume.
     panic: Option<Box<dyn Any + Send>>,
     /// False from an `assign` or a seek until the application receives, because further seeks may follow.
@@ -141,6 +143,7 @@ impl State {
             to_create: BTreeSet::new(),
             truncations: Vec::new(),
             failures: VecDeque::new(),
+            gaps: Gaps::default(),
             panic: None,
             is_reading: false,
             needs_plan: false,
@@ -266,6 +269,9 @@ impl State {
         self.apply_group_events();
         self.commit_if_due();
 
+        if self.gaps.is_due() {
+            self.take_gaps()?;
+        }
         while let Some((requested, error)) = self.failures.pop_front() {
             if requested.is_none_or(|requested| self.positions.is_current(&requested)) {
                 return Err(error);
@@ -281,7 +287,8 @@ impl State {
 
     /// The next chunk, unless something more urgent is waiting for the application.
     pub(super) fn next_chunk(&mut self) -> Option<Buffered> {
-        let is_blocked = !self.failures.is_empty() || !self.truncations.is_empty() || self.is_expelled();
+        let has_errors = self.gaps.is_due() || !self.failures.is_empty();
+        let is_blocked = has_errors || !self.truncations.is_empty() || self.is_expelled();
         let Processing::InOrder { buffer, progress } = &mut self.processing else { return None };
 
         let buffered = if is_blocked { None } else { buffer.pop(&self.positions) }?;

@@ -6,9 +6,10 @@ use std::time::Instant;
 
 use super::Consumer;
 use super::membership::Credentials;
+use super::offsets::recreated;
 use super::shared::Shared;
 use super::state::State;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::partition::TopicPartition;
 
 /// A consumer's group metadata, from [`Consumer::credentials`].
@@ -59,8 +60,14 @@ impl Input {
     }
 
     /// Fails if a transaction with these offsets could repeat or skip records.
-    pub(crate) fn check(&self, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
-        self.update(|state| state.check_transaction(offsets)).unwrap_or(Ok(()))
+    pub(crate) async fn check(&self, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
+        let Some(shared) = self.0.upgrade() else { return Ok(()) };
+        let offsets = shared.update_with_progress(|state| state.check_transaction(offsets))?;
+
+        recreated(&shared.client, &offsets)
+            .await
+            .pop_first()
+            .map_or(Ok(()), |old| Err(Error::NotAssigned(old)))
     }
 
     /// Records that the coordinator has added these offsets to the transaction.
@@ -73,11 +80,12 @@ impl Input {
     }
 }
 
-/// The consumers that feed the transactions of one `transactional.id`: those of the same client, and those
+/// The consumers that feed the transactions of one `transactional.id`: those of the same client if it has a group, and those
 /// whose offsets a transaction has had.
 #[derive(Debug, Default)]
 pub(crate) struct Inputs {
     consumers: Vec<Input>,
+    is_open: bool,
     aborted_at: Option<Instant>,
 }
 
@@ -89,16 +97,29 @@ impl Inputs {
 
         // An earlier transaction may have had its records, and been aborted before it sent their offsets.
         if self.aborted_at.is_some_and(|at| at > shared.created) {
-            input.update(|state| state.transaction_aborted(false));
+            input.update(State::rewind_to_first_record);
         }
     }
 
-    pub(crate) fn committed(&self) {
+    pub(crate) fn begun(&mut self) {
+        self.is_open = true;
+    }
+
+    /// Records that a producer has taken over the transactional id, which ends an open transaction.
+    pub(crate) fn initialized(&mut self, now: Instant) {
+        if self.is_open {
+            self.aborted(true, now);
+        }
+    }
+
+    pub(crate) fn committed(&mut self) {
+        self.is_open = false;
         self.consumers.iter().for_each(|input| _ = input.update(State::transaction_committed));
     }
 
     /// Rewinds the consumers. `may_be_committed` says that a commit was sent, but has got no result.
     pub(crate) fn aborted(&mut self, may_be_committed: bool, now: Instant) {
+        self.is_open = false;
         self.aborted_at = Some(now);
         for input in &self.consumers {
             input.update(|state| state.transaction_aborted(may_be_committed));

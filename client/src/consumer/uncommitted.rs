@@ -17,6 +17,8 @@ pub(super) struct Uncommitted {
     /// Rewinds that wait for that offset.
     rewinds: BTreeMap<TopicPartition, i64>,
     earlier: BTreeMap<TopicPartition, Earlier>,
+    /// The first record that each present assignment has returned.
+    first_returned: BTreeMap<TopicPartition, i64>,
     /// Where `current` began before the open transaction took its offsets.
     in_transaction: BTreeMap<TopicPartition, i64>,
     /// The partitions that an abort has rewound since the application last asked for records.
@@ -80,6 +82,7 @@ impl Uncommitted {
     /// Forgets the present assignment of all other partitions.
     pub(super) fn retain(&mut self, is_assigned: impl Fn(&TopicPartition) -> bool) {
         self.current.retain(|partition, _| is_assigned(partition));
+        self.first_returned.retain(|partition, _| is_assigned(partition));
         self.in_transaction.retain(|partition, _| is_assigned(partition));
     }
 
@@ -90,6 +93,10 @@ impl Uncommitted {
     /// Records that a transaction has taken the partition's records from `first` on.
     pub(super) fn enter_transaction(&mut self, partition: &TopicPartition, first: i64) {
         self.in_transaction.entry(partition.clone()).or_insert(first);
+    }
+
+    pub(super) fn first_returned(&self, partition: &TopicPartition) -> Option<i64> {
+        self.first_returned.get(partition).copied()
     }
 
     /// Returns where the input of the transaction began.
@@ -112,6 +119,10 @@ impl Uncommitted {
     }
 
     pub(super) fn returned(&mut self, partition: &TopicPartition, offsets: Range<i64>) {
+        if !self.first_returned.contains_key(partition) {
+            self.first_returned.insert(partition.clone(), offsets.start);
+        }
+
         match self.current.get_mut(partition) {
             Some(open) => open.end = offsets.end,
             None => drop(self.current.insert(partition.clone(), offsets)),
@@ -146,6 +157,8 @@ impl Uncommitted {
     /// Records that a partition is being revoked, or is lost. [`Uncommitted::released`] must follow.
     pub(super) fn releasing(&mut self, partition: &TopicPartition, is_lost: bool) {
         self.starts.remove(partition);
+        self.first_returned.remove(partition);
+        self.in_transaction.remove(partition);
         self.rewinds.remove(partition);
         let Some(open) = self.current.remove(partition).filter(|open| !open.is_empty()) else { return };
 

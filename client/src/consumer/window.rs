@@ -66,6 +66,12 @@ impl Load {
         self.bytes -= other.bytes;
     }
 
+    /// One of so many equal parts. It is never empty.
+    pub(super) fn divided(self, parts: usize) -> Load {
+        let part = |whole: usize| (whole / parts.max(1)).max(1);
+        Load { records: part(self.records), bytes: part(self.bytes) }
+    }
+
     pub(super) fn is_below(self, limit: Load) -> bool {
         self.records < limit.records && self.bytes < limit.bytes
     }

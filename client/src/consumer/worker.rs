@@ -8,7 +8,7 @@ use super::{Consumer, PendingRecord};
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::records::Received;
-use crate::worker::{self, Order, Outcome, Source, Worker};
+use crate::worker::{self, Demand, Order, Outcome, Source, Worker};
 
 impl Consumer {
     /// Calls `handler` for one record after the other until `shutdown` completes, and closes the consumer. A
@@ -76,11 +76,12 @@ impl Source for Consumer {
         self.shared.client.config()
     }
 
-    async fn next(&mut self, room: usize) -> Result<PendingRecord> {
-        if room == 0 {
-            return self.next_tracked(|_| None).await;
+    async fn next(&mut self, demand: Demand) -> Result<Option<PendingRecord>> {
+        match demand {
+            Demand::Nothing => self.next_tracked(|_| None).await,
+            Demand::Records(_) => self.next_pending().await.map(Some),
+            Demand::Leftover => Ok(None),
         }
-        self.next_pending().await
     }
 
     fn received(record: &PendingRecord) -> &Received {

@@ -23,6 +23,11 @@ impl Failure {
         self.error.clone()
     }
 
+    /// Fails unless all deliveries have returned the error.
+    pub(super) fn unseen(&self) -> Result<()> {
+        if self.is_unseen() { Err(self.error.clone()) } else { Ok(()) }
+    }
+
     fn is_unseen(&self) -> bool {
         self.unseen.load(Ordering::Relaxed) > 0
     }
@@ -57,7 +62,7 @@ impl Failures {
     /// Forgets all failures, and returns the first that the application has not seen.
     pub(super) fn take_first(&self) -> Result<()> {
         let all = std::mem::take(&mut *self.all.lock());
-        all.iter().find(|failure| failure.is_unseen()).map_or(Ok(()), |failure| Err(failure.error.clone()))
+        all.iter().try_for_each(|failure| failure.unseen())
     }
 }
 

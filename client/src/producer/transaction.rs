@@ -251,7 +251,7 @@ impl Producer {
     /// [`Producer::begin`].
     ///
     /// It fences earlier producers with the same `transactional.id`, and waits until their last transaction
-    /// has completed.
+    /// has completed. If that was open in this client, it rewinds the consumers like [`Producer::abort`].
     ///
     /// # Errors
     ///
@@ -268,6 +268,7 @@ impl Producer {
             Ok(())
         })?;
         self.shared.accumulator.lock().renew(identity);
+        self.shared.client.inputs().initialized(Instant::now());
         Ok(())
     }
 
@@ -279,7 +280,9 @@ impl Producer {
     /// Returns [`Error::Transaction`] if [`Producer::init_transactions`] has not completed, or if a
     /// transaction is already open. Also fails if the producer has been fenced.
     pub fn begin(&self) -> Result<()> {
-        self.transactions(Transactions::begin)
+        self.transactions(Transactions::begin)?;
+        self.shared.client.inputs().begun();
+        Ok(())
     }
 
     /// Adds a consumer group's offsets to the transaction, so that they are committed with it. Each offset is
@@ -326,7 +329,7 @@ impl Producer {
         }
 
         self.shared.client.inputs().add(&group.input);
-        group.input.check(&offsets).inspect_err(|error| self.fail(error))?;
+        group.input.check(&offsets).await.inspect_err(|error| self.fail(error))?;
         self.store_offsets(open, &offsets, group).await.inspect_err(|error| self.fail(error))?;
         group.input.sent(&offsets);
         Ok(())
@@ -401,8 +404,10 @@ impl Producer {
     /// Aborts the transaction. Unsent records fail, its offsets are discarded, and `read_committed` consumers
     /// skip the records that were already written.
     ///
-    /// It rewinds the consumers of this client, and any whose offsets this client has sent, to their first
-    /// records that are not committed. Discard the records that you hold, and receive them again.
+    /// It rewinds the consumers of this client's group, and any whose [`credentials`](crate::Consumer::credentials)
+    /// this client has sent, to their first records that are not committed. Discard the records that you hold, and
+    /// receive them again. This concerns `recv` and `poll`: a record that you mark, or whose handler returns `Ok`,
+    /// is processed whatever becomes of a transaction.
     ///
     /// ```no_run
     /// # async fn example(producer: minikafka_client::Producer) -> minikafka_client::Result<()> {
@@ -440,7 +445,9 @@ impl Producer {
     async fn end(&self, is_commit: bool) -> Result<()> {
         // Wait for all Produce and AddPartitionsToTxn requests. A late response would otherwise be applied to
         // the next transaction.
-        self.wait_for_batches(true).await?;
+        if let Err(Error::Closed) = self.wait_for_batches(true).await {
+            return Err(Error::Closed);
+        }
         drop(self.shared.adding.lock().await);
         // A failed batch has failed the transaction, whose end reports that.
         let _ = self.shared.failures.take_first();

@@ -67,7 +67,7 @@ impl Leader {
             node: node.clone(),
             session: session.clone(),
             events: events.clone(),
-            knows_start: false,
+            is_configured: false,
         };
         Self { session, node: sender, task: net::tasks::spawn(task.run(updates)) }
     }
@@ -116,8 +116,8 @@ struct Task {
     node: Arc<Node>,
     session: Arc<Mutex<Session>>,
     events: mpsc::UnboundedSender<Event>,
-    /// Whether this broker knows where a new group starts.
-    knows_start: bool,
+    /// Whether this broker knows the group's settings.
+    is_configured: bool,
 }
 
 impl Task {
@@ -136,10 +136,10 @@ impl Task {
         }
     }
 
-    /// Waits until a renewal is due, or the consumer has something to send or is closing.
+    /// Waits until a renewal or release is due, or the consumer has something to send or is closing.
     async fn wait(&self, updates: &mut watch::Receiver<Arc<Node>>) {
-        let renew_at = self.session.lock().locks.next_renewal();
-        let limit = renew_at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
+        let timer = self.session.lock().locks.next_timer();
+        let limit = timer.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
 
         let is_updated = tokio::time::timeout(limit, updates.changed()).await.is_ok();
         if is_updated && self.session.lock().pending_fetch.is_none() {
@@ -229,9 +229,9 @@ impl Task {
     }
 
     async fn fetch(&mut self, request: &Request, fetch: &Fetch, fetched: &mut Fetched) -> Result<Results> {
-        if !self.knows_start {
+        if !self.is_configured {
             start::configure(&self.client, &self.node).await?;
-            self.knows_start = true;
+            self.is_configured = true;
         }
 
         let request = self.fetch_request(request, fetch);
@@ -314,7 +314,9 @@ impl Task {
 
         let locks = &mut self.session.lock().locks;
         for (record, delivery_count) in found {
-            let token = locks.acquired(partition, record.offset, lock);
+            // The first record is the next to start, however slow the application is.
+            let may_release = delivery_count == 1 && !fetched.records.is_empty();
+            let token = locks.acquired(partition, record.offset, lock, may_release);
             fetched.records.push(SharedRecord {
                 record,
                 delivery_count,

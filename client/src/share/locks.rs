@@ -19,6 +19,9 @@ type Expiry = Option<Instant>;
 /// The acknowledgements of one request.
 pub(super) type Outgoing = BTreeMap<Partition, (Expiry, Acknowledgements)>;
 
+/// How long a record may wait for the application before it is offered to the other members.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+
 /// Stands for one delivery of a record. Its lock is renewed for as long as the record has this.
 pub(super) type Token = Arc<()>;
 
@@ -36,11 +39,17 @@ pub(super) struct Lock {
 struct Held {
     lock: Lock,
     token: Weak<()>,
-    /// Whether the application has received the record.
-    is_started: bool,
+    /// When the application has received the record.
+    started_at: Option<Instant>,
+    /// A release uses up one of a record's few deliveries, so only its first one is given up unused.
+    may_release: bool,
 }
 
 impl Held {
+    fn release_at(&self) -> Option<Instant> {
+        (self.may_release && self.started_at.is_none()).then(|| self.lock.acquired_at + MAX_WAIT)
+    }
+
     fn renew_at(&self) -> Option<Instant> {
         self.lock.is_renewable.then(|| self.lock.expiry - self.lock.duration / 2)
     }
@@ -57,11 +66,19 @@ pub(super) struct Locks {
 impl Locks {
     /// Tracks the lock on a newly acquired record, and discards any unsent acknowledgement of the record's
     /// previous delivery.
-    pub(super) fn acquired(&mut self, partition: Partition, offset: i64, lock: Lock) -> Token {
+    pub(super) fn acquired(
+        &mut self,
+        partition: Partition,
+        offset: i64,
+        lock: Lock,
+        may_release: bool,
+    ) -> Token {
         let token = Token::default();
         self.take_unsent(partition, offset);
-        self.held
-            .insert((partition, offset), Held { lock, token: Arc::downgrade(&token), is_started: false });
+        self.held.insert(
+            (partition, offset),
+            Held { lock, token: Arc::downgrade(&token), started_at: None, may_release },
+        );
         token
     }
 
@@ -72,12 +89,21 @@ impl Locks {
         // The broker's lock began before its response arrived, so it ends somewhat earlier.
         let holds = now + held.lock.duration / 10 < held.lock.expiry;
         let may_start = holds && held.token.ptr_eq(&Arc::downgrade(token));
-        held.is_started |= may_start;
+        held.started_at = held.started_at.or(may_start.then_some(now));
         may_start
     }
 
-    pub(super) fn next_renewal(&self) -> Option<Instant> {
-        self.held.values().filter_map(Held::renew_at).min()
+    /// When the next renewal or release is due.
+    pub(super) fn next_timer(&self) -> Option<Instant> {
+        self.held.values().flat_map(|held| [held.renew_at(), held.release_at()]).flatten().min()
+    }
+
+    /// Releases the records that the application has not started in time.
+    pub(super) fn release_waiting(&mut self, now: Instant) {
+        let waiting = self.held.iter().filter(|(_, held)| held.release_at().is_some_and(|at| at <= now));
+        for (partition, offset) in Vec::from_iter(waiting.map(|(record, _)| *record)) {
+            self.acknowledge(partition, offset, Acknowledge::Release);
+        }
     }
 
     /// Ends the renewals of the records that were dropped, or have been held for `limit`. Returns those that
@@ -88,9 +114,9 @@ impl Locks {
             self.held.iter_mut().filter(|(_, held)| held.renew_at().is_some_and(|at| at <= now))
         {
             let is_alive = held.token.strong_count() > 0;
-            let is_overdue = now.duration_since(held.lock.acquired_at) >= limit;
+            let is_overdue = now.duration_since(held.started_at.unwrap_or(held.lock.acquired_at)) >= limit;
             held.lock.is_renewable = is_alive && !is_overdue;
-            stuck.extend((is_alive && is_overdue && held.is_started).then_some(*record));
+            stuck.extend((is_alive && is_overdue && held.started_at.is_some()).then_some(*record));
         }
         stuck
     }
@@ -193,6 +219,7 @@ mod tests {
             JOBS,
             offset,
             Lock { acquired_at: now, expiry: now + LOCK, is_renewable: true, duration: LOCK },
+            offset > 1,
         )
     }
 
@@ -209,6 +236,19 @@ mod tests {
     }
 
     #[test]
+    fn record_that_is_not_started_in_time_is_released_if_it_may_be() {
+        let start = Instant::now();
+        let mut locks = Locks::default();
+        let tokens = [1, 2, 3].map(|offset| acquire(&mut locks, offset, start));
+        locks.start(JOBS, 2, &tokens[1], start);
+
+        assert_eq!(locks.next_timer(), Some(start + MAX_WAIT));
+        locks.release_waiting(start + MAX_WAIT);
+        assert_eq!(Vec::from_iter(locks.take()[&JOBS].1.0.keys()), [&3]);
+        assert!(!locks.start(JOBS, 3, &tokens[2], start + MAX_WAIT));
+    }
+
+    #[test]
     fn lock_is_renewed_until_its_record_is_dropped_or_stuck() {
         let start = Instant::now();
         let mut locks = Locks::default();
@@ -216,14 +256,14 @@ mod tests {
         drop(acquire(&mut locks, 1, start));
         locks.start(JOBS, 0, &token, start);
 
-        let now = locks.next_renewal().unwrap();
+        let now = locks.next_timer().unwrap();
         assert_eq!(locks.stop_renewing(LOCK, now), []);
         let (_, renewals) = &locks.due_renewals(now)[&JOBS];
         assert_eq!(Vec::from_iter(renewals.0.keys()), [&0]);
 
         locks.renewed(JOBS, renewals, true, now);
-        assert_eq!(locks.next_renewal(), Some(start + LOCK));
+        assert_eq!(locks.next_timer(), Some(start + LOCK));
         assert_eq!(locks.stop_renewing(LOCK, start + LOCK), [(JOBS, 0)]);
-        assert_eq!(locks.next_renewal(), None);
+        assert_eq!(locks.next_timer(), None);
     }
 }

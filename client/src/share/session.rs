@@ -66,6 +66,7 @@ impl Session {
             self.pending_fetch = None;
         }
 
+        self.locks.release_waiting(now);
         let renewals = if is_closing { Outgoing::new() } else { self.locks.due_renewals(now) };
 
         // Acknowledgements need an open session, so open one first without acquiring records.

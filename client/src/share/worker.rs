@@ -6,7 +6,7 @@ use super::{Acknowledge, ShareConsumer, SharedRecord};
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::records::Received;
-use crate::worker::{self, Outcome, Source, Worker};
+use crate::worker::{self, Demand, Outcome, Source, Worker};
 
 impl ShareConsumer {
     /// Calls `handler` for one record after the other until `shutdown` completes, and closes the consumer. A
@@ -33,7 +33,8 @@ impl Worker<ShareConsumer> {
     /// Calls `handler` for each record until `shutdown` completes, and closes the consumer.
     ///
     /// A processed record is accepted, a skipped one is rejected, and any other is released. The brokers give
-    /// up on a record after `group.share.delivery.count.limit` deliveries.
+    /// up on a record after `group.share.delivery.count.limit` deliveries. So even while it stops, the worker starts
+    /// the records that it has acquired and that were delivered before.
     ///
     /// # Errors
     ///
@@ -54,8 +55,12 @@ impl Source for ShareConsumer {
         self.client.config()
     }
 
-    fn next(&mut self, room: usize) -> impl Future<Output = Result<SharedRecord>> + Send {
-        self.receive(room)
+    async fn next(&mut self, demand: Demand) -> Result<Option<SharedRecord>> {
+        match demand {
+            Demand::Nothing => self.receive(0).await.map(Some),
+            Demand::Records(room) => self.receive(room).await.map(Some),
+            Demand::Leftover => Ok(self.next_redelivered().await),
+        }
     }
 
     fn received(shared: &SharedRecord) -> &Received {

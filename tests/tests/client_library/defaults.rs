@@ -7,7 +7,7 @@ use client::{
     Client, ClientBuilder, Consumer, Error, ErrorCode, GroupProtocol, NewTopic, OffsetReset, Producer,
     Received, Record, TopicPartition,
 };
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::wait::{in_time, until_async};
 
@@ -109,11 +109,67 @@ async fn consumer_behind_retention_reports_the_gap_once_and_goes_on_at_the_oldes
 
         let mut first = member(builder(&node).auto_offset_reset(reset));
         let error = in_time("the gap", first.recv()).await.unwrap_err();
-        assert_eq!(error.to_string(), "orders-0: the offsets 2 to 3 were deleted before they were read");
+        assert_eq!(error.to_string(), "records were deleted before they were read: orders-0 from 2 to 3");
         assert_eq!(read(&mut first, 1).await, [4]);
         drop(first);
 
         assert_eq!(read(&mut member(builder(&node)), 1).await, [4]);
+    }
+}
+
+#[tokio::test]
+async fn latest_is_looked_up_although_the_partition_is_paused() {
+    let (node, _) = with_orders(5).await;
+    let mut consumer =
+        builder(&node).auto_offset_reset(OffsetReset::Latest).build().unwrap().consumer().unwrap();
+    consumer.assign([("orders", 0)]);
+    consumer.pause(("orders", 0)).unwrap();
+
+    let position = async || {
+        consumer.poll(Duration::from_millis(20)).await.map(|_| consumer.position(("orders", 0))).unwrap()
+    };
+    until_async("the end", position, |position| *position == Some(5)).await;
+}
+
+#[tokio::test]
+async fn close_returns_a_gap_that_no_other_call_has_returned() {
+    let (node, client) = with_orders(10).await;
+    client.admin().delete_records([(("orders", 0).into(), 4)]).await.all().unwrap();
+    let mut consumer = builder(&node).build().unwrap().consumer().unwrap();
+    consumer.assign([("orders", 0)]);
+    consumer.seek(("orders", 0), 1).unwrap();
+
+    assert!(consumer.recv().now_or_never().is_none());
+    let _ = consumer.recv().now_or_never();
+    until_async("the commit", async || committed(&client).await, |offset| *offset == Some(4)).await;
+
+    assert!(matches!(consumer.close().await, Err(Error::Gap(gaps)) if gaps[0].1 == (1..4)));
+}
+
+#[tokio::test]
+async fn offset_of_a_deleted_topic_is_not_committed_for_its_successor() {
+    for is_transactional in [false, true] {
+        let (node, client) = with_orders(10).await;
+        let (_, producer) = transactional(builder(&node)).await;
+        let own = builder(&node).build().unwrap();
+        let mut consumer = own.consumer().unwrap();
+        consumer.assign([("orders", 0)]);
+        read(&mut consumer, 5).await;
+
+        client.admin().delete_topics(&["orders"]).await.unwrap().all().unwrap();
+        create(&client, "orders", 1).await;
+        let new_id = client_of(&node).topic("orders").await.unwrap().id;
+        // The check may use metadata that is a second old.
+        let is_known = async || own.topic("orders").await.is_ok_and(|topic| topic.id == new_id);
+        until_async("the new topic is known", is_known, |is_known| *is_known).await;
+
+        match is_transactional {
+            true => {
+                assert!(matches!(commit_up_to(&producer, &consumer, 5).await, Err(Error::NotAssigned(_))))
+            }
+            false => consumer.commit().await.unwrap(),
+        }
+        assert_eq!(committed(&client).await, None);
     }
 }
 
@@ -167,10 +223,26 @@ async fn transaction_cannot_pass_over_the_input_of_an_aborted_one_even_from_anot
     producer.abort().await.unwrap();
 
     read(&mut consumer, 1).await;
+    // As an auto-commit would, before the consumer knows of any transaction.
+    consumer.handle().commit().await.unwrap();
     assert!(matches!(commit_up_to(&producer, &consumer, 2).await, Err(Error::Transaction(_))));
     producer.abort().await.unwrap();
     assert_eq!(read(&mut consumer, 1).await, [0]);
     commit_up_to(&producer, &consumer, 1).await.unwrap();
+}
+
+#[tokio::test]
+async fn new_producer_that_ends_an_open_transaction_rewinds_its_input() {
+    let (node, _) = with_orders(10).await;
+    let (client, old) = transactional(builder(&node)).await;
+    let mut consumer = client.consumer().unwrap();
+    consumer.subscribe(["orders"]).unwrap();
+    read(&mut consumer, 2).await;
+    old.begin().unwrap();
+
+    client.producer().unwrap().init_transactions().await.unwrap();
+
+    assert_eq!(read(&mut consumer, 1).await, [0]);
 }
 
 #[test]
@@ -240,7 +312,7 @@ async fn records_in_progress_are_limited_across_partitions_by_number_and_by_size
     create(&client, "orders", 4).await;
     send(&client, "orders", 100..300).await;
 
-    // Each record has six bytes. Beyond the limit, a partition that has no record yet delivers one.
+    // Each record has six bytes. Beyond the limit, a partition delivers only up to its share.
     for (key, limit) in [("max.poll.records", "10"), ("fetch.max.bytes", "60")] {
         let mut orders = member(builder(&node).group_id(key).set(key, limit).unwrap()).concurrent();
         let mut held = Vec::new();
@@ -250,7 +322,7 @@ async fn records_in_progress_are_limited_across_partitions_by_number_and_by_size
         while let Ok(order) = tokio::time::timeout(Duration::from_millis(200), orders.recv()).await {
             held.push(order.unwrap());
         }
-        assert!(held.len() <= 13, "{key}: {}", held.len());
+        assert!(held.len() <= 20, "{key}: {}", held.len());
 
         let rest = 200 - held.len();
         held.into_iter().for_each(client::PendingRecord::mark_processed);
@@ -299,6 +371,31 @@ async fn processor_halves_a_batch_that_takes_too_long_and_fails_for_a_single_rec
 
     assert!(matches!(result, Err(Error::Stuck { offset: 2, .. })), "{result:?}");
     until_async("the others", async || committed(&client).await, |offset| *offset == Some(2)).await;
+}
+
+#[tokio::test]
+async fn processor_goes_on_after_a_timeout_that_has_fenced_it() {
+    let node = Node::fresh(
+        Target::from_env(),
+        &[("transaction.abort.timed.out.transaction.cleanup.interval.ms", "100")],
+    );
+    let (client, admin) = (client_of(&node), client_of(&node).admin());
+    admin.update_features(&[("transaction.version", 1)], client::FeatureChange::SafeDowngrade).await.unwrap();
+    let level = async || admin.describe_features().await.unwrap()["transaction.version"].level;
+    until_async("the downgrade", level, |level| *level == 1).await;
+    create(&client, "orders", 1).await;
+    send(&client, "orders", 0..2).await;
+    let impatient = builder(&node).transactional_id("billing-1").transaction_timeout(Duration::from_secs(2));
+    let mut processor = impatient.build().unwrap().processor(["orders"]).unwrap();
+
+    let write = async |orders: &[Received], producer: &Producer| {
+        producer.send(Record::to("invoices")).await?.await?;
+        let state = async || admin.describe_transaction("billing-1").await.unwrap().listing.state;
+        until_async("the timeout", state, |state| orders.len() == 1 || state == "CompleteAbort").await;
+        client::Result::Ok(())
+    };
+
+    assert_eq!(in_time("a transaction", processor.process(write)).await.unwrap(), 1);
 }
 
 #[tokio::test]

@@ -126,6 +126,23 @@ async fn handler_of_a_lost_partition_is_cancelled() {
 }
 
 #[tokio::test]
+async fn member_that_is_cut_off_for_a_session_stops_its_work() {
+    let node = Node::fresh(Target::from_env(), &[("group.min.session.timeout.ms", "1000")]);
+    create(&client_of(&node), "orders", 1).await;
+    send(&client_of(&node), "orders", 0..1).await;
+    let short =
+        builder(&node).session_timeout(Duration::from_secs(1)).heartbeat_interval(Duration::from_millis(50));
+    let mut orders = member(short).concurrent();
+    let order = in_time("a record", orders.recv()).await.unwrap();
+
+    node.freeze();
+    in_time("the loss", order.lost()).await;
+    node.thaw();
+
+    assert_eq!(in_time("a record", orders.recv()).await.unwrap().offset, 0);
+}
+
+#[tokio::test]
 async fn new_share_group_gets_existing_jobs_and_a_slow_one_keeps_its_lock_but_no_other() {
     let settings = [
         ("group.share.min.record.lock.duration.ms", "1000"),
@@ -155,4 +172,64 @@ async fn new_share_group_gets_existing_jobs_and_a_slow_one_keeps_its_lock_but_no
     assert_eq!(numbers.take(), Vec::from_iter(1..50));
     slow.acknowledge(&job, client::Acknowledge::Accept);
     slow.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn share_consumer_skips_aborted_records() {
+    let (node, client) = with_orders(0).await;
+    let producer = builder(&node).transactional_id("shop").build().unwrap().producer().unwrap();
+    producer.init_transactions().await.unwrap();
+    producer.begin().unwrap();
+    producer.send(client::Record::to("orders").value("0")).await.unwrap().await.unwrap();
+    producer.abort().await.unwrap();
+    send(&client, "orders", 1..2).await;
+
+    let mut consumer = builder(&node).build().unwrap().share_consumer(["orders"]).unwrap();
+    assert_eq!(number(&in_time("a job", consumer.recv()).await.unwrap().record), 1);
+}
+
+#[tokio::test]
+async fn new_share_group_that_cannot_be_configured_gets_an_error_instead_of_skipping_jobs() {
+    let dev = Dev::start(&[]);
+    dev.put("topics/jobs", json!({"partitions": 1}));
+    let denied = json!({"error": "GROUP_AUTHORIZATION_FAILED"});
+    dev.post("rules", json!({"when": {"api": "DescribeConfigs"}, "then": denied}));
+    let client =
+        client::Client::builder().bootstrap_servers(dev.bootstrap()).group_id("workers").build().unwrap();
+
+    let error = in_time("an error", client.share_consumer(["jobs"]).unwrap().recv()).await.unwrap_err();
+
+    assert!(error.to_string().contains("could skip the records that exist"), "{error}");
+}
+
+#[tokio::test]
+async fn job_that_ends_every_run_does_not_use_up_the_deliveries_of_the_others() {
+    let dev = Dev::three(&[
+        "--override",
+        "group.share.min.heartbeat.interval.ms=50",
+        "--override",
+        "group.share.heartbeat.interval.ms=50",
+    ]);
+    dev.put("topics/jobs", json!({"partitions": 3, "replicas": 3}));
+    let jobs = (0..30).map(|number| json!({"value": number.to_string(), "partition": number % 3}));
+    dev.post("topics/jobs/records", jobs.collect());
+    let builder = client::Client::builder().bootstrap_servers(dev.bootstrap()).group_id("workers");
+    let client = builder.fetch_max_wait(Duration::from_millis(20)).build().unwrap();
+
+    let (done, all_done) = (RefCell::new(std::collections::BTreeSet::new()), Notify::new());
+    let handler = async |job: &Received| {
+        if job.partition == 0 {
+            return Err(FAILURE);
+        }
+        done.borrow_mut().insert(number(job));
+        Ok(if done.borrow().len() == 20 {
+            all_done.notify_one()
+        })
+    };
+    let restarts = async {
+        while done.borrow().len() < 20 {
+            let _ = client.share_consumer(["jobs"]).unwrap().run(all_done.notified(), &handler).await;
+        }
+    };
+    in_time("all good jobs", restarts).await;
 }

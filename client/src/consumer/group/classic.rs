@@ -101,7 +101,7 @@ impl Task {
                 self.membership.counted(counts, Instant::now());
             }
             Step::Sync(assignment) => self.sync(assignment).await?,
-            Step::Heartbeat => self.heartbeat().await?,
+            Step::Heartbeat => self.heartbeat_in_session().await?,
             Step::Leave => {
                 self.channel.leaves();
                 self.leave().await;
@@ -265,8 +265,22 @@ impl Task {
 
         let (node, body) = (response.node, response.body);
         let assigned = self::assignment(body.assignment).unwrap_or_default().into_iter().collect();
+        self.channel.unconfirmed_since = None;
         let synced = self.membership.synced(ErrorCode(body.error_code), assigned, Instant::now());
         synced.map_err(|code| Error::Refused { api: "SyncGroup", node, code, message: None })
+    }
+
+    async fn heartbeat_in_session(&mut self) -> Result<()> {
+        let left = self.channel.session_left(Instant::now());
+        match tokio::time::timeout(left, self.heartbeat()).await {
+            Ok(beaten) => beaten.inspect(|()| self.channel.unconfirmed_since = None),
+            Err(_) => {
+                self.channel.session_expired();
+                self.client.invalidate(Target::Group(&self.client.config().group_id));
+                self.membership.lose_partitions();
+                Ok(())
+            }
+        }
     }
 
     async fn heartbeat(&mut self) -> Result<()> {

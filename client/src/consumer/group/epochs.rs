@@ -96,6 +96,14 @@ impl Task {
 
     /// Sends one heartbeat. Retries are left to the state machine, because they may need different fields.
     async fn heartbeat(&mut self, beat: HeartbeatFields) -> Result<()> {
+        // The session timeout is a setting of the brokers, so this assumes their default.
+        let left = if beat.epoch > 0 { self.channel.session_left(Instant::now()) } else { Duration::MAX };
+        if left.is_zero() {
+            self.channel.session_expired();
+            self.membership.left();
+            return Ok(());
+        }
+
         self.has_pattern |= matches!(beat.subscription, Some(Subscription::Pattern(_)));
         let target = Target::Group(&self.client.config().group_id);
         let attempt = async {
@@ -103,7 +111,7 @@ impl Task {
             self.client.send_once(&node, &|version| self.request(&beat, version)).await
         };
 
-        let limit = self.client.config().request_timeout;
+        let limit = self.client.config().request_timeout.min(left);
         let timed_out = |_| Err(Error::missing(ErrorCode::COORDINATOR_NOT_AVAILABLE, "no broker answers"));
         match tokio::time::timeout(limit, attempt).await.unwrap_or_else(timed_out) {
             Ok(response) => self.handle_response(&beat, response),
@@ -135,6 +143,7 @@ impl Task {
                 return Err(Error::connection(&node, source));
             }
             self.backoff.reset();
+            self.channel.unconfirmed_since = None;
             self.membership.beaten(beaten(body), Instant::now());
             return Ok(());
         }

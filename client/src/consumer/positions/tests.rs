@@ -138,7 +138,7 @@ fn committed_epoch_is_sent_unless_it_is_newer_than_the_leader_epoch() {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         let requested = due_requests(&mut positions, now).committed.remove(0);
-        positions.resume(&requested, OffsetAndEpoch { offset: 10, epoch });
+        positions.resume(&requested, OffsetAndEpoch { epoch, ..10.into() });
         let target = fetching(&mut positions, now);
         assert_eq!((target.offset, target.last_epoch), (10, sent_epoch));
     }

@@ -41,6 +41,10 @@ impl State {
         }
         self.checks.next_at = now + CHECK_INTERVAL;
 
+        if self.subscription.is_none() {
+            self.commits.refresh(now);
+        }
+
         if let Processing::Marked(tracking) = &mut self.processing {
             let limit = self.client.config().max_poll_interval;
             for error in tracking.overdue(&self.positions, limit, now, &mut self.effects) {

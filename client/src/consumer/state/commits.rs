@@ -16,6 +16,9 @@ use crate::partition::TopicPartition;
 /// Keeps an `auto.commit.interval.ms` of 0 from becoming a busy loop.
 const MIN_INTERVAL: Duration = Duration::from_millis(1);
 
+/// Offsets of a group without members expire, so a consumer with a manual assignment repeats them.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+
 /// A request for the consumer's task, which sends commits one at a time.
 #[derive(Debug)]
 pub(in crate::consumer) struct Commit {
@@ -40,6 +43,8 @@ pub(super) struct Commits {
     pub(super) next_at: Option<Instant>,
     is_due: bool,
     is_automatic: bool,
+    /// When `committed` was last forgotten.
+    refreshed_at: Instant,
 }
 
 impl Commits {
@@ -53,6 +58,7 @@ impl Commits {
             next_at,
             is_due: false,
             is_automatic,
+            refreshed_at: now,
         }
     }
 
@@ -67,6 +73,14 @@ impl Commits {
 
         self.next_at = now.checked_add(config.auto_commit_interval.max(MIN_INTERVAL));
         !std::mem::replace(&mut self.is_due, true)
+    }
+
+    /// Makes the next commit include the unchanged offsets, if that is due.
+    pub(super) fn refresh(&mut self, now: Instant) {
+        if now >= self.refreshed_at + REFRESH_INTERVAL {
+            self.refreshed_at = now;
+            self.committed.clear();
+        }
     }
 
     pub(super) fn found(&mut self, partition: &TopicPartition, at: OffsetAndEpoch) {
@@ -111,8 +125,9 @@ impl State {
     /// Whether processed records are committed without a call. The input of a transaction is not processed
     /// before that commits.
     pub(super) fn has_auto_commit(&self) -> bool {
+        let waits_for_transactions = self.is_transactional && !self.client.config().is_like_java;
         self.commits.is_automatic
-            && (!self.is_transactional || matches!(self.processing, Processing::Marked(_)))
+            && (!waits_for_transactions || matches!(self.processing, Processing::Marked(_)))
     }
 
     /// The offsets to commit when the consumer closes. Warns about the records that they leave out.

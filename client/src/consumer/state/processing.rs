@@ -9,7 +9,7 @@ use super::progress::Progress;
 use super::tracking::{Delivery, Ended, Lease, Next, Ticket, Tracking};
 use super::{Effect, State};
 use crate::consumer::buffer::{Buffer, Buffered};
-use crate::consumer::positions::{OffsetAndEpoch, Positions};
+use crate::consumer::positions::{OffsetAndEpoch, Positions, SeekTarget};
 use crate::partition::TopicPartition;
 use crate::records::Received;
 use crate::retry::backoff;
@@ -82,13 +82,18 @@ impl State {
 
     /// Undoes [`State::require_marks`]. Each partition goes on at its oldest record that is not marked.
     pub(in crate::consumer) fn process_in_order(&mut self) {
-        let starts = self.assignment().filter_map(|p| Some((p.clone(), self.processed_offset(p)?)));
+        let starts =
+            self.assignment().filter_map(|p| Some((p.clone(), self.processing.first_unprocessed(p)?)));
         for (partition, start) in Vec::from_iter(starts) {
-            self.positions.go_back(&partition, start);
-            self.uncommitted.moved(&partition, Some(start.offset));
+            self.move_to(&partition, SeekTarget::Earlier(start));
         }
 
-        self.processing = Processing::in_order();
+        if let Processing::Marked(tracking) = std::mem::replace(&mut self.processing, Processing::in_order())
+        {
+            for buffered in tracking.into_chunks().filter(|it| self.positions.is_current(&it.requested)) {
+                self.processing.push(buffered, &self.positions, &mut self.effects);
+            }
+        }
         self.positions.fetch_independently(false);
         self.needs_plan = true;
     }

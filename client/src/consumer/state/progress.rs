@@ -65,7 +65,10 @@ impl State {
         let Processing::InOrder { progress, .. } = &mut self.processing else { return };
         progress.behind.clear();
         if let Some(lent) = progress.lent.as_ref().filter(|lent| self.positions.is_current(lent)) {
-            progress.behind.push((lent.partition.clone(), offset.into()));
+            let position = self.positions.position_and_epoch(&lent.partition);
+            progress
+                .behind
+                .extend(position.map(|position| (lent.partition.clone(), position.with_offset(offset))));
         }
     }
 

@@ -1,8 +1,9 @@
 //! Gives a partition a new position if it has none, or if its own is not in the log.
 //!
 //! A position that passes over records is committed before any record is delivered. So `latest` applies only
-//! once for a group, and a gap is reported only once.
+//! once for a partition, and a gap is reported only once.
 
+use std::ops::Range;
 use std::time::Instant;
 
 use protocol::ErrorCode;
@@ -14,6 +15,24 @@ use crate::config::OffsetReset;
 use crate::consumer::offsets::is_outdated;
 use crate::consumer::positions::{RequestedPartition, Reset, SeekTarget};
 use crate::error::{Error, Result};
+use crate::partition::TopicPartition;
+
+const GROUP_HAS_MEMBERS: &str = "a consumer with a manual assignment cannot commit its start while its group has \
+    members. Use another group.id, or set enable.auto.commit=false";
+
+/// The deleted offsets that the application has not been told about.
+#[derive(Debug, Default)]
+pub(super) struct Gaps {
+    unseen: Vec<(TopicPartition, Range<i64>)>,
+    /// Whether a position has passed one. Before that, an application that exits would meet it again.
+    is_passed: bool,
+}
+
+impl Gaps {
+    pub(super) fn is_due(&self) -> bool {
+        self.is_passed && !self.unseen.is_empty()
+    }
+}
 
 impl State {
     /// Starts the lookup of a new position.
@@ -38,22 +57,36 @@ impl State {
             }
         };
 
-        tracing::info!("{partition}: resetting the position to the {name} offset, because {reset}");
+        let message = format!("{partition}: resetting the position to the {name} offset, because {reset}");
+        match reset {
+            Reset::NoOffset => tracing::info!("{message}"),
+            _ => tracing::warn!("{message}"),
+        }
+
+        // The records that the application has are from another log, so their offsets mean nothing in this one.
+        if matches!(reset, Reset::Recreated | Reset::Truncated { .. }) {
+            self.processing.moved(partition, &mut self.effects);
+            self.uncommitted.releasing(partition, true);
+        }
         self.positions.reset(requested, at, reset);
         self.uncommitted.moved(partition, None);
     }
 
     /// Applies the offset that a lookup of `at` has found.
     pub(super) fn offset_found(&mut self, requested: &RequestedPartition, at: OffsetAt, offset: i64) {
-        let config = self.client.config();
-        let passes_records = match self.positions.cause(requested) {
+        let cause = self.positions.cause(requested).filter(|_| !self.client.config().is_like_java);
+        let passes_records = match cause {
             Some(Reset::NoOffset) => at == OffsetAt::Latest,
-            Some(Reset::OutOfRange(from)) => from < offset,
+            Some(Reset::OutOfRange(from)) if from < offset => {
+                let gap = ((*requested.partition).clone(), from..offset);
+                tracing::warn!("{}", Error::Gap(vec![gap.clone()]));
+                self.gaps.unseen.push(gap);
+                true
+            }
             _ => false,
         };
-        let may_commit = self.subscription.is_some() || self.commits.is_automatic();
 
-        if passes_records && may_commit && !config.is_like_java {
+        if passes_records && (self.subscription.is_some() || self.commits.is_automatic()) {
             self.positions.await_commit(requested, offset);
         } else {
             self.start_at(requested, offset);
@@ -82,22 +115,31 @@ impl State {
                 Err(error) if self.subscription.is_some() && is_from_rebalance(error) => {
                     self.positions.failed(requested, now, self.client.config().retry_backoff);
                 }
+                Err(Error::Refused { api, node, code: code @ ErrorCode::UNKNOWN_MEMBER_ID, .. }) => {
+                    let message = Some(GROUP_HAS_MEMBERS.to_owned());
+                    self.failed(
+                        requested,
+                        Error::Refused { api, node: node.clone(), code: *code, message },
+                        now,
+                    );
+                }
                 Err(error) => self.failed(requested, error.clone(), now),
             }
         }
     }
 
-    /// Sets the position, and reports the records that were deleted before this consumer could read them.
     fn start_at(&mut self, requested: &RequestedPartition, offset: i64) {
-        if let Some(Reset::OutOfRange(from)) = self.positions.cause(requested)
-            && from < offset
-            && !self.client.config().is_like_java
-        {
-            let gap = Error::Gap { partition: (*requested.partition).clone(), offsets: from..offset };
-            tracing::warn!("{gap}");
-            self.report(None, gap);
-        }
         self.positions.found(requested, SeekTarget::Offset(offset));
+        if self.gaps.unseen.iter().any(|(partition, _)| *partition == *requested.partition) {
+            self.gaps.is_passed = true;
+            self.wake();
+        }
+    }
+
+    /// Fails with all gaps that the application has not seen, if there are any.
+    pub(in crate::consumer) fn take_gaps(&mut self) -> Result<()> {
+        let Gaps { unseen, .. } = std::mem::take(&mut self.gaps);
+        if unseen.is_empty() { Ok(()) } else { Err(Error::Gap(unseen)) }
     }
 }
 

@@ -51,8 +51,8 @@ impl State {
             };
 
             let at = committed.map(|committed| OffsetAndEpoch {
-                offset: committed.offset,
                 epoch: committed.leader_epoch.unwrap_or(NO_EPOCH),
+                ..committed.offset.into()
             });
             at.into_iter().for_each(|at| self.commits.found(&requested.partition, at));
             let rewind = self.uncommitted.found(&requested.partition, at.map(|at| at.offset));

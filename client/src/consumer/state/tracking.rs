@@ -6,8 +6,8 @@
 //! Invariants:
 //! - A partition is handed back to the group only when none of its records is in progress, unless it is lost
 //!   anyway, or that has taken `max.poll.interval.ms`.
-//! - The unprocessed records of all partitions together have a limit. A partition that has none may still
-//!   deliver one.
+//! - The unprocessed records of all partitions together have a limit. Beyond it, a partition delivers only
+//!   up to its own share of that limit, so that one that hangs cannot stop the others.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -230,6 +230,10 @@ impl Tracking {
         }
     }
 
+    pub(super) fn into_chunks(self) -> impl Iterator<Item = Buffered> {
+        self.partitions.into_values().flat_map(|tracked| tracked.chunks)
+    }
+
     /// Takes the partition whose turn it is. It gets another turn through [`Tracking::signal`].
     pub(super) fn next_ready(&mut self) -> Option<Arc<Lease>> {
         loop {
@@ -267,6 +271,7 @@ impl Tracking {
     }
 
     pub(super) fn next(&mut self, lease: &Arc<Lease>, is_paused: bool) -> Result<Next, Ended> {
+        let share = self.limit.divided(self.partitions.len());
         let tracked = leased(&mut self.partitions, lease).filter(|tracked| tracked.drain.is_none());
         let tracked = tracked.ok_or(Ended)?;
         let window = &mut tracked.window;
@@ -284,7 +289,7 @@ impl Tracking {
             return Ok(Next::Nothing);
         }
 
-        if window.len() > 0 && !self.load.is_below(self.limit) {
+        if !self.load.is_below(self.limit) && !window.load().is_below(share) {
             if !std::mem::replace(&mut tracked.is_waiting, true) {
                 self.waiting.push_back(lease.clone());
             }
@@ -357,7 +362,7 @@ impl Tracking {
     /// Gives the room that has become free to the partition that has waited longest. It may not need it, so
     /// all get a turn once half of the room is free.
     fn signal_waiting(&mut self, effects: &mut Vec<Effect>) {
-        let half = Load { records: self.limit.records.div_ceil(2), bytes: self.limit.bytes.div_ceil(2) };
+        let half = self.limit.divided(2);
         let turns = if self.load.is_below(half) { self.waiting.len() } else { self.waiting.len().min(1) };
 
         for lease in self.waiting.drain(..turns) {

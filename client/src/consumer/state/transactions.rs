@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Processing, State};
+use crate::consumer::offsets::{Offsets, with_epochs};
 use crate::consumer::positions::SeekTarget;
 use crate::error::{Error, Result};
 use crate::partition::TopicPartition;
@@ -20,11 +21,11 @@ impl State {
     }
 
     /// Fails if a transaction with these offsets may contain records of an assignment that has ended, or would
-    /// pass over the input of an aborted one.
+    /// pass over the input of an aborted one. Returns the offsets with their topic ids.
     pub(in crate::consumer) fn check_transaction(
         &mut self,
         offsets: &BTreeMap<TopicPartition, i64>,
-    ) -> Result<()> {
+    ) -> Result<Offsets> {
         let lost =
             offsets.keys().find(|partition| self.is_expelled() && self.positions.is_assigned(partition));
         let outdated = self.uncommitted.reject(offsets, |partition| self.positions.position(partition));
@@ -37,7 +38,7 @@ impl State {
                 "an abort has rewound the consumer, so its records must be received again",
             ));
         }
-        Ok(())
+        Ok(with_epochs(offsets.clone(), |partition| self.positions.position_and_epoch(partition)))
     }
 
     /// Records that the coordinator has added these offsets to a transaction.
@@ -54,6 +55,19 @@ impl State {
         self.uncommitted.end_transaction();
     }
 
+    /// Goes back to the first record that each partition has returned. This is for an abort that the consumer
+    /// learns of late, when auto-commit may have passed its input.
+    pub(in crate::consumer) fn rewind_to_first_record(&mut self) {
+        for partition in self.positions.assignment() {
+            if let Some(first) =
+                self.uncommitted.first_returned(partition).or(self.positions.position(partition))
+            {
+                self.uncommitted.enter_transaction(partition, first);
+            }
+        }
+        self.transaction_aborted(false);
+    }
+
     /// Goes back to the first record of each partition that is not committed. If a commit of the transaction
     /// was sent, only the coordinator knows where that is.
     pub(in crate::consumer) fn transaction_aborted(&mut self, may_be_committed: bool) {
@@ -64,10 +78,13 @@ impl State {
         let lent = progress.lent().cloned();
 
         for partition in Vec::from_iter(self.assignment().cloned()) {
-            let Some(position) = self.position(&partition) else { continue };
-            let first =
-                sent.get(&partition).copied().or(self.uncommitted.start(&partition)).unwrap_or(position);
-            if first >= position && lent.as_ref() != Some(&partition) {
+            let Some(position) = self.positions.position_and_epoch(&partition) else { continue };
+            let first = sent
+                .get(&partition)
+                .copied()
+                .or(self.uncommitted.start(&partition))
+                .unwrap_or(position.offset);
+            if first >= position.offset && lent.as_ref() != Some(&partition) {
                 continue;
             }
 
@@ -75,7 +92,7 @@ impl State {
                 self.move_to(&partition, SeekTarget::Committed);
                 self.uncommitted.rewind_unless_committed(&partition, first);
             } else {
-                self.move_to(&partition, SeekTarget::Offset(first));
+                self.move_to(&partition, SeekTarget::Earlier(position.with_offset(first)));
             }
             self.uncommitted.rewound(partition);
         }
