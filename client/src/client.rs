@@ -4,6 +4,7 @@
 //! and invalidates stale ones.
 
 mod call;
+pub(crate) mod leave;
 mod lookups;
 
 use std::collections::HashMap;
@@ -25,8 +26,8 @@ use crate::config::java_keys::Scope;
 use crate::config::{self, ClientBuilder, Config, ConfigError};
 use crate::connections::Connections;
 use crate::connections::health::Health;
-use crate::consumer::Inputs;
 use crate::error::{Error, Result};
+use crate::inputs::Inputs;
 use crate::metadata::{self, Metadata, Topic};
 use crate::node::Node;
 use crate::retry::{Attempts, random};

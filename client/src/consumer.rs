@@ -53,8 +53,6 @@ use self::state::State;
 pub use self::statistics::{ConsumerStatistics, PartitionStatistics};
 use self::subscription::{Pattern, Subscription};
 pub use self::transactions::GroupCredentials;
-use self::transactions::Input;
-pub(crate) use self::transactions::Inputs;
 use crate::admin::OffsetAt;
 use crate::client::Client;
 use crate::config::ConfigError;
@@ -73,7 +71,11 @@ use crate::records::Received;
 /// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
 /// let mut consumer = client.consumer()?; // the client has a group.id
 /// consumer.subscribe(["orders"])?;
-/// consumer.run(tokio::signal::ctrl_c(), async |order| Ok(println!("{order:?}"))).await
+/// let print = async |order: &minikafka_client::Received| {
+///     println!("{order:?}");
+///     Ok(())
+/// };
+/// consumer.run(tokio::signal::ctrl_c(), print).await
 /// # }
 /// ```
 ///
@@ -128,7 +130,7 @@ impl Client {
         }
 
         if has_group && !self.config().transactional_id.is_empty() {
-            self.inputs().add(&Input::of(&shared));
+            self.inputs().add(shared.clone());
         }
 
         Ok(Consumer {

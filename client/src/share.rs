@@ -71,7 +71,11 @@ pub struct SharedRecord {
 /// ```no_run
 /// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
 /// let consumer = client.share_consumer(["jobs"])?; // the client has a group.id
-/// consumer.run(tokio::signal::ctrl_c(), async |job| Ok(println!("{job:?}"))).await
+/// let print = async |job: &minikafka_client::Received| {
+///     println!("{job:?}");
+///     Ok(())
+/// };
+/// consumer.run(tokio::signal::ctrl_c(), print).await
 /// # }
 /// ```
 ///

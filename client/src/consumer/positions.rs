@@ -191,6 +191,17 @@ impl PartitionState {
     fn is_held(&self) -> bool {
         self.is_paused || self.is_unsubscribed
     }
+
+    /// Whether it may have a request now.
+    fn is_due(&mut self, now: Instant) -> bool {
+        // Clear an elapsed backoff, which would otherwise wake the consumer in a busy loop.
+        self.not_before.take_if(|at| *at <= now);
+
+        // A paused partition still gets its position, so that `latest` does not move with the pause.
+        let has_position = matches!(self.fetch_state, FetchState::At { .. });
+        let is_stopped = has_position && (self.is_held() || self.full_since.is_some());
+        !self.is_in_flight && self.not_before.is_none() && !is_stopped
+    }
 }
 
 /// The fetch state of all assigned partitions.
@@ -390,12 +401,7 @@ impl Positions {
         let share = (max_bytes / sharers).max(MIN_SHARE_BYTES);
 
         for tracked in self.partitions.values_mut() {
-            // Clear an elapsed backoff, which would otherwise wake the consumer in a busy loop.
-            tracked.not_before.take_if(|at| *at <= now);
-            // A paused partition still gets its position, so that `latest` does not move with the pause.
-            let has_position = matches!(tracked.fetch_state, FetchState::At { .. });
-            let is_stopped = has_position && (tracked.is_held() || tracked.full_since.is_some());
-            if tracked.is_in_flight || tracked.not_before.is_some() || is_stopped {
+            if !tracked.is_due(now) {
                 continue;
             }
 

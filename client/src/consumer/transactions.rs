@@ -9,7 +9,9 @@ use super::membership::Credentials;
 use super::offsets::recreated;
 use super::shared::Shared;
 use super::state::State;
+use crate::client::Client;
 use crate::error::{Error, Result};
+use crate::inputs::Input;
 use crate::partition::TopicPartition;
 
 /// A consumer's group metadata, from [`Consumer::credentials`].
@@ -25,7 +27,7 @@ pub struct GroupCredentials {
     pub generation: i32,
     /// The `group.instance.id` of a static member that has joined.
     pub instance_id: Option<String>,
-    pub(crate) input: Input,
+    pub(crate) consumer: Link,
 }
 
 impl GroupCredentials {
@@ -37,33 +39,31 @@ impl GroupCredentials {
             member_id: String::new(),
             generation: -1,
             instance_id: None,
-            input: Input::default(),
+            consumer: Link::default(),
         }
     }
 }
 
-/// A consumer, as a transaction sees it. Once the consumer is gone, no call has an effect.
+/// The consumer that some credentials came from. Once it is gone, no call has an effect.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Input(Weak<Shared>);
+pub(crate) struct Link(Weak<Shared>);
 
-impl PartialEq for Input {
+impl PartialEq for Link {
     fn eq(&self, other: &Self) -> bool {
         self.0.ptr_eq(&other.0)
     }
 }
 
-impl Eq for Input {}
+impl Eq for Link {}
 
-impl Input {
-    pub(super) fn of(shared: &Arc<Shared>) -> Self {
-        Self(Arc::downgrade(shared))
-    }
-
-    /// Fails if a transaction with these offsets could repeat or skip records.
-    pub(crate) async fn check(&self, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
+impl Link {
+    /// Makes the consumer an input of this client's transactions. Fails if one with these offsets could repeat or
+    /// skip records.
+    pub(crate) async fn check(&self, client: &Client, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
         let Some(shared) = self.0.upgrade() else { return Ok(()) };
-        let offsets = shared.update_with_progress(|state| state.check_transaction(offsets))?;
+        client.inputs().add(shared.clone());
 
+        let offsets = shared.update_with_progress(|state| state.check_transaction(offsets))?;
         recreated(&shared.client, &offsets)
             .await
             .pop_first()
@@ -72,57 +72,24 @@ impl Input {
 
     /// Records that the coordinator has added these offsets to the transaction.
     pub(crate) fn sent(&self, offsets: &BTreeMap<TopicPartition, i64>) {
-        self.update(|state| state.sent_in_transaction(offsets));
-    }
-
-    fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> Option<T> {
-        self.0.upgrade().map(|shared| shared.update_with_progress(change))
+        if let Some(shared) = self.0.upgrade() {
+            shared.update_with_progress(|state| state.sent_in_transaction(offsets));
+        }
     }
 }
 
-/// The consumers that feed the transactions of one `transactional.id`: those of the same client if it has a group, and those
-/// whose offsets a transaction has had.
-#[derive(Debug, Default)]
-pub(crate) struct Inputs {
-    consumers: Vec<Input>,
-    is_open: bool,
-    aborted_at: Option<Instant>,
-}
-
-impl Inputs {
-    pub(crate) fn add(&mut self, input: &Input) {
-        let Some(shared) = input.0.upgrade().filter(|_| !self.consumers.contains(input)) else { return };
-        self.consumers.retain(|known| known.0.strong_count() > 0);
-        self.consumers.push(input.clone());
-
-        // An earlier transaction may have had its records, and been aborted before it sent their offsets.
-        if self.aborted_at.is_some_and(|at| at > shared.created) {
-            input.update(State::rewind_to_first_record);
-        }
+impl Input for Shared {
+    fn committed(&self) {
+        self.update_with_progress(State::transaction_committed);
     }
 
-    pub(crate) fn begun(&mut self) {
-        self.is_open = true;
+    fn aborted(&self, may_be_committed: bool) {
+        self.update_with_progress(|state| state.transaction_aborted(may_be_committed));
     }
 
-    /// Records that a producer has taken over the transactional id, which ends an open transaction.
-    pub(crate) fn initialized(&mut self, now: Instant) {
-        if self.is_open {
-            self.aborted(true, now);
-        }
-    }
-
-    pub(crate) fn committed(&mut self) {
-        self.is_open = false;
-        self.consumers.iter().for_each(|input| _ = input.update(State::transaction_committed));
-    }
-
-    /// Rewinds the consumers. `may_be_committed` says that a commit was sent, but has got no result.
-    pub(crate) fn aborted(&mut self, may_be_committed: bool, now: Instant) {
-        self.is_open = false;
-        self.aborted_at = Some(now);
-        for input in &self.consumers {
-            input.update(|state| state.transaction_aborted(may_be_committed));
+    fn aborted_earlier(&self, at: Instant) {
+        if at > self.created {
+            self.update_with_progress(State::rewind_to_first_record);
         }
     }
 }
@@ -146,7 +113,7 @@ impl Consumer {
             member_id,
             generation,
             instance_id: instance_id.cloned(),
-            input: Input::of(&self.shared),
+            consumer: Link(Arc::downgrade(&self.shared)),
         }
     }
 

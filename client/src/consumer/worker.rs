@@ -18,7 +18,11 @@ impl Consumer {
     /// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
     /// let mut consumer = client.consumer()?;
     /// consumer.subscribe(["orders"])?;
-    /// consumer.run(tokio::signal::ctrl_c(), async |order| Ok(println!("{order:?}"))).await
+    /// let print = async |order: &minikafka_client::Received| {
+    ///     println!("{order:?}");
+    ///     Ok(())
+    /// };
+    /// consumer.run(tokio::signal::ctrl_c(), print).await
     /// # }
     /// ```
     ///

@@ -328,10 +328,9 @@ impl Producer {
             return Ok(());
         }
 
-        self.shared.client.inputs().add(&group.input);
-        group.input.check(&offsets).await.inspect_err(|error| self.fail(error))?;
+        group.consumer.check(&self.shared.client, &offsets).await.inspect_err(|error| self.fail(error))?;
         self.store_offsets(open, &offsets, group).await.inspect_err(|error| self.fail(error))?;
-        group.input.sent(&offsets);
+        group.consumer.sent(&offsets);
         Ok(())
     }
 

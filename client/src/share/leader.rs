@@ -206,7 +206,6 @@ impl Task {
             share_session_epoch: request.epoch,
             is_renew_ack: request.is_renewal,
             topics: topics.map(|(topic_id, partitions)| AcknowledgeTopic { topic_id, partitions }).collect(),
-            ..ShareAcknowledgeRequest::default()
         };
 
         let response = self.connections.to(&self.node).await?.request(VERSIONS, |_| request).await;

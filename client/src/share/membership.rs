@@ -63,7 +63,7 @@ impl Drop for Member {
     fn drop(&mut self) {
         if self.has_joined {
             let request = self.request(LEAVE_EPOCH);
-            crate::leave::without_runtime(&self.client, |_| request.clone());
+            crate::client::leave::without_runtime(&self.client, |_| request.clone());
         }
     }
 }

@@ -334,6 +334,23 @@ async fn records_in_progress_are_limited_across_partitions_by_number_and_by_size
     }
 }
 
+#[tokio::test]
+async fn partition_gets_its_share_of_the_limit_although_another_has_used_all_of_it() {
+    let (node, client) = node();
+    create(&client, "orders", 2).await;
+    let producer = client.producer().unwrap();
+    let mut orders = member(builder(&node).max_poll_records(10_usize)).concurrent();
+
+    let mut held = Vec::new();
+    for (partition, count) in [(0, 10), (1, 5)] {
+        for _ in 0..count {
+            drop(producer.send(Record::to("orders").partition(partition)).await.unwrap());
+            held.push(in_time("a record", orders.recv()).await.unwrap());
+        }
+    }
+    assert_eq!(held.iter().filter(|order| order.partition == 1).count(), 5);
+}
+
 async fn ignore(_: &[Received], _: &Producer) -> client::Result<()> {
     Ok(())
 }

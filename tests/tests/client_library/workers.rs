@@ -28,7 +28,10 @@ async fn failed_or_panicking_handler_ends_the_loop_which_commits_the_earlier_rec
     assert_eq!(error.to_string(), FAILURE.to_string());
     assert_eq!((committed(&client).await, members(&client).await), (Some(3), 0));
 
-    let panics = async |order: &Received| Result::Ok(assert_ne!(order.offset, 5));
+    let panics = async |order: &Received| {
+        assert_ne!(order.offset, 5);
+        Result::Ok(())
+    };
     let run = member(builder(&node).enable_auto_commit(false)).run(pending::<()>(), panics);
     in_time("a panic", AssertUnwindSafe(run).catch_unwind()).await.unwrap_err();
     assert_eq!((committed(&client).await, members(&client).await), (Some(5), 0));
@@ -40,11 +43,10 @@ async fn failing_record_is_retried_in_place_and_then_skipped() {
     let (calls, done) = (RefCell::new(Vec::new()), Notify::new());
     let handler = async |order: &Received| {
         calls.borrow_mut().push(order.offset);
-        match order.offset {
-            1 => Err(FAILURE),
-            2 => Ok(done.notify_one()),
-            _ => Ok(()),
+        if order.offset == 2 {
+            done.notify_one();
         }
+        if order.offset == 1 { Err(FAILURE) } else { Ok(()) }
     };
 
     let worker = member(builder(&node)).worker().concurrency(4).retries(2).skip_failed();
@@ -60,11 +62,11 @@ async fn as_many_handlers_run_together_as_the_concurrency_allows() {
     send(&client, "orders", 0..100).await;
 
     for (order, concurrency, together) in [(Order::Partition, 16, 4), (Order::Any, 16, 16)] {
-        let (all_started, started, stop) = (Barrier::new(together + 1), Cell::new(0), Notify::new());
+        let (all_started, started) = (Barrier::new(together + 1), Cell::new(0));
         let handler = async |_: &Received| {
             started.set(started.get() + 1);
             all_started.wait().await;
-            Result::Ok(stop.notify_one())
+            Result::Ok(())
         };
         let shutdown = async {
             until_async("all have started", async || started.get(), |count| *count >= together).await;
@@ -115,7 +117,8 @@ async fn handler_of_a_lost_partition_is_cancelled() {
             );
             pending::<()>().await;
         }
-        Result::Ok(done.notify_one())
+        done.notify_one();
+        Result::Ok(())
     };
 
     let builder = client::Client::builder().bootstrap_servers(dev.bootstrap()).group_id("billing");
@@ -162,9 +165,10 @@ async fn new_share_group_gets_existing_jobs_and_a_slow_one_keeps_its_lock_but_no
     let (numbers, all_done) = (RefCell::new(Vec::new()), Notify::new());
     let handler = async |job: &Received| {
         numbers.borrow_mut().push(number(job));
-        Result::Ok(if numbers.borrow().len() == 49 {
-            all_done.notify_one()
-        })
+        if numbers.borrow().len() == 49 {
+            all_done.notify_one();
+        }
+        Result::Ok(())
     };
     let shutdown = all_done.notified().then(|()| tokio::time::sleep(Duration::from_secs(4)));
     in_time("the others", client.share_consumer(["jobs"]).unwrap().run(shutdown, handler)).await.unwrap();
@@ -222,9 +226,10 @@ async fn job_that_ends_every_run_does_not_use_up_the_deliveries_of_the_others() 
             return Err(FAILURE);
         }
         done.borrow_mut().insert(number(job));
-        Ok(if done.borrow().len() == 20 {
-            all_done.notify_one()
-        })
+        if done.borrow().len() == 20 {
+            all_done.notify_one();
+        }
+        Result::Ok(())
     };
     let restarts = async {
         while done.borrow().len() < 20 {

@@ -330,7 +330,7 @@ impl Task {
 impl Drop for Task {
     fn drop(&mut self) {
         if let Some(request) = self.leave_request() {
-            crate::leave::without_runtime(&self.client, request);
+            crate::client::leave::without_runtime(&self.client, request);
         }
     }
 }

@@ -224,7 +224,7 @@ impl Drop for Task {
     fn drop(&mut self) {
         if let Some(epoch) = self.membership.leaving() {
             let request = self.named(epoch);
-            crate::leave::without_runtime(&self.client, |_| request.clone());
+            crate::client::leave::without_runtime(&self.client, |_| request.clone());
         }
     }
 }

@@ -164,3 +164,18 @@ fn offset_lookup_waits_for_a_leader() {
     assert_eq!((requests.list_offsets.len(), requests.lost.len()), (0, 1));
     assert_eq!(due_requests(&mut positions, now).list_offsets.len(), 1);
 }
+
+#[test]
+fn independent_partitions_fetch_equal_shares_of_the_limit() {
+    let mut positions = Positions::default();
+    positions.fetch_independently(true);
+    positions.assign((0..100).map(|index| TopicPartition::new("orders", index)));
+    positions.seek(&name(), SeekTarget::Offset(0));
+
+    let node = Arc::new(Node { id: 1, host: String::new(), port: 1, rack: None });
+    let leader = |_: &TopicPartition, _| {
+        Some(Leader { node: node.clone(), epoch: 0, topic: Uuid::from_u128(1), is_stale: false })
+    };
+    let (_, targets) = &positions.due_requests(Instant::now(), 50_000_000, leader).records[&1];
+    assert_eq!(targets[0].max_bytes, 500_000);
+}

@@ -169,3 +169,29 @@ fn partitions_that_were_prepared_for_an_ended_subscription_are_revoked() {
     let callback = callback(&mut state).unwrap();
     assert_eq!((callback.event, callback.partitions), (RebalanceEvent::Revoked, [name()].into()));
 }
+
+#[test]
+fn transactional_id_ends_auto_commit_except_in_the_console_tools() {
+    for (mut config, has_auto_commit) in
+        [(crate::Config::default(), false), (crate::Config::like_java(), true)]
+    {
+        config.set_all([("bootstrap.servers", "localhost:1"), ("group.id", "g"), ("transactional.id", "t")]);
+        let state = State::new(Client::new(config).unwrap(), Instant::now());
+        assert_eq!(state.has_auto_commit(), has_auto_commit);
+    }
+}
+
+#[test]
+fn unchanged_offset_is_committed_again_after_a_while_only_with_a_manual_assignment() {
+    for is_manual in [false, true] {
+        let mut state = reading();
+        if is_manual {
+            state.assign(vec![name()]);
+        }
+        let commit = commit(&mut state);
+        state.committed(&commit);
+
+        state.tick(Instant::now() + std::time::Duration::from_secs(3600));
+        assert_eq!(state.processed_offsets().len(), usize::from(is_manual));
+    }
+}
