@@ -250,6 +250,26 @@ impl FromText for IsolationLevel {
     }
 }
 
+/// How many records a share consumer acquires at a time (`share.acquire.mode`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum AcquireMode {
+    /// Whole batches, with about `max.poll.records` records.
+    BatchOptimized = 0,
+    /// Only as many as the application will start soon.
+    #[default]
+    RecordLimit = 1,
+}
+
+impl FromText for AcquireMode {
+    fn from_text(text: &str) -> Result<Self, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "batch_optimized" => Ok(AcquireMode::BatchOptimized),
+            "record_limit" => Ok(AcquireMode::RecordLimit),
+            _ => Err("batch_optimized or record_limit is expected".to_owned()),
+        }
+    }
+}
+
 fn read<T: FromText>(key: &'static str, value: &str) -> Result<T, ConfigError> {
     T::from_text(value.trim()).map_err(|reason| ConfigError::Value { key, value: value.to_owned(), reason })
 }
@@ -444,6 +464,8 @@ keys! {
         "the maximum number of bytes per partition in a fetch response.";
     Consumer "max.poll.records", max_poll_records: usize = 500,
         "the maximum number of records that one `poll` returns, or that are in progress.";
+    Consumer "share.acquire.mode", share_acquire_mode: AcquireMode = AcquireMode::RecordLimit,
+        "whether a share consumer acquires only what it will start soon (`record_limit`), or whole batches.";
     Consumer "check.crcs", check_crcs: bool = true,
         "whether a consumer verifies the checksums of batches.";
     Consumer "allow.auto.create.topics", allow_auto_create_topics: bool = false,
@@ -466,6 +488,7 @@ impl Config {
             auto_offset_reset: OffsetReset::Latest,
             isolation_level: IsolationLevel::ReadUncommitted,
             partition_assignment_strategy: Strategies(vec![Assignor::Range, Assignor::CooperativeSticky]),
+            share_acquire_mode: AcquireMode::BatchOptimized,
             allow_auto_create_topics: true,
             is_like_java: true,
             ..Self::default()

@@ -96,8 +96,8 @@
 //! Use the typed methods of [`ClientBuilder`], or pass Kafka's property names to [`ClientBuilder::set`].
 //! [`Config::KEYS`] lists the properties, and [`Config::set_all`] applies the entries of a Java properties
 //! file. Defaults follow the Java client, except for `auto.offset.reset=earliest`,
-//! `isolation.level=read_committed`, `partition.assignment.strategy=cooperative-sticky` and
-//! `allow.auto.create.topics=false`. The last affects only consumers: a producer creates a missing topic if the
+//! `isolation.level=read_committed`, `partition.assignment.strategy=cooperative-sticky`,
+//! `share.acquire.mode=record_limit` and `allow.auto.create.topics=false`. The last affects only consumers: a producer creates a missing topic if the
 //! broker allows it. Literals for unsigned properties need a suffix, as in `100_usize`.
 //!
 //! ```
@@ -240,7 +240,8 @@ pub use client::{Answer, Client};
 pub use config::security::SecurityConfig;
 pub use config::token::OauthToken;
 pub use config::{
-    Acks, ClientBuilder, Config, ConfigError, FromText, GroupProtocol, IsolationLevel, OffsetReset,
+    Acks, AcquireMode, ClientBuilder, Config, ConfigError, FromText, GroupProtocol, IsolationLevel,
+    OffsetReset,
 };
 pub use consumer::{
     ConcurrentConsumer, Consumer, ConsumerHandle, ConsumerStatistics, GroupCredentials, PartitionStatistics,

@@ -35,8 +35,8 @@ use self::leader::Leader;
 use self::locks::Token;
 use self::pace::Pace;
 use crate::client::{Absent, Client};
-use crate::config::ConfigError;
 use crate::config::java_keys::Scope;
+use crate::config::{AcquireMode, ConfigError};
 use crate::error::{Error, Result};
 use crate::fairness::Fairness;
 use crate::node::Node;
@@ -225,7 +225,11 @@ impl ShareConsumer {
 
             let assigned = self.assigned.borrow_and_update().clone()?;
             if room > 0 {
-                self.start_fetches(&assigned, self.pace.wanted(room, Instant::now()));
+                let max_records = match self.client.config().share_acquire_mode {
+                    AcquireMode::BatchOptimized => self.client.config().max_poll_records,
+                    AcquireMode::RecordLimit => self.pace.wanted(room, Instant::now()),
+                };
+                self.start_fetches(&assigned, max_records);
             }
             tokio::select! {
                 Some(event) = self.events.recv() => self.handle(event),

@@ -117,7 +117,6 @@ const TABLE: &[Group] = &[
         Warned,
         "this client has no such setting",
     ),
-    (&[("share.acquire.mode", "record_limit")], Warned, "this client always uses record_limit"),
     (
         &[
             ("key.deserializer", "ByteArrayDeserializer"),

@@ -24,6 +24,7 @@ use super::locks::Lock;
 use super::session::{Fetch, Request, Session, has_moved};
 use super::{Event, Fetched, Partition, SharedRecord, acquired, start};
 use crate::client::{Client, accepted, timeout_ms};
+use crate::config::AcquireMode;
 use crate::connections::Connections;
 use crate::error::{Error, Result};
 use crate::node::Node;
@@ -32,10 +33,8 @@ use crate::records::Reading;
 
 /// The versions of ShareFetch and ShareAcknowledge that are used.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=FIRST_VERSION_WITH_RENEWAL;
-/// This version also has [`RECORD_LIMIT`].
+/// This version also has `share.acquire.mode`.
 const FIRST_VERSION_WITH_RENEWAL: i16 = 2;
-/// The acquire mode in which a broker acquires no more than `max_records`, instead of whole batches (KIP-1206).
-const RECORD_LIMIT: i8 = 1;
 /// How long acknowledgements are delayed, so that they can be batched together or piggybacked on a
 /// ShareFetch.
 const ACKNOWLEDGE_LINGER: Duration = Duration::from_millis(100);
@@ -241,7 +240,7 @@ impl Task {
         let acquired_at = Instant::now();
         let duration =
             Duration::from_millis(response.acquisition_lock_timeout_ms.try_into().unwrap_or_default());
-        let is_renewable = version >= FIRST_VERSION_WITH_RENEWAL;
+        let is_renewable = version >= FIRST_VERSION_WITH_RENEWAL && !self.client.config().is_like_java;
         let lock = Lock { acquired_at, expiry: acquired_at + duration, is_renewable, duration };
 
         let mut results = Results::new();
@@ -282,7 +281,7 @@ impl Task {
             max_bytes: config.fetch_max_bytes,
             max_records: count,
             batch_size: count,
-            share_acquire_mode: RECORD_LIMIT,
+            share_acquire_mode: config.share_acquire_mode as i8,
             topics: topics.map(|(topic_id, partitions)| FetchTopic { topic_id, partitions }).collect(),
             forgotten_topics_data: forgotten
                 .map(|(topic_id, partitions)| ForgottenTopic { topic_id, partitions })
@@ -311,10 +310,11 @@ impl Task {
         let (found, failures) =
             acquired::read(&topic_partition, &records, &part.acquired_records, reading, &mut skipped);
 
+        let is_limited = self.client.config().share_acquire_mode == AcquireMode::RecordLimit;
         let locks = &mut self.session.lock().locks;
         for (record, delivery_count) in found {
             // The first record is the next to start, however slow the application is.
-            let may_release = delivery_count == 1 && !fetched.records.is_empty();
+            let may_release = is_limited && delivery_count == 1 && !fetched.records.is_empty();
             let token = locks.acquired(partition, record.offset, lock, may_release);
             fetched.records.push(SharedRecord {
                 record,

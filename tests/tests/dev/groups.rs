@@ -112,6 +112,7 @@ fn the_control_api_can_set_offsets_trigger_a_rebalance_and_delete_a_group(mode: 
         ("group.protocol", "classic"),
         ("enable.auto.commit", "false"),
         ("heartbeat.interval.ms", "50"),
+        ("partition.assignment.strategy", "range"),
     ];
     Runtime::new().unwrap().block_on(async {
         let mut consumer = client(&kafka, &settings).consumer().unwrap();

@@ -9,23 +9,23 @@ mod docs_clients_0 {
 use client as minikafka_client;
 pub(super) fn run() -> std::result::Result<(), String> { main().map_err(|e| e.to_string()) }
 
-use minikafka_client::{Client, OffsetReset, Record, Result};
+use minikafka_client::{Client, Record, Result};
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::builder()
-        .bootstrap_servers(crate::rust::bootstrap())
-        .group_id("billing")
-        .auto_offset_reset(OffsetReset::Earliest)
-        .build()?;
+    let client = Client::builder().bootstrap_servers(crate::rust::bootstrap()).group_id("billing").build()?;
     let producer = client.producer()?;
     let delivery = producer.send(Record::to("orders").key("ada").value("12 EUR")).await?;
     println!("written at offset {:?}", delivery.await?.offset);
 
     let mut consumer = client.consumer()?;
     consumer.subscribe(["orders"])?;
-    println!("read {:?}", consumer.recv().await?.value);
-    consumer.close().await
+    let shutdown = tokio::sync::Notify::new(); // a service waits for tokio::signal::ctrl_c() instead
+    consumer.run(shutdown.notified(), async |order| {
+        println!("read {:?}", order.value);
+        shutdown.notify_one();
+        Ok(()) // only now does the record count as processed
+    }).await
 }
 }
 
@@ -33,7 +33,7 @@ mod docs_clients_1 {
 use client as minikafka_client;
 pub(super) fn run() -> std::result::Result<(), String> { main().map_err(|e| e.to_string()) }
 
-use minikafka_client::{Client, NewTopic, OffsetReset, Producer, Received, Record, Result};
+use minikafka_client::{Client, NewTopic, Producer, Received, Record, Result};
 
 async fn write_bills(purchases: &[Received], producer: &Producer) -> Result<()> {
     for purchase in purchases {
@@ -51,9 +51,9 @@ async fn main() -> Result<()> {
     shop.admin().create_topics(&topics).await?.all()?;
     shop.producer()?.send(Record::to("purchases").value("a book")).await?.await?;
 
-    let billing = builder.group_id("billing").transactional_id("billing-1").auto_offset_reset(OffsetReset::Earliest).build()?;
+    let billing = builder.group_id("billing").build()?;
     let mut processor = billing.processor(["purchases"])?;
-    processor.process(write_bills).await?; // one transaction; a service calls this in a loop
+    processor.process(write_bills).await?; // one transaction; a service calls `run` instead
     processor.close().await
 }
 }

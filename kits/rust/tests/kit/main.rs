@@ -28,5 +28,6 @@ async fn round_trip(settings: &Settings) {
     consumer.subscribe(["orders"]).unwrap();
     let read = tokio::time::timeout(WAIT_TIMEOUT, consumer.recv()).await.unwrap().unwrap();
     assert_eq!(read.value.unwrap(), "7");
+    consumer.commit().await.unwrap();
     consumer.close().await.unwrap();
 }
