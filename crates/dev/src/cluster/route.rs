@@ -153,10 +153,32 @@ fn reject_body(body: &[u8]) -> Result<(), Problem> {
     Err(Problem::new(400, "this route takes no body"))
 }
 
+/// A value takes as little as two bytes in a body, but dozens in memory. This is enough for the most records that a
+/// request may have.
+const VALUES_MAX: usize = 500_000;
+
 fn parse_body<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
+    if count_values(body) > VALUES_MAX {
+        return Err(Problem::new(413, format!("a body may have at most {VALUES_MAX} JSON values")));
+    }
+
     let parsed = parse_json(body)?;
     parse_json::<UniqueKeys>(body)?;
     Ok(parsed)
+}
+
+/// An upper bound for the values in a JSON text. Each but the first follows a comma or an opening bracket.
+fn count_values(json: &[u8]) -> usize {
+    let (mut values, mut is_in_string, mut bytes) = (1, false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => _ = bytes.next(),
+            b',' | b'[' | b'{' if !is_in_string => values += 1,
+            _ => {}
+        }
+    }
+    values
 }
 
 /// Parses JSON. An empty body is treated as `{}`.
@@ -211,6 +233,11 @@ fn parse_problem(path: &serde_path_to_error::Path, message: &str) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_are_counted_outside_of_strings() {
+        assert_eq!(count_values(br#"{"a":[1,2],"b":"\",[{,"}"#), 5);
+    }
 
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields)]

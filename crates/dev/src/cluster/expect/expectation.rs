@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
@@ -19,12 +21,8 @@ const TRANSACTION_STATES: &[&str] =
     &["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
 
 /// An exact number or an inclusive range.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(
-    untagged,
-    deny_unknown_fields,
-    expecting = "expected an integer >= 0, or an object with atLeast or atMost"
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(untagged, deny_unknown_fields)]
 pub enum Amount {
     /// Exactly this number.
     Exactly(u64),
@@ -37,6 +35,39 @@ pub enum Amount {
         #[serde(rename = "atMost", skip_serializing_if = "Option::is_none")]
         at_most: Option<u64>,
     },
+}
+
+/// The derived code would first copy any value into memory, at many times its size.
+impl<'de> Deserialize<'de> for Amount {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(AmountVisitor)
+    }
+}
+
+struct AmountVisitor;
+
+impl<'de> Visitor<'de> for AmountVisitor {
+    type Value = Amount;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an integer >= 0, or an object with atLeast or atMost")
+    }
+
+    fn visit_u64<E>(self, number: u64) -> Result<Amount, E> {
+        Ok(Amount::Exactly(number))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Amount, A::Error> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields, rename_all = "camelCase")]
+        struct Bounds {
+            at_least: Option<u64>,
+            at_most: Option<u64>,
+        }
+
+        let Bounds { at_least, at_most } = Bounds::deserialize(MapAccessDeserializer::new(map))?;
+        Ok(Amount::Between { at_least, at_most })
+    }
 }
 
 impl Amount {

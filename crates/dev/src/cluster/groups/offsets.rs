@@ -13,7 +13,8 @@ use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, Of
 use protocol::messages::{
     AlterShareGroupOffsetsRequest, FindCoordinatorRequest, GroupId, OffsetCommitRequest, TopicName,
 };
-use serde::Deserialize;
+use serde::de::{Error, IntoDeserializer, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use super::GroupView;
@@ -50,8 +51,8 @@ pub struct NewOffset {
 }
 
 /// An offset, `earliest` or `latest`.
-#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
-#[serde(untagged, expecting = "expected an integer >= 0, earliest or latest")]
+#[derive(Clone, Copy, Debug, Serialize, ToSchema)]
+#[serde(untagged)]
 pub enum TargetOffset {
     /// This offset, even if it is out of range.
     Exact(i64),
@@ -59,8 +60,37 @@ pub enum TargetOffset {
     Named(LogPosition),
 }
 
+/// The derived code would first copy any value into memory, at many times its size.
+impl<'de> Deserialize<'de> for TargetOffset {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(TargetVisitor)
+    }
+}
+
+struct TargetVisitor;
+
+impl Visitor<'_> for TargetVisitor {
+    type Value = TargetOffset;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an integer >= 0, earliest or latest")
+    }
+
+    fn visit_i64<E>(self, offset: i64) -> Result<TargetOffset, E> {
+        Ok(TargetOffset::Exact(offset))
+    }
+
+    fn visit_u64<E: Error>(self, offset: u64) -> Result<TargetOffset, E> {
+        offset.try_into().map(TargetOffset::Exact).map_err(E::custom)
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<TargetOffset, E> {
+        LogPosition::deserialize(name.into_deserializer()).map(TargetOffset::Named)
+    }
+}
+
 /// One end of a log.
-#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LogPosition {
     /// The log start offset.
