@@ -641,7 +641,7 @@ fn context(
         heavy: Heavy::new(1),
         memory_shares,
         decompressors: Heavy::new(memory_shares.decompressions),
-        decompressions: DecompressionSlots::new(memory_shares.decompressions, config.capacity.process_memory),
+        decompressions: DecompressionSlots::new(memory_shares.decompressions),
         converters: Heavy::new(memory_shares.decompressions),
         bounds,
         producer_ids: Arc::new(producer_ids),

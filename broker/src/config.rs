@@ -277,7 +277,6 @@ impl TopicSettings {
             timestamp_before_max_ms: self.topic.message_timestamp_before_max_ms,
             timestamp_after_max_ms: self.topic.message_timestamp_after_max_ms,
             max_decompressed_bytes: DEFAULT_MAX_DECOMPRESSED_BYTES,
-            free_memory_bytes: usize::MAX,
             max_decompressed_record_bytes: self
                 .topic
                 .max_decompressed_message_bytes

@@ -6,10 +6,11 @@
 //!
 //! | Resource | Limit | Module |
 //! |---|---|---|
-//! | Connections | Kafka's `max.connections*` properties. At 3/4 of the file descriptor limit, or without free memory, the longest idle one is closed | `connections`, `net::quotas` |
+//! | Connections | Kafka's `max.connections*` properties. Each client has a share of 3/4 of the file descriptor limit, and of the free memory | `connections`, `net::quotas` |
 //! | Open segments | 1/8 of the file descriptor limit; others are reopened on demand | `storage::open_files` |
 //! | Request memory | `queued.max.request.bytes` | `net::budget` |
-//! | Request size | `socket.request.max.bytes`, and the free memory | `net::connection` |
+//! | Request size | `socket.request.max.bytes` | `net::connection` |
+//! | Any buffer above 2 MiB that holds batches | The free memory of the process | `protocol::memory`, `shortage` |
 //! | Decoded request | 4 times its size plus 8 MiB, or 64 times its size if it is small | `protocol::guard` |
 //! | Incomplete request | 30 s for the rest and its memory, renewed whenever 4 KiB arrive | `net::connection::timeouts` |
 //! | Unread responses | `connections.max.idle.ms` | `net::connection::timeouts` |
@@ -33,4 +34,5 @@ pub(crate) mod conversion;
 pub(crate) mod decompression;
 pub(crate) mod heavy_requests;
 pub(crate) mod memory;
+pub(crate) mod shortage;
 pub(crate) mod startup_gate;

@@ -347,9 +347,9 @@ async fn control_with_raft(
     slot: Option<&Arc<Slot>>,
 ) -> Result<ControllerParts, NodeError> {
     // The controller listeners have their own limits, so that nodes can reach the controller even if clients
-    // have used up the broker's connections.
+    // have reached the broker's `max.connections`.
     let names: Vec<String> = config.controller_listeners().map(|listener| listener.name.clone()).collect();
-    let capacity = broker::Capacity { shared_files: None, ..broker_config.capacity };
+    let capacity = broker_config.capacity;
     let memory = broker_config.memory.clone();
     let controller_bounds = broker::bounds(&Layers::of(&config.properties), &names, None, capacity, memory);
 

@@ -19,9 +19,10 @@ use protocol::ErrorCode;
 use protocol::messages::list_offsets_request::ListOffsetsPartition;
 use protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
-use storage::ReadError;
 use storage::log::{TimestampOffset, offset_for_timestamp, offset_of_max_timestamp};
+use storage::{ReadError, is_shortage};
 
+use crate::limits::shortage::MemoryWait;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Locked, LockedLog, Partition, PartitionState, ReadBound, Role};
 use crate::replica::stall_wait;
@@ -213,18 +214,28 @@ impl Lookup {
         partition: &Arc<Partition>,
         timestamp: i64,
     ) -> Result<Option<TimestampOffset>, ErrorCode> {
-        let searched = partition.clone();
-        let found = self.replicas.read_blocking(partition.log_dir(), move || {
-            let lock = || searched.lock_unless_offline().map(LockedLog).map_err(SearchError::Closed);
-            match timestamp {
-                MAX_TIMESTAMP => offset_of_max_timestamp(lock),
-                _ => offset_for_timestamp(lock, timestamp),
-            }
-        });
-        found.await.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?.map_err(|error| match error {
-            SearchError::Closed(error) => error,
-            SearchError::Read(error) => self.replicas.read_failed(partition, &error),
-        })
+        let mut wait = MemoryWait::default();
+        loop {
+            let searched = partition.clone();
+            let found = self.replicas.read_blocking(partition.log_dir(), move || {
+                let lock = || searched.lock_unless_offline().map(LockedLog).map_err(SearchError::Closed);
+                match timestamp {
+                    MAX_TIMESTAMP => offset_of_max_timestamp(lock),
+                    _ => offset_for_timestamp(lock, timestamp),
+                }
+            });
+
+            return match found.await.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)? {
+                Ok(found) => Ok(found),
+                Err(SearchError::Closed(error)) => Err(error),
+                Err(SearchError::Read(error))
+                    if is_shortage(&error) && wait.pause("look up a time in", &partition.name).await =>
+                {
+                    continue;
+                }
+                Err(SearchError::Read(error)) => Err(self.replicas.read_failed(partition, &error)),
+            };
+        }
     }
 
     fn check_high_watermark(&self, state: &PartitionState, high_watermark: i64) -> Result<(), ErrorCode> {

@@ -33,7 +33,7 @@ use std::sync::Arc;
 use net::{Outbox, RequestOutcome, RetainedMemory};
 use protocol::ErrorCode;
 use protocol::batch::{batches, message_set};
-use protocol::compress::{ALWAYS_ALLOWED, CLIENT_RATIO, max_decompressed};
+use protocol::compress::{CLIENT_RATIO, DecompressError, max_decompressed};
 use protocol::frame::{DISCARDED_RECORDS, POSTPONED_RECORDS};
 use protocol::request::HeaderView;
 use protocol::response_parts::{Part, Scope};
@@ -48,6 +48,7 @@ use crate::clock;
 use crate::connection_state::Produced;
 use crate::context::Context;
 use crate::dev_hooks::results;
+use crate::limits::shortage::produce_error;
 use crate::metrics::{Flow, error_codes};
 use crate::replica::acks::PendingAck;
 use crate::replica::own_append::writable;
@@ -77,6 +78,7 @@ struct Received<'a> {
 struct Appending<'a> {
     ctx: &'a Context,
     header: &'a HeaderView,
+    request_bytes: usize,
     produced: &'a mut Produced,
     acks: i16,
     has_transactional_id: bool,
@@ -150,6 +152,7 @@ fn handle(
     let mut appending = Appending {
         ctx,
         header,
+        request_bytes: frame.len(),
         produced,
         acks,
         has_transactional_id,
@@ -338,15 +341,12 @@ impl Appending<'_> {
             return;
         }
 
-        // Allow the decompressed messages only half of the free memory, because the conversion holds two
-        // copies of them.
-        let memory_limit = (self.ctx.decompressions.free_memory() / 2).max(ALWAYS_ALLOWED);
-        match message_set::to_batch(
-            set,
-            max_decompressed(set.len().min(max_bytes), CLIENT_RATIO).min(memory_limit),
-        ) {
+        match message_set::to_batch(set, max_decompressed(set.len().min(max_bytes), CLIENT_RATIO)) {
             Ok(Some(mut batch)) => self.append(partition, &mut batch, result),
             Ok(None) => self.append(partition, set, result),
+            Err(error) if error.is_shortage() => {
+                result.error = produce_error(self.request_bytes, &partition.name)
+            }
             Err(error) => result.error = error.code(),
         }
     }
@@ -363,6 +363,10 @@ impl Appending<'_> {
 
         let validated = match self.produced.decompression.validate(records, &args, &self.ctx.decompressions) {
             Ok(validated) => validated,
+            Err(ValidateError::Decompress(DecompressError::NoMemory(_))) => {
+                result.error = produce_error(self.request_bytes, &partition.name);
+                return;
+            }
             Err(error) => {
                 result.reject(&error, partition);
                 return;

@@ -109,7 +109,7 @@ fn read<S: Shard>(
 }
 
 /// The records of a log from its start to its end, in pieces of whole batches.
-fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, ReadError>> + '_ {
+fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<bytes::Bytes, ReadError>> + '_ {
     let mut next = partition.lock_unless_offline().map_or(0, |state| state.log.log_start_offset());
     std::iter::from_fn(move || {
         let slice = {
@@ -125,7 +125,9 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
         // Read the bytes after the partition's lock has been released.
         let piece = match slice {
             Ok(slice) if slice.len == 0 => return None,
-            Ok(slice) => slice.read().map_err(|source| read_error(partition, source)),
+            Ok(slice) => {
+                protocol::memory::essential(|| slice.read()).map_err(|source| read_error(partition, source))
+            }
             Err(error) => return Some(Err(error)),
         };
 

@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use metadata::config::connections::parse_per_ip_overrides;
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
-use net::{
-    Bounds, ConnectionLimits, ConnectionQuotas, ListenerQuota, MemoryBudget, ProcessMemory, QuotaSettings,
-};
+use net::{Bounds, ConnectionLimits, ConnectionQuotas, ListenerQuota, MemoryBudget, QuotaSettings};
 use protocol::throttle::rate::Window;
 
 use super::memory::MemoryShares;
@@ -19,23 +17,13 @@ use super::memory::MemoryShares;
 pub struct Capacity {
     /// The memory of the node. `limits::memory` divides it among requests, group members and other uses.
     pub memory_bytes: usize,
-    /// The memory of the process, which may run several nodes.
-    pub process_memory: ProcessMemory,
-    /// The maximum number of file descriptors for this broker's connections.
+    /// The file descriptors for the connections of all nodes in the process.
     pub files: usize,
-    /// If the process can run several brokers, the maximum number of file descriptors for the connections of
-    /// all of them together.
-    pub shared_files: Option<usize>,
 }
 
 impl Default for Capacity {
     fn default() -> Self {
-        Self {
-            memory_bytes: 1 << 30,
-            process_memory: ProcessMemory::default(),
-            files: usize::MAX,
-            shared_files: None,
-        }
+        Self { memory_bytes: 1 << 30, files: usize::MAX }
     }
 }
 
@@ -56,11 +44,10 @@ pub fn bounds(
     let settings = BrokerSettings::of(layers);
     let limits = ConnectionLimits {
         request_bytes: usize::try_from(settings.socket_request_max_bytes).unwrap_or(0),
-        memory: capacity.process_memory,
         idle: u64::try_from(settings.connections_max_idle_ms).map_or(Duration::MAX, Duration::from_millis),
         ..ConnectionLimits::default()
     };
-    let quotas = ConnectionQuotas::new(connection_quotas(layers, listeners, exempt, capacity));
+    let quotas = ConnectionQuotas::of_process(connection_quotas(layers, listeners, exempt, capacity));
     Arc::new(Bounds { limits, quotas, memory })
 }
 
@@ -87,8 +74,6 @@ pub(crate) fn connection_quotas(
     QuotaSettings {
         connections: count(settings.max_connections.into()),
         files: capacity.files,
-        memory: capacity.process_memory,
-        shared_connections: capacity.shared_files,
         creation_rate: rate(settings.max_connection_creation_rate.into()),
         window: Window::new(settings.quota_window_num, settings.quota_window_size_seconds),
         per_ip: count(settings.max_connections_per_ip.into()),

@@ -6,12 +6,10 @@
 //! blocking work, while another thread serves the other connections. The connection's next request also runs
 //! as blocking work, if a slot is free.
 
-use net::{LogPause, ProcessMemory};
 use parking_lot::{Condvar, Mutex};
 use protocol::batch::BatchHeader;
-use protocol::compress::{ALWAYS_ALLOWED, Codec, DecompressError, is_slow_level};
+use protocol::compress::{Codec, DecompressError, is_slow_level};
 use storage::validate::{self, CompressionType, ValidateArgs, ValidateError, Validated};
-use tokio::time::Instant;
 
 use crate::blocking::run_blocking;
 
@@ -40,39 +38,11 @@ const REWRITE_WEIGHT: usize = 8;
 pub(crate) struct DecompressionSlots {
     free: Mutex<usize>,
     freed: Condvar,
-    memory: ProcessMemory,
-    warnings: LogPause,
 }
 
 impl DecompressionSlots {
-    pub(crate) fn new(slots: usize, memory: ProcessMemory) -> Self {
-        Self { free: Mutex::new(slots), freed: Condvar::new(), memory, warnings: LogPause::default() }
-    }
-
-    /// The memory that one batch may use now, in bytes. It is at least [`ALWAYS_ALLOWED`], so a batch of
-    /// ordinary size is never rejected for lack of memory.
-    pub(crate) fn free_memory(&self) -> usize {
-        self.memory.free_bytes().max(ALWAYS_ALLOWED)
-    }
-
-    /// Waits for a slot, and then validates large batches. Their decompression may use only the memory that
-    /// is free once the slot has been taken.
-    fn validate(&self, records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated, ValidateError> {
-        let validated = self.run(|| {
-            validate::validate(records, &ValidateArgs { free_memory_bytes: self.free_memory(), ..*args })
-        });
-
-        if let Err(ValidateError::Decompress(DecompressError::NoMemory(free))) = validated
-            && self.warnings.is_over(Instant::now())
-        {
-            tracing::warn!(
-                "Refusing a batch for {}, because it needs more than the {} MiB of memory that are free. Give the node more \
-                 memory, or send smaller batches",
-                args.topic_partition,
-                free >> 20
-            );
-        }
-        validated
+    pub(crate) fn new(slots: usize) -> Self {
+        Self { free: Mutex::new(slots), freed: Condvar::new() }
     }
 
     /// Waits for a slot and calls `work`. Another thread serves the other connections meanwhile.
@@ -148,10 +118,10 @@ impl DecompressionBudget {
         let inline_result = is_light.then(|| validate::validate(records, &inline_args));
         let validated = match inline_result {
             Some(Err(ValidateError::Decompress(DecompressError::TooLarge(INLINE_BYTES)))) => {
-                slots.validate(records, args)
+                slots.run(|| validate::validate(records, args))
             }
             Some(validated) => validated,
-            None => slots.validate(records, args),
+            None => slots.run(|| validate::validate(records, args)),
         };
 
         // Charge the work to the connection, weighted by the cost of the codec and of recompression.

@@ -2,8 +2,8 @@
 //! container, the node's memory is the container's limit.
 //!
 //! Invariant: work that has used up its share waits or slows down. Only group members are rejected, because
-//! they cannot wait. Anything without a share is limited by the memory that is actually free
-//! ([`net::ProcessMemory`]). An explicitly set property overrides the corresponding share.
+//! they cannot wait. Whatever holds a large batch claims its memory from the process ([`protocol::memory`]).
+//! An explicitly set property overrides the corresponding share.
 
 use std::fmt;
 

@@ -13,8 +13,11 @@ use bytes::BytesMut;
 use coordinator::share::ShareKey;
 use metadata::config::ShareGroupConfig;
 use protocol::ErrorCode;
+use protocol::batch::OpenRecordsError;
 use protocol::batch::{self, BatchBuilder, RecordData, record_size};
+use protocol::compress::DecompressError;
 use protocol::compress::{LOG_RATIO, max_decompressed};
+use protocol::memory::{Claim, Shortage};
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{ProduceRequest, TopicName};
@@ -195,7 +198,7 @@ impl DeadLetterQueues {
             let from = first.max(state.log.log_start_offset());
             let slice = partition.read(&state, from, ROUND_BYTES, ReadBound::HighWatermark, true).ok()?;
             drop(state);
-            Some(originals(&slice.read().ok()?, first, last))
+            originals(&slice.read().ok()?, first, last).ok()
         };
         let read = self.replicas.read_blocking(log_dir, read).await.flatten();
         let (originals, read_up_to) = read.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
@@ -252,18 +255,25 @@ fn succeeded(code: ErrorCode) -> Result<(), ErrorCode> {
 
 /// Extracts the records at offsets `first..=last` from the batches in `bytes`, stopping early once the
 /// extracted records total [`ROUND_BYTES`]. Also returns the offset up to which the result is complete.
-fn originals(bytes: &[u8], first: i64, last: i64) -> (Vec<Original>, i64) {
+fn originals(bytes: &[u8], first: i64, last: i64) -> Result<(Vec<Original>, i64), Shortage> {
+    let mut claim = Claim::new();
     let (mut found, mut size, mut scratch, mut end) = (Vec::new(), 0, Vec::new(), last);
     for raw in batch::batches(bytes).map_while(Result::ok) {
         let Ok(header) = raw.header() else { break };
         let records = raw.open_records(max_decompressed(raw.bytes.len(), LOG_RATIO), &mut scratch);
+        if let Err(OpenRecordsError::Decompress(DecompressError::NoMemory(shortage))) = records {
+            return Err(shortage);
+        }
+
         for record in records.into_iter().flatten().map_while(Result::ok) {
             let offset = header.base_offset + i64::from(record.offset_delta);
             if (first..=last).contains(&offset) {
-                found.push((offset, record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec)));
+                // The record is copied here, and again into the batch of dead letters.
                 size += record.size;
+                claim.cover(2 * size)?;
+                found.push((offset, record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec)));
                 if size >= ROUND_BYTES {
-                    return (found, offset);
+                    return Ok((found, offset));
                 }
             }
         }
@@ -274,7 +284,7 @@ fn originals(bytes: &[u8], first: i64, last: i64) -> (Vec<Original>, i64) {
             break;
         }
     }
-    (found, end)
+    Ok((found, end))
 }
 
 /// Builds a batch of dead-letter records, and returns it with the last source offset that it covers. Stops

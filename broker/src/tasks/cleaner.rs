@@ -11,16 +11,14 @@ mod replicated;
 mod schedule;
 mod space;
 
-use std::cell::Cell;
 use std::collections::HashMap;
 use std::hash::RandomState;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use net::MemoryClaim;
 use net::tasks::Tasks;
 use parking_lot::Mutex;
-use protocol::compress::ALWAYS_ALLOWED;
+use protocol::memory;
 use storage::PendingDeletion;
 use storage::compaction::{CleanArgs, CleanError, Cleanable, Cleaned};
 use storage::dirs::Checkpoint;
@@ -37,6 +35,7 @@ use crate::clock;
 use crate::clock::millis;
 use crate::context::Context;
 use crate::limits::memory::MemoryShares;
+use crate::limits::shortage;
 use crate::metadata_cache::is_internal;
 use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::partition::{LockedLog, Partition};
@@ -281,27 +280,14 @@ impl Cleaner {
             self.cancel.is_cancelled() || partition.is_deleted() || is_moving(replicas, partition)
         };
 
-        // Compaction calls `free_memory` before each large allocation. The callback claims the requested
-        // bytes from the process's memory budget, and `memory` holds that claim until the next call or the
-        // next batch.
         let space = SpaceGuard::new(&replicas.dirs()[partition.log_dir()], &partition.name);
-        let memory = Cell::new(MemoryClaim::default());
         let args = CleanArgs {
             now_ms: clock::now_ms(),
             replicated_offset,
             memory_bytes: memory_bytes / self.threads() as u64,
-            free_memory: &|requested_bytes| {
-                memory.take();
-                let (free, claimed) = self.ctx.config.capacity.process_memory.claim(requested_bytes);
-                memory.set(claimed);
-                free.max(ALWAYS_ALLOWED)
-            },
             load_factor: settings.log_cleaner_io_buffer_load_factor,
             hash_seed: RandomState::new(),
-            stop: &|bytes| {
-                memory.take();
-                self.throttle(bytes, &must_stop) || must_stop() || space.is_exhausted(bytes)
-            },
+            stop: &|bytes| self.throttle(bytes, &must_stop) || must_stop() || space.is_exhausted(bytes),
         };
         // Replacing several segments with one needs a sync under the lock.
         let lock = || {
@@ -318,7 +304,7 @@ impl Cleaner {
             old.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms))
         };
         let began = Instant::now();
-        let cleaned = clean(lock, cleanable, args, remove)?;
+        let cleaned = memory::when_short(shortage::wait_blocking, || clean(lock, cleanable, args, remove))?;
 
         tracing::info!(
             partition = %partition.name, from = cleanable.first_dirty_offset, to = cleaned.end_offset,

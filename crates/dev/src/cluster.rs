@@ -158,7 +158,7 @@ impl Cluster {
             slots: setup.nodes.iter().map(|(id, dir)| Slot::new(*id, dir.clone(), cluster.clone())).collect(),
             http_handler: port::HttpQueue::new(connections, &setup),
             dashboard: Dashboard::new(&setup.host),
-            schemas: schema_registry::SchemaRegistry::new(cluster.clone(), setup.capacity.process_memory),
+            schemas: schema_registry::SchemaRegistry::new(cluster.clone(), setup.capacity.memory_bytes),
             setup,
             runtime,
             launcher: OnceLock::new(),

@@ -23,8 +23,8 @@
 //! drawback of these rules is that connections of one client can wait for each other if their requests are of
 //! the same size.
 
+pub(crate) mod in_use;
 mod ledger;
-pub(crate) mod process_memory;
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;

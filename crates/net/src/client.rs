@@ -44,6 +44,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use protocol::guard::{self, GuardError};
+use protocol::memory::{Claim, SMALL_BYTES};
 use protocol::messages::ApiVersionsRequest;
 use protocol::request::parse_response_header;
 use protocol::versions::ApiKey;
@@ -68,8 +69,6 @@ use self::progress::Progress;
 pub(crate) use self::setup::open_transport;
 pub use self::traffic::{MessageCounts, Traffic};
 #[cfg(feature = "server")]
-use crate::ProcessMemory;
-#[cfg(feature = "server")]
 use crate::dev::links::Link;
 #[cfg(feature = "tls")]
 use crate::transport::TlsStream;
@@ -82,7 +81,6 @@ pub const MAX_QUEUED_REQUESTS: usize = 64;
 const READ_BUFFER_BYTES: usize = 64 * 1024;
 /// This much of a large response is read before its memory is checked. It covers the fields of 25,000
 /// partitions.
-#[cfg(feature = "server")]
 const BEGINNING_BYTES: usize = 1024 * 1024;
 /// The maximum initial size of a read buffer. A new buffer is twice as large as the previous response,
 /// because growing it later requires a copy.
@@ -110,9 +108,8 @@ pub struct ClientLimits {
     pub honors_throttle: bool,
     /// The size of the largest response that is accepted.
     pub response_bytes: usize,
-    /// A large response waits until it fits in what is free of this memory.
-    #[cfg(feature = "server")]
-    pub memory: ProcessMemory,
+    /// Whether a large response must fit in the [budget](protocol::memory) for replication.
+    pub claims_memory: bool,
     /// The TLS and SASL configuration.
     pub security: ClientSecurity,
 }
@@ -127,8 +124,7 @@ impl Default for ClientLimits {
             waits_while_receiving: false,
             honors_throttle: false,
             response_bytes: 100 * 1024 * 1024,
-            #[cfg(feature = "server")]
-            memory: ProcessMemory::default(),
+            claims_memory: false,
             security: ClientSecurity::default(),
         }
     }
@@ -721,7 +717,7 @@ async fn read_responses(
 ) -> io::Result<()> {
     let invalid = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
     let (mut buffer, mut expected) = (BytesMut::new(), READ_BUFFER_BYTES);
-    let mut is_first = true;
+    let (mut is_first, mut claim) = (true, Claim::new());
 
     loop {
         if is_first && buffer.len() >= 2 {
@@ -731,6 +727,7 @@ async fn read_responses(
 
         // Match each complete response with the oldest request in flight.
         while let Some(frame) = take_frame(&mut buffer, response_bytes)? {
+            drop(std::mem::take(&mut claim));
             expected = frame.len().saturating_mul(2).clamp(READ_BUFFER_BYTES, EXPECTED_BYTES_MAX);
             let oldest = in_flight.lock().as_mut().and_then(VecDeque::pop_front);
             let (id, waiting) = oldest.ok_or_else(|| invalid("a response without a request"))?;
@@ -755,9 +752,10 @@ async fn read_responses(
         }
         if buffer.capacity() == buffer.len() {
             match protocol::frame::frame_size(&buffer, limits.response_bytes) {
-                #[cfg(feature = "server")]
-                Ok(Some(size)) if limits.memory.is_large(size) && buffer.len() >= BEGINNING_BYTES => {
-                    grow_large(&mut buffer, 4 + size, limits.memory).await?
+                Ok(Some(size))
+                    if limits.claims_memory && size > SMALL_BYTES && buffer.len() >= BEGINNING_BYTES =>
+                {
+                    claim = grow_large(&mut buffer, 4 + size).await?;
                 }
                 _ => buffer.reserve(buffer.len().max(expected)),
             }
@@ -776,32 +774,22 @@ struct Oversized(Bytes);
 
 /// Grows the buffer to the size of a large frame. Waits only briefly for the memory, because later responses
 /// wait too.
-#[cfg(feature = "server")]
-async fn grow_large(buffer: &mut BytesMut, frame: usize, memory: ProcessMemory) -> io::Result<()> {
+async fn grow_large(buffer: &mut BytesMut, frame: usize) -> io::Result<Claim> {
     const RETRY_BACKOFF: Duration = Duration::from_millis(20);
     const MEMORY_WAIT: Duration = Duration::from_millis(500);
 
-    let began = Instant::now();
-    let allocate = || {
-        let mut grown = Vec::with_capacity(frame);
-        grown.extend_from_slice(buffer);
-        // Zeros might be left to the kernel, which would provide the pages only later.
-        grown.resize(frame, 1);
-        grown.truncate(buffer.len());
-        grown
-    };
-
-    let grown = loop {
-        if let Some(grown) = memory.take(frame, allocate) {
-            break grown;
-        }
-        if began.elapsed() >= MEMORY_WAIT || frame > memory.usable_bytes() {
+    let (began, mut claim) = (Instant::now(), Claim::for_replication());
+    while claim.cover(frame).is_err() {
+        if began.elapsed() >= MEMORY_WAIT || frame > protocol::memory::limit_bytes() {
             return Err(io::Error::other(Oversized(Bytes::copy_from_slice(&buffer[4..]))));
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
-    };
-    *buffer = Bytes::from(grown).into();
-    Ok(())
+    }
+
+    let mut grown = BytesMut::with_capacity(frame);
+    grown.extend_from_slice(buffer);
+    *buffer = grown;
+    Ok(claim)
 }
 
 /// Takes the next whole frame from the buffer, without its size field.

@@ -37,8 +37,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::timeouts::{Held, Missing, Timeouts};
 use self::totals::Totals;
-use crate::budget::process_memory::CountedSocket;
-use crate::budget::process_memory::ProcessMemory;
+use crate::budget::in_use::CountedSocket;
 use crate::budget::{Account, MemoryBudget, Pressure};
 use crate::cancellation::Cancellation;
 use crate::dev::backlog::Backlog;
@@ -95,8 +94,6 @@ pub struct ConnectionLimits {
     /// Timeout for receiving the rest of a request, and for getting the memory that it needs. The default
     /// matches the clients' request timeout of 30 s.
     pub frame: Duration,
-    /// A large request must fit in what is free of this memory.
-    pub memory: ProcessMemory,
 }
 
 impl Default for ConnectionLimits {
@@ -106,7 +103,6 @@ impl Default for ConnectionLimits {
             idle: Duration::from_secs(600),
             parked: 16,
             frame: Duration::from_secs(30),
-            memory: ProcessMemory::default(),
         }
     }
 }
@@ -591,6 +587,10 @@ impl<S: Service> Connection<S> {
                 self.read.put_back(size);
                 self.is_admitted = true;
                 return Ok(true);
+            }
+
+            if !self.admission.allows(frame) {
+                return Err(End::Io(io::Error::other("this client has its share of the connections")));
             }
 
             let outcome = if self.parked.is_empty() {

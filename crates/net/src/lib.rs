@@ -48,7 +48,7 @@ pub mod tls;
 mod transport;
 
 #[cfg(feature = "server")]
-pub use budget::process_memory::{MemoryClaim, ProcessMemory};
+pub use budget::in_use::{allocatable_bytes, memory_in_use};
 #[cfg(feature = "server")]
 pub use budget::{MemoryBudget, Reservation};
 pub use clock::{monotonic_ms, wall_ms};

@@ -336,9 +336,8 @@ fn start<S: ConnectionSetup>(
     tasks: &Tasks,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (id, context) = (admission.id(), context.clone());
-    let quotas = context.bounds.quotas.clone();
-    let task = tasks.spawn(contained(connection::run(stream, unread, info, admission, context)));
-    Admission::served_by(&quotas, id, task.abort_handle());
+    let activity = admission.activity();
+    let task = tasks.spawn(contained(connection::run(stream, unread, info, admission, context.clone())));
+    activity.served_by(task.abort_handle());
     Ok(())
 }

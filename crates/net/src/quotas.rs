@@ -7,34 +7,34 @@
 //! `max.connections.per.ip` is closed immediately. If an address exceeds its connection creation rate, the
 //! new connection is closed after the throttle time.
 //!
-//! If the process is short of file descriptors or memory, a new connection replaces the longest idle one
-//! ([`shortage`]).
+//! The file descriptors and the memory of the process limit the connections too ([`slots`]).
 //!
 //! Invariant: every connection is counted until its [`Admission`] is dropped.
 
+mod activity;
 mod addresses;
-mod shortage;
+mod slots;
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use protocol::throttle::rate::{Rate, Window};
 use tokio::sync::Notify;
-use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use activity::Activity;
 use addresses::{AddressLimits, AddressRates};
-use shortage::{Activity, RETRY_BACKOFF, Shortage};
+use slots::Slots;
 
+use crate::LogPause;
 use crate::dns::resolve;
-use crate::{LogPause, ProcessMemory};
 
-/// The connections of this process that count toward [`QuotaSettings::shared_connections`].
-static SHARED: AtomicUsize = AtomicUsize::new(0);
+/// How often a waiting connection looks for an idle one, because nothing announces that.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
 /// Notified when any connection ends or any settings change.
 static CHANGED: Notify = Notify::const_new();
 
@@ -52,12 +52,8 @@ pub struct ListenerQuota {
 pub struct QuotaSettings {
     /// `max.connections`.
     pub connections: usize,
-    /// The file descriptors that connections may use.
+    /// The file descriptors that connections may use, together with those of the quotas that share their slots.
     pub files: usize,
-    /// The memory of the process.
-    pub memory: ProcessMemory,
-    /// The process-wide connection limit, shared by all brokers and controllers that set this field.
-    pub shared_connections: Option<usize>,
     /// `max.connection.creation.rate`, per second.
     pub creation_rate: u32,
     /// The sampling window of all connection creation rates. A change applies only to rates that are first
@@ -79,8 +75,6 @@ impl Default for QuotaSettings {
         Self {
             connections: usize::MAX,
             files: usize::MAX,
-            memory: ProcessMemory::default(),
-            shared_connections: None,
             creation_rate: u32::MAX,
             window: Window::default(),
             per_ip: usize::MAX,
@@ -104,6 +98,7 @@ pub(crate) enum Rejection {
 /// Enforces the connection quotas on the listeners of one broker or controller.
 pub struct ConnectionQuotas {
     state: Mutex<State>,
+    slots: Arc<Mutex<Slots>>,
     started: Instant,
 }
 
@@ -116,7 +111,6 @@ struct State {
     listeners: HashMap<Arc<str>, Counts>,
     ips: HashMap<IpAddr, usize>,
     connections: HashMap<u64, Entry>,
-    next_id: u64,
 }
 
 struct Counts {
@@ -127,7 +121,6 @@ struct Counts {
 struct Entry {
     listener: Arc<str>,
     activity: Arc<Activity>,
-    task: Option<AbortHandle>,
 }
 
 /// One connection's slot in the quotas. It is released on drop.
@@ -135,13 +128,23 @@ pub(crate) struct Admission {
     quotas: Arc<ConnectionQuotas>,
     id: u64,
     ip: IpAddr,
-    is_shared: bool,
+    is_data: bool,
     activity: Arc<Activity>,
 }
 
 impl ConnectionQuotas {
     /// Creates the quotas, with no connections counted.
     pub fn new(settings: QuotaSettings) -> Arc<Self> {
+        Self::with_slots(settings, Arc::default())
+    }
+
+    /// Creates quotas that share the file descriptors and the memory with all others that were created this way.
+    pub fn of_process(settings: QuotaSettings) -> Arc<Self> {
+        static SLOTS: LazyLock<Arc<Mutex<Slots>>> = LazyLock::new(Arc::default);
+        Self::with_slots(settings, SLOTS.clone())
+    }
+
+    fn with_slots(settings: QuotaSettings, slots: Arc<Mutex<Slots>>) -> Arc<Self> {
         let state = State {
             rate: Rate::new(settings.window),
             addresses: AddressRates::new(settings.window),
@@ -150,11 +153,8 @@ impl ConnectionQuotas {
             listeners: HashMap::new(),
             ips: HashMap::new(),
             connections: HashMap::new(),
-            next_id: 0,
         };
-        let quotas = Arc::new(Self { state: Mutex::new(state), started: Instant::now() });
-        shortage::register(&quotas);
-        quotas
+        Arc::new(Self { state: Mutex::new(state), slots, started: Instant::now() })
     }
 
     /// Changes the limits. If there are too many connections for the new `max.connections`, those with the
@@ -218,84 +218,65 @@ impl ConnectionQuotas {
             tokio::time::sleep_until(until).await;
         }
 
-        let mut is_memory_freed = false;
         loop {
             // Register before checking, so that a slot released in between is not missed.
             let mut changed = std::pin::pin!(CHANGED.notified());
             changed.as_mut().enable();
-            let shortage = match self.try_admit(listener, ip, is_memory_freed) {
+            let remedy = match self.try_admit(listener, ip) {
                 Ok(admitted) => return admitted,
-                Err(shortage) => shortage,
+                Err(remedy) => remedy,
             };
 
-            // A closed connection frees its memory for the new one, although the process does not get any
-            // smaller.
-            let has_closed = shortage.is_some_and(|shortage| self.close_longest_idle(shortage));
-            if has_closed && shortage == Some(Shortage::Memory) {
-                is_memory_freed = true;
-                continue;
-            }
-
             static WARNINGS: LogPause = LogPause::new();
-            if !has_closed && WARNINGS.is_over(Instant::now()) {
-                let (open, remedy) =
-                    (self.connections(), shortage.map_or("max.connections", Shortage::remedy));
+            if WARNINGS.is_over(Instant::now()) {
+                let open = self.connections();
                 tracing::warn!(
                     "New connections to listener {listener} must wait, because {open} are open. Raise {remedy}"
                 );
             }
-            match shortage {
-                // Nothing announces that a connection has become idle.
-                Some(_) => drop(tokio::time::timeout(RETRY_BACKOFF, changed).await),
-                None => changed.await,
-            }
+            let _ = tokio::time::timeout(RETRY_BACKOFF, changed).await;
         }
     }
 
-    /// Admits or rejects a new connection. If it must wait, the error is what the process lacks, or `None` at
-    /// `max.connections`.
+    /// Admits or rejects a new connection. If it must wait, the error names the limit.
     fn try_admit(
         self: &Arc<Self>,
         listener: &Arc<str>,
         ip: IpAddr,
-        is_memory_freed: bool,
-    ) -> Result<Result<Admission, Rejection>, Option<Shortage>> {
+    ) -> Result<Result<Admission, Rejection>, &'static str> {
         let mut state = self.state.lock();
         if !state.has_room(listener) {
-            return Err(None);
-        }
-        let shortage =
-            state.shortage().filter(|shortage| !(is_memory_freed && *shortage == Shortage::Memory));
-        if shortage.is_some() && !state.is_exempt(listener) {
-            return Err(shortage);
+            return Err("max.connections");
         }
 
-        // Apply the per-address limits.
-        let throttle_ms = state.addresses.record(ip, self.now_ms());
-        if throttle_ms > 0 {
-            return Ok(Err(Rejection::TooFast(Duration::from_millis(throttle_ms))));
-        }
         let max = *state.settings.per_ip_overrides.get(&ip).unwrap_or(&state.settings.per_ip);
         let count = state.ips.get(&ip).copied().unwrap_or(0);
         if count >= max {
             return Ok(Err(Rejection::TooMany(max)));
         }
 
+        // Take one of the process's slots.
+        let (now, files) = (Instant::now(), state.settings.files);
+        let activity = Arc::new(Activity::new(now));
+        let mut slots = self.slots.lock();
+        let id = slots.enter(&activity, files, now).ok_or_else(|| slots.remedy(files))?;
+
+        // The rate comes last, because a connection that waits must be recorded only once.
+        let throttle_ms = state.addresses.record(ip, self.now_ms());
+        if throttle_ms > 0 {
+            slots.leave(id, None);
+            return Ok(Err(Rejection::TooFast(Duration::from_millis(throttle_ms))));
+        }
+        drop(slots);
+
         // Register the connection.
         state.ips.insert(ip, count + 1);
         state.counts(listener).count += 1;
-        let id = state.next_id;
-        state.next_id += 1;
-        let activity = Arc::new(Activity::new(self.now_ms()));
-        let entry = Entry { listener: listener.clone(), activity: activity.clone(), task: None };
-        state.connections.insert(id, entry);
-
-        let is_shared = state.settings.shared_connections.is_some();
-        SHARED.fetch_add(is_shared.into(), Ordering::SeqCst);
+        state.connections.insert(id, Entry { listener: listener.clone(), activity: activity.clone() });
         if state.is_exempt(listener) {
             state.close_excess();
         }
-        Ok(Ok(Admission { quotas: self.clone(), id, ip, is_shared, activity }))
+        Ok(Ok(Admission { quotas: self.clone(), id, ip, is_data: false, activity }))
     }
 
     /// Returns the milliseconds since these quotas were created.
@@ -331,58 +312,59 @@ impl State {
             && (self.is_exempt(listener) || self.connections.len() < self.settings.connections)
     }
 
-    /// Returns how many connections exceed `max.connections` or the file descriptors.
-    fn excess(&self) -> usize {
-        let limit = self.settings.connections.min(self.settings.files).min(self.shared_files());
-        self.connections.len().saturating_sub(limit)
-    }
-
-    /// Returns the process-wide limit minus the connections of the other brokers and controllers.
-    fn shared_files(&self) -> usize {
-        let others = SHARED.load(Ordering::SeqCst).saturating_sub(self.connections.len());
-        self.settings.shared_connections.map_or(usize::MAX, |all| all.saturating_sub(others))
-    }
-
-    /// Closes the least recently used connections of non-exempt listeners, as many as exceed the limit.
+    /// Closes the least recently used connections of non-exempt listeners, as many as exceed `max.connections`.
     fn close_excess(&mut self) {
-        let excess = self.excess();
+        let excess = self.connections.len().saturating_sub(self.settings.connections);
         if excess == 0 {
             return;
         }
 
         let exempt = self.settings.exempt.as_deref();
-        let mut idle: Vec<_> = self
-            .connections
-            .values()
-            .filter(|entry| exempt != Some(&*entry.listener))
-            .filter_map(|entry| {
-                // Skip connections whose task has not started yet, or has already finished.
-                let task = entry.task.as_ref().filter(|task| !task.is_finished())?;
-                Some((entry.activity.last_active_ms(), task))
-            })
-            .collect();
+        let others = self.connections.values().filter(|entry| exempt != Some(&*entry.listener));
+        let mut served: Vec<_> =
+            others.map(|entry| &entry.activity).filter(|activity| activity.is_served()).collect();
 
-        idle.sort_by_key(|(last_active_ms, _)| *last_active_ms);
-        idle.iter().take(excess).for_each(|(_, task)| task.abort());
+        served.sort_by_cached_key(|activity| activity.last_active());
+        served.iter().take(excess).for_each(|activity| activity.close());
     }
 }
 
 impl Admission {
-    /// Stores the abort handle of the task that serves connection `id`. [`State::close_excess`] closes the
-    /// connection by aborting that task.
-    pub(crate) fn served_by(quotas: &ConnectionQuotas, id: u64, task: AbortHandle) {
-        if let Some(entry) = quotas.state.lock().connections.get_mut(&id) {
-            entry.task = Some(task);
-        }
-    }
-
-    pub(crate) fn id(&self) -> u64 {
-        self.id
+    /// The handle through which the quotas close the connection.
+    pub(crate) fn activity(&self) -> Arc<Activity> {
+        self.activity.clone()
     }
 
     /// Records when the connection was last used, and whether it now waits for its next request.
     pub(crate) fn touch(&self, last_active: Instant, is_idle: bool) {
-        self.activity.set(last_active.duration_since(self.quotas.started).as_millis() as u64, is_idle);
+        self.activity.set(last_active, is_idle);
+    }
+
+    /// Whether the connection may go on with this request. See [`slots`].
+    #[inline]
+    pub(crate) fn allows(&mut self, frame: &[u8]) -> bool {
+        self.is_data || !slots::is_data(frame) || self.become_data(frame)
+    }
+
+    #[cold]
+    fn become_data(&mut self, frame: &[u8]) -> bool {
+        let files = self.quotas.state.lock().settings.files;
+        let has_share_left = self.quotas.slots.lock().has_share_left(self.ip, files);
+        if has_share_left || slots::is_from_node(frame) {
+            self.is_data = self.quotas.slots.lock().make_data(self.id, self.ip);
+            return self.is_data;
+        }
+
+        static WARNINGS: LogPause = LogPause::new();
+        if WARNINGS.is_over(Instant::now()) {
+            let remedy = self.quotas.slots.lock().remedy(files);
+            tracing::warn!(
+                "Refusing further producers and consumers from {}, because connections are running short. If it does not \
+                 leak clients, raise {remedy}",
+                self.ip
+            );
+        }
+        false
     }
 }
 
@@ -392,7 +374,7 @@ impl Drop for Admission {
         if let Some(entry) = state.connections.remove(&self.id) {
             state.counts(&entry.listener).count -= 1;
         }
-        SHARED.fetch_sub(self.is_shared.into(), Ordering::SeqCst);
+        self.quotas.slots.lock().leave(self.id, self.is_data.then_some(self.ip));
         match state.ips.get_mut(&self.ip) {
             Some(count) if *count > 1 => *count -= 1,
             _ => drop(state.ips.remove(&self.ip)),

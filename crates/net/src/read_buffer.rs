@@ -10,6 +10,7 @@
 use std::io;
 
 use protocol::frame::{BadSize, RecordCutter, frame_size};
+use protocol::memory::Claim;
 
 use crate::budget::OWN_BYTES;
 use crate::pool::{self, BUFFER_BYTES};
@@ -28,6 +29,7 @@ pub(crate) enum Front {
 #[derive(Default)]
 pub(crate) struct ReadBuffer {
     data: Vec<u8>,
+    claim: Claim,
     start: usize,
     end: usize,
     /// Present while the records of the first frame are being discarded.
@@ -37,7 +39,7 @@ pub(crate) struct ReadBuffer {
 impl ReadBuffer {
     /// Creates a buffer that holds bytes already read from the socket.
     pub(crate) fn of(unread: Vec<u8>) -> Self {
-        Self { start: 0, end: unread.len(), data: unread, cutter: None }
+        Self { start: 0, end: unread.len(), data: unread, claim: Claim::new(), cutter: None }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -109,9 +111,11 @@ impl ReadBuffer {
     pub(crate) fn grow(&mut self, new_size: usize) -> io::Result<()> {
         let (len, step) = (self.data.len(), self.data.len().max(BUFFER_BYTES));
         let grown = if new_size <= 2 * step + step / 4 { new_size.max(len + 1) } else { 2 * step };
-        self.data.try_reserve_exact(grown - len)?;
-        self.data.resize(grown, 0);
-        Ok(())
+        self.claim.allocate(grown, || {
+            self.data.try_reserve_exact(grown - len)?;
+            self.data.resize(grown, 0);
+            Ok(())
+        })?
     }
 
     /// Records the number of bytes that were read into [`ReadBuffer::room`].
@@ -168,6 +172,7 @@ impl ReadBuffer {
         }
         (self.start, self.end) = (0, unread);
         pool::put(std::mem::replace(&mut self.data, retained));
+        self.claim = Claim::new();
     }
 }
 

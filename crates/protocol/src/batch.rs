@@ -17,6 +17,7 @@
 //! Source: Kafka's `DefaultRecordBatch`, `ByteBufferLogInputStream`.
 
 mod builder;
+mod checksum;
 pub mod control;
 mod legacy;
 pub mod message_set;
@@ -24,7 +25,8 @@ mod record;
 mod stream;
 mod varint;
 
-pub use builder::{BatchBuilder, BatchCopier};
+pub use builder::{BatchBuilder, BatchCopier, CopyError};
+pub use checksum::Checksum;
 pub use record::{
     HeaderRef, Headers, RecordData, RecordFormatError, RecordRef, RecordSkim, Records, put_record,
     record_size, take_record,
@@ -33,6 +35,7 @@ pub use stream::{RecordSink, RecordStream, RecordStreamError};
 pub use varint::{put_varint, put_varlong, varint_size, varlong_size};
 
 use crate::compress::{self, Codec, DecompressError, LOG_RATIO, max_decompressed};
+use crate::memory;
 
 /// Bytes before the records.
 pub const HEADER_SIZE: usize = 61;
@@ -325,10 +328,12 @@ impl<'a> RawBatch<'a> {
 
         let (mut first_delta, mut records_count) = (0, 0);
         let limit = max_decompressed(self.bytes.len(), LOG_RATIO);
-        let opened = legacy::each_record(&header, self.bytes, limit, |offset_delta, _, _| {
+        let count = |offset_delta: i32, _, _: &RecordData<'_>| {
             first_delta = offset_delta.min(first_delta);
             records_count += 1;
-        });
+        };
+        // A log's offsets must not depend on how much memory is free.
+        let opened = memory::essential(|| legacy::each_record(&header, self.bytes, limit, count));
 
         let base_offset = header.base_offset.wrapping_add(first_delta.into());
         let exact = BatchHeader { base_offset, last_offset_delta: -first_delta, records_count, ..header };

@@ -9,7 +9,7 @@
 //!
 //! Invariants: the output is never larger than the caller allows. Other memory is bounded by the codec: at
 //! most 4 MiB for an lz4 block, the window of a zstd frame, 22 times the input for a raw snappy block. No
-//! number in the input decides it. Contexts and buffers are reused ([`with_decompressor`]). Source: Kafka's
+//! number in the input decides it, and it is [claimed](crate::memory) first. Contexts and buffers are reused ([`with_decompressor`]). Source: Kafka's
 //! `org.apache.kafka.common.compress`.
 
 mod compressor;
@@ -29,6 +29,8 @@ pub use decompressor::Decompressor;
 pub(crate) use lz4::{set_old_lz4_checksum, with_right_lz4_checksum};
 pub use pieces::Pieces;
 use spares::Spares;
+
+use crate::memory::{Claim, Shortage};
 
 /// The default of `compression.zstd.level`.
 const ZSTD_DEFAULT_LEVEL: i32 = 3;
@@ -132,12 +134,19 @@ pub enum DecompressError {
     /// The decompressed data is larger than the limit.
     #[error("the decompressed data exceeds the limit of {0} bytes")]
     TooLarge(usize),
-    /// The codec would have to hold more than this many bytes at once. See [`Pieces::within_memory`].
-    #[error("the decompression needs more than the {0} bytes of memory that are free")]
-    NoMemory(usize),
+    /// The memory for the decompressed data is not free.
+    #[error("cannot decompress the data: {0}")]
+    NoMemory(#[from] Shortage),
     /// There is no codec with this number, or it is not [available](Codec::is_available).
     #[error("{}", unsupported(*.0))]
     Unsupported(i16),
+}
+
+impl DecompressError {
+    /// The shortage of memory, if that is the cause. The data may then be valid.
+    pub fn shortage(self) -> Option<Shortage> {
+        if let Self::NoMemory(shortage) = self { Some(shortage) } else { None }
+    }
 }
 
 fn unsupported(id: i16) -> String {
@@ -174,12 +183,14 @@ pub fn decompress_into(
 ) -> Result<(), DecompressError> {
     with_decompressor(|decompressor| {
         let mut pieces = decompressor.pieces(codec, input, limit);
+        let (start, mut claim) = (out.len(), Claim::new());
         loop {
             let piece = pieces.peek()?;
             let len = piece.len();
             if len == 0 {
                 return Ok(());
             }
+            claim.cover(out.len() - start + len)?;
             out.extend_from_slice(piece);
             pieces.consume(len);
         }
@@ -202,6 +213,12 @@ pub fn is_slow_level(codec: Codec, level: i32) -> bool {
         Codec::Lz4 => level != lz4::DEFAULT_LEVEL,
         Codec::Zstd => level > ZSTD_DEFAULT_LEVEL,
     }
+}
+
+/// An upper bound for the tables that compressing this many bytes needs, if they can be large.
+pub(crate) fn table_bytes(codec: Codec, level: Option<i32>, input_bytes: usize) -> usize {
+    let is_large = codec == Codec::Zstd && level.is_some_and(|level| is_slow_level(codec, level));
+    if is_large { input_bytes.saturating_mul(20).min(40 << 20) } else { 0 }
 }
 
 /// Compresses `input` and appends the result to `out`. See [`compress`].

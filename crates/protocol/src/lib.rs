@@ -1,7 +1,8 @@
 //! Encodes and decodes Kafka's bytes: requests, responses, records and batches.
 //!
 //! Everything here is a pure function of its arguments: no IO, no clock, no randomness. Bytes from outside
-//! are checked before any memory is allocated for them ([`guard`] for requests, [`wire`] for records).
+//! are checked before any memory is allocated for them ([`guard`] for requests, [`wire`] for records). The only
+//! shared state is the budget for large allocations ([`memory`]).
 //!
 //! Only this crate uses `kafka-protocol` directly. Other crates use its messages through [`messages`].
 
@@ -27,6 +28,7 @@ pub mod id;
 pub mod internal_topics;
 #[cfg(feature = "server")]
 pub mod java;
+pub mod memory;
 pub mod messages;
 pub mod old_versions;
 pub mod principal;

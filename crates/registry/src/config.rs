@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::Client;
-use net::ProcessMemory;
 use net::tls::TlsListener;
 use security::jaas::{self, JaasFile};
 
@@ -122,7 +121,7 @@ impl Config {
     pub fn new(
         supplied: &BTreeMap<String, String>,
         java_options: &str,
-        memory: ProcessMemory,
+        memory: usize,
     ) -> Result<Self, String> {
         let mut properties: BTreeMap<_, _> =
             KEYS.iter().map(|(key, default, _)| (key.to_string(), default.to_string())).collect();
@@ -213,7 +212,7 @@ fn check_protections(supplied: &BTreeMap<String, String>, has_tls: bool) -> Resu
 fn registry(
     properties: &BTreeMap<String, String>,
     client: client::Config,
-    memory: ProcessMemory,
+    memory: usize,
 ) -> Result<Registry, String> {
     let invalid = |key: &str| format!("Invalid value {} for configuration {key}", properties[key]);
     let replicas = properties[REPLICAS]
@@ -334,11 +333,7 @@ mod tests {
 
     fn config(pairs: &[(&str, &str)]) -> Result<Config, String> {
         let all = [(BOOTSTRAP_SERVERS, "PLAINTEXT://kafka:9092")].iter().chain(pairs);
-        Config::new(
-            &all.map(|(key, value)| (key.to_string(), value.to_string())).collect(),
-            "",
-            ProcessMemory::default(),
-        )
+        Config::new(&all.map(|(key, value)| (key.to_string(), value.to_string())).collect(), "", usize::MAX)
     }
 
     #[tokio::test]

@@ -2,8 +2,6 @@
 
 use std::cell::Cell;
 
-use net::ProcessMemory;
-
 /// The largest request body.
 pub const BODY_BYTES: usize = 1024 * 1024;
 /// The most JSON values in a request body, outside of the schema's text.
@@ -41,8 +39,8 @@ pub(crate) const MAX_DECLARATIONS: &str = "max.schema.declarations";
 /// How large a new schema may be.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SizeLimit {
-    /// As large as fits in this memory.
-    Memory(ProcessMemory),
+    /// As large as fits in this many bytes of memory.
+    Memory(usize),
     /// This many Protobuf declarations, or ten times as many JSON values.
     Declarations(usize),
 }
@@ -50,7 +48,7 @@ pub(crate) enum SizeLimit {
 impl SizeLimit {
     pub(crate) fn declarations(self) -> usize {
         match self {
-            Self::Memory(memory) => (memory.allocatable_bytes().saturating_sub(OTHER_BYTES)
+            Self::Memory(memory) => (net::allocatable_bytes(memory).saturating_sub(OTHER_BYTES)
                 / DECLARATION_BYTES)
                 .max(PROTOBUF_DECLARATIONS),
             Self::Declarations(declarations) => declarations,

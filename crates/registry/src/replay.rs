@@ -99,7 +99,8 @@ impl Replay {
                 verify_crc(batch.bytes).and_then(|()| batch.header()).map_err(|error| unreadable(&error))?;
 
             let limit = max_decompressed(batch.bytes.len(), LOG_RATIO);
-            for record in batch.open_records(limit, &mut scratch).map_err(|error| unreadable(&error))? {
+            let records = protocol::memory::essential(|| batch.open_records(limit, &mut scratch));
+            for record in records.map_err(|error| unreadable(&error))? {
                 let record = record.map_err(|error| unreadable(&error))?;
                 let offset = header.base_offset + i64::from(record.offset_delta);
                 count += i64::from(offset >= next);

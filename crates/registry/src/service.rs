@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use net::ProcessMemory;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -208,7 +207,7 @@ impl Registry {
 
     /// Accepts schemas as large as fit in this memory.
     #[must_use]
-    pub fn within_memory(self, memory: ProcessMemory) -> Self {
+    pub fn within_memory(self, memory: usize) -> Self {
         self.with_size_limit(SizeLimit::Memory(memory))
     }
 

@@ -57,10 +57,6 @@ pub struct CleanArgs<'a> {
     pub replicated_offset: i64,
     /// `log.cleaner.dedupe.buffer.size`: the maximum size of the offset map.
     pub memory_bytes: u64,
-    /// Returns the bytes of memory that are free now. It is called for large batches, and one that needs more
-    /// is kept as it is. The argument is what the cleaner is about to allocate. Others must not take that
-    /// until the next call, or the next batch.
-    pub free_memory: &'a dyn Fn(usize) -> usize,
     /// `log.cleaner.io.buffer.load.factor`: how full the offset map may get.
     pub load_factor: f64,
     /// The random seed of the offset map's hash function.

@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use protocol::ErrorCode;
+use protocol::memory::Shortage;
 use rustix::io::Errno;
 
 use crate::names::FileKind;
@@ -63,7 +64,7 @@ pub fn is_shortage(error: &(dyn Error + 'static)) -> bool {
     let causes = std::iter::successors(Some(error), |error| (*error).source());
     causes.filter_map(|error| error.downcast_ref::<io::Error>()).any(|error| {
         matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM))
-            || error.get_ref().is_some_and(|inner| inner.is::<Closed>())
+            || error.get_ref().is_some_and(|inner| inner.is::<Closed>() || inner.is::<Shortage>())
     })
 }
 

@@ -1,6 +1,7 @@
 //! Scans the batches of a `.log` file, either reading only their headers or validating every byte.
 //!
-//! A scan reads with `pread` through a single buffer, which never grows beyond the size of the file.
+//! A scan reads with `pread` through a single buffer, which never grows beyond the size of the file. A large
+//! batch passes through it in pieces, unless the caller needs its bytes.
 
 mod search;
 #[cfg(test)]
@@ -10,7 +11,8 @@ mod walk;
 
 use std::io;
 
-use protocol::batch::{self, BatchHeader, RawBatch};
+use protocol::batch::{self, BatchHeader, Checksum, RawBatch};
+use protocol::memory::{self, Claim, SMALL_BYTES};
 
 pub(crate) use self::search::{Bounds, Search};
 pub use self::unknown::is_unknown_format;
@@ -23,8 +25,6 @@ use crate::segment_file::SegmentFile;
 const HEADER_CHUNK: usize = 4096;
 /// Read size for a scan of whole batches.
 const BATCH_CHUNK: usize = 256 * 1024;
-/// A larger buffer is freed after the batch that needed it.
-const OVERSIZED_BYTES: usize = 4 * 1024 * 1024;
 
 /// A disk writes sectors of at least this size, in any order. A power loss can therefore tear even a single
 /// page.
@@ -37,6 +37,9 @@ pub(crate) const OLD_FORMAT: &str = "damaged message of format 0 or 1";
 /// The [`Step::Bad`] reason for a batch that extends beyond the end of the file.
 pub(crate) const CUT_OFF: &str = "truncated within a batch";
 
+/// The [`Step::Bad`] reason for a batch whose bytes have changed.
+const WRONG_CHECKSUM: &str = "checksum does not match";
+
 /// How much of each batch is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
@@ -47,6 +50,8 @@ pub(crate) enum Depth {
     /// a batch is intact but this version cannot read it, the step fails with an error (see
     /// [`is_unknown_format`]).
     Checked,
+    /// Like [`Depth::Checked`], and the batch is in [`BatchScan::batch_bytes`] if the memory for it is free.
+    Loaded,
 }
 
 /// What [`BatchScan::step`] found at the current position.
@@ -73,6 +78,7 @@ pub(crate) struct BatchScan<'a> {
     /// Size of the last batch.
     last_size: usize,
     buffer: Vec<u8>,
+    claim: Claim,
     /// File position of the first byte in the buffer, and the number of bytes in use.
     buffer_at: u64,
     filled: usize,
@@ -89,6 +95,7 @@ impl<'a> BatchScan<'a> {
             position,
             last_size: 0,
             buffer: Vec::new(),
+            claim: Claim::new(),
             buffer_at: position,
             filled: 0,
         }
@@ -104,7 +111,7 @@ impl<'a> BatchScan<'a> {
         self.next
     }
 
-    /// The bytes of the batch that [`BatchScan::step`] last read. Only available with [`Depth::Checked`].
+    /// The bytes of the batch that [`BatchScan::step`] last read. Empty if the scan has not loaded them.
     pub(crate) fn batch_bytes(&self) -> &[u8] {
         let start = self.position.saturating_sub(self.buffer_at) as usize;
         let end = self.next.saturating_sub(self.buffer_at) as usize;
@@ -119,13 +126,6 @@ impl<'a> BatchScan<'a> {
     /// Reads the batch that begins where the last one ended.
     #[inline]
     pub(crate) fn step(&mut self) -> io::Result<Step> {
-        self.step_if(|_| true)
-    }
-
-    /// Like [`BatchScan::step`], but reads only the header of a batch unless `fits` accepts the growth of the
-    /// buffer. Then [`BatchScan::batch_bytes`] is empty.
-    #[inline]
-    pub(crate) fn step_if(&mut self, fits: impl FnOnce(usize) -> bool) -> io::Result<Step> {
         self.position = self.next;
         let left = self.end.saturating_sub(self.position);
         if left == 0 {
@@ -136,7 +136,7 @@ impl<'a> BatchScan<'a> {
         if !self.fill(left.min(batch::HEADER_SIZE as u64) as usize)? {
             return Ok(Step::Bad(CUT_OFF));
         }
-        let mut header = match BatchHeader::parse(self.buffered()) {
+        let header = match BatchHeader::parse(self.buffered()) {
             Ok(header) if has_offsets(&header) => header,
             _ => return self.classify_invalid(left, "no batch header"),
         };
@@ -145,24 +145,65 @@ impl<'a> BatchScan<'a> {
             return Ok(Step::Bad(CUT_OFF));
         }
 
-        // Read the whole batch, verify its CRC, and make sure that this version understands it.
-        if self.depth == Depth::Checked && (size <= self.buffer.len() || fits(size - self.buffer.len())) {
-            if !self.fill(size)? {
-                return Ok(Step::Bad(CUT_OFF));
+        let step = if self.depth == Depth::Header { Step::Batch(header) } else { self.check(header, left)? };
+        if matches!(step, Step::Batch(_)) {
+            self.last_size = size;
+            self.next = self.position + size as u64;
+        }
+        Ok(step)
+    }
+
+    /// Verifies the CRC of the batch at the current position, and makes sure that this version understands it.
+    fn check(&mut self, header: BatchHeader, left: u64) -> io::Result<Step> {
+        let size = header.size();
+        let wants_bytes = self.depth == Depth::Loaded && self.grow(size).is_ok();
+        if size > SMALL_BYTES && !wants_bytes {
+            // A damaged length can claim the whole file, so nothing is allocated before the CRC has matched.
+            if !self.has_valid_crc(&header)? {
+                return self.classify_invalid(left, WRONG_CHECKSUM);
             }
-            let batch = RawBatch { position: 0, bytes: &self.buffered()[..size] };
-            header = match batch::verify_crc(batch.bytes).and_then(|()| batch.exact_header()) {
-                Ok(header) if has_offsets(&header) => header,
-                _ => return self.classify_invalid(left, "checksum does not match"),
-            };
-            if let Some(unknown) = Unknown::within(&header, &batch) {
-                return Err(unknown.at(self.position));
+            if header.codec().is_none() {
+                return Err(Unknown::Codec(header.codec_id()).at(self.position));
             }
+            if !header.is_wrapper() && !header.is_control() {
+                return Ok(Step::Batch(header));
+            }
+            memory::essential(|| self.grow(size))?;
         }
 
-        self.last_size = size;
-        self.next = self.position + size as u64;
-        Ok(Step::Batch(header))
+        if !self.fill(size)? {
+            return Ok(Step::Bad(CUT_OFF));
+        }
+        let batch = RawBatch { position: 0, bytes: &self.buffered()[..size] };
+        let header = match batch::verify_crc(batch.bytes).and_then(|()| batch.exact_header()) {
+            Ok(header) if has_offsets(&header) => header,
+            _ => return self.classify_invalid(left, WRONG_CHECKSUM),
+        };
+        match Unknown::within(&header, &batch) {
+            Some(unknown) => Err(unknown.at(self.position)),
+            None => Ok(Step::Batch(header)),
+        }
+    }
+
+    /// Reads the batch at the current position in pieces, and compares its CRC with that of `header`.
+    fn has_valid_crc(&self, header: &BatchHeader) -> io::Result<bool> {
+        let (mut checksum, start) = Checksum::begin(header.magic);
+        let mut chunk = vec![0; BATCH_CHUNK.min(header.size())];
+
+        for at in (start..header.size()).step_by(BATCH_CHUNK) {
+            let piece = &mut chunk[..BATCH_CHUNK.min(header.size() - at)];
+            if self.file.read_at(piece, self.position + at as u64)? < piece.len() {
+                return Ok(false);
+            }
+            checksum.update(piece);
+        }
+        Ok(checksum.sum() == header.crc)
+    }
+
+    /// Makes the buffer large enough for `len` bytes.
+    fn grow(&mut self, len: usize) -> Result<(), memory::Shortage> {
+        let len = len.max(self.buffer.len());
+        self.claim.allocate(len, || self.buffer.resize(len, 0))
     }
 
     /// Determines why the bytes at the current position are not a valid batch of a known format. `left` is
@@ -174,14 +215,12 @@ impl<'a> BatchScan<'a> {
         // If the bytes look like a batch of a newer message format, return an error, so that they are not
         // removed as damage. The exception is a format 2 batch that merely has one flipped bit in its magic
         // byte.
-        if self.depth == Depth::Checked
-            && let Some((unknown, size)) = Unknown::magic(bytes, self.file.base_offset(), left)
+        if self.depth != Depth::Header
+            && let Some(unknown) = Unknown::magic(bytes, self.file.base_offset(), left)
+            && !unknown::with_unflipped_magic(bytes)
+                .map_or(Ok(false), |header| self.has_valid_crc(&header))?
         {
-            let mut whole = vec![0; size];
-            self.file.read_at(&mut whole, self.position)?;
-            if !unknown::has_flipped_magic(&mut whole) {
-                return Err(unknown.at(self.position));
-            }
+            return Err(unknown.at(self.position));
         }
 
         let is_whole = matches!(batch::batch_size(bytes), Ok(Some(size)) if size as u64 <= left);
@@ -217,18 +256,17 @@ impl<'a> BatchScan<'a> {
 
     fn read_chunk(&mut self, len: usize) -> io::Result<bool> {
         let chunk = match self.depth {
-            Depth::Checked => BATCH_CHUNK,
+            Depth::Checked | Depth::Loaded => BATCH_CHUNK,
             // The last batch was larger than a chunk, and the next batch probably is too. A whole chunk would
             // then contain only one header, so read just that header.
             Depth::Header if self.last_size > HEADER_CHUNK => len,
             Depth::Header => HEADER_CHUNK,
         };
         let read_len = (chunk.max(len) as u64).min(self.end - self.position) as usize;
-        if self.buffer.len() < read_len {
-            self.buffer.resize(read_len, 0);
-        } else if self.buffer.len() > OVERSIZED_BYTES.max(2 * read_len) {
-            self.buffer = vec![0; read_len];
+        if self.buffer.len() > SMALL_BYTES.max(2 * read_len) {
+            (self.buffer, self.claim) = (Vec::new(), Claim::new());
         }
+        memory::essential(|| self.grow(read_len))?;
 
         self.buffer_at = self.position;
         self.filled = self.file.read_at(&mut self.buffer[..read_len], self.position)?;
@@ -249,8 +287,7 @@ impl SegmentFile {
         let fits = |header: &BatchHeader| position + header.size() as u64 <= end;
         match BatchHeader::parse(&bytes[..filled]).ok().filter(fits) {
             Some(header) if header.is_wrapper() => {
-                let mut bytes = vec![0; header.size()];
-                self.read_at(&mut bytes, position)?;
+                let bytes = memory::essential(|| self.read_bytes(position, header.size()))?;
                 Ok(RawBatch { position: 0, bytes: &bytes }.exact_header().ok())
             }
             header => Ok(header),

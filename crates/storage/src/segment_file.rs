@@ -6,6 +6,8 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use protocol::memory::Claim;
 use rustix::io::{pread, pwrite, retry_on_intr};
 
 use crate::names::FilePath;
@@ -40,6 +42,21 @@ impl SegmentFile {
 
     pub(crate) fn can_be_opened(&self) -> bool {
         self.with_file(|_| Ok(())).is_ok()
+    }
+
+    /// Reads `len` bytes into a new buffer, or fewer at the end of the file. Fails with a
+    /// [shortage](crate::is_shortage) if they do not fit in memory.
+    pub(crate) fn read_bytes(&self, position: u64, len: usize) -> io::Result<Bytes> {
+        let mut claim = Claim::new();
+        let read = || {
+            let mut bytes = vec![0; len];
+            let filled = self.read_at(&mut bytes, position)?;
+            bytes.truncate(filled);
+            io::Result::Ok(bytes)
+        };
+
+        let bytes = claim.allocate(len, read)??;
+        Ok(claim.attach(bytes))
     }
 
     /// Reads at `position`. Returns fewer bytes than the buffer holds only at the end of the file.

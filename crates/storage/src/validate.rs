@@ -84,8 +84,6 @@ pub struct ValidateArgs<'a> {
     pub max_decompressed_bytes: usize,
     /// `max.decompressed.message.bytes`: limit for one record of a compressed batch.
     pub max_decompressed_record_bytes: usize,
-    /// The memory that the decompressor may take, and that a rewritten batch may take.
-    pub free_memory_bytes: usize,
 }
 
 /// The result of a validation: what is to be appended.
@@ -338,7 +336,7 @@ fn stream(
     let limit = if codec == Codec::None { body.len() } else { max_decompressed(body.len(), args) };
 
     with_decompressor(|decompressor| {
-        let mut pieces = decompressor.pieces(codec, body, limit).within_memory(args.free_memory_bytes);
+        let mut pieces = decompressor.pieces(codec, body, limit);
         let mut records = RecordStream::new(&mut pieces);
         (0..header.records_count).try_for_each(|index| read(&mut records, index))?;
         Ok(records.finish(header.records_count)?)

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use broker::Capacity;
 use metadata::config::{BrokerConfig, Layers, StaticConfig};
-use net::ProcessMemory;
+use protocol::memory::Limit;
 
-use crate::process::platform::{memory_limit, raise_open_files};
+use crate::process::platform::{memory_limit, raise_open_files, trim_heap};
 
 /// The minimum memory that a node assumes, even if the system does not report its memory.
 const MIN_MEMORY_BYTES: usize = 32 << 20;
@@ -22,24 +22,20 @@ pub(crate) fn configured_memory(properties: &StaticConfig) -> Option<usize> {
 }
 
 /// The memory of this process. `configured` is the value of `memory.limit.bytes`.
-pub(crate) fn memory(configured: Option<usize>) -> ProcessMemory {
+pub(crate) fn memory(configured: Option<usize>) -> usize {
     let detected = || usize::try_from(memory_limit()).unwrap_or(usize::MAX).max(MIN_MEMORY_BYTES);
-    ProcessMemory::new(configured.unwrap_or_else(detected))
+    configured.unwrap_or_else(detected)
 }
 
 /// Raises the open file limit as far as the system allows, like a JVM. Allots an eighth of that limit to log
-/// segments, and returns the broker's limits on memory and connections.
+/// segments, sets the budget for large memory, and returns the broker's limits on memory and connections.
 pub(crate) fn capacity(configured_memory: Option<usize>) -> Capacity {
     let eighth = raise_open_files().and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX) / 8;
     storage::limit_open_files(eighth);
 
-    let process_memory = memory(configured_memory);
-    Capacity {
-        memory_bytes: process_memory.limit_bytes(),
-        process_memory,
-        files: eighth * EIGHTHS_FOR_CONNECTIONS,
-        shared_files: None,
-    }
+    let memory_bytes = memory(configured_memory);
+    protocol::memory::set_limit(Limit { bytes: memory_bytes, in_use: net::memory_in_use, trim: trim_heap });
+    Capacity { memory_bytes, files: eighth * EIGHTHS_FOR_CONNECTIONS }
 }
 
 /// Returns the limits for one broker in a `dev` cluster of `brokers` brokers. Their connections share one
@@ -47,12 +43,10 @@ pub(crate) fn capacity(configured_memory: Option<usize>) -> Capacity {
 /// its ports. Memory is divided instead of pooled, because a broker that fault injection has frozen would
 /// never release its part of a pool.
 pub(crate) fn shared_capacity(configured_memory: Option<usize>, brokers: usize) -> Capacity {
-    let Capacity { memory_bytes, process_memory, files, .. } = capacity(configured_memory);
+    let Capacity { memory_bytes, files } = capacity(configured_memory);
     Capacity {
         memory_bytes: (memory_bytes / brokers).max(MIN_MEMORY_BYTES),
-        process_memory,
-        files,
-        shared_files: Some(files - files / EIGHTHS_FOR_CONNECTIONS),
+        files: files - files / EIGHTHS_FOR_CONNECTIONS,
     }
 }
 

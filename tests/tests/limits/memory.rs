@@ -1,13 +1,18 @@
-//! Large records on a node with little memory, which `memory.limit.bytes` tells it about.
+//! Large records and many connections on a node with few files or little memory, which `memory.limit.bytes` tells it about.
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_assigned, partition_view};
 use minikafka_tests::dev::Dev;
 use minikafka_tests::node::Target;
+use minikafka_tests::node::process::peak_kib;
+use minikafka_tests::random::Random;
 use minikafka_tests::schema_registry::call;
-use minikafka_tests::wire::{Wire, batch, produce_request};
+use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
-use protocol::messages::ProduceRequest;
+use protocol::batch::BatchBuilder;
+use protocol::compress::Codec;
+use protocol::messages::list_offsets_request::ListOffsetsTopic;
 use protocol::messages::produce_request::PartitionProduceData;
+use protocol::messages::{ListOffsetsRequest, ProduceRequest};
 use serde_json::json;
 
 fn start(brokers: &str, memory_mib: usize) -> (Dev, Wire) {
@@ -87,6 +92,79 @@ fn batch_that_a_follower_cannot_hold_stops_no_other_partition() {
 
     assert_eq!(cluster.produce("small", 0, "replicated"), 0);
     assert_eq!(cluster.partition(1, "small", 0).expect("it exists").isr, [1, 2]);
+}
+
+#[test]
+fn lookups_by_time_take_turns_with_the_memory() {
+    let _alone = crate::alone();
+    let (dev, mut wire) = start("1", 128);
+    assert_eq!(wire.create_topic("t", 1).expect("a response"), ErrorCode::NONE);
+    assert_eq!(wire.produce("t", 0, batch(&[vec![1; 60 << 20]])).expect("a response"), (ErrorCode::NONE, 0));
+
+    let topic = ListOffsetsTopic::default().with_name(name("t")).with_partitions(vec![Default::default()]);
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+    let mut wires = [(); 4].map(|()| Wire::connect(dev.address(1)).expect("a connection"));
+    let ids = wires.each_mut().map(|wire| wire.send(5, &request).expect("the node reads"));
+    for (wire, id) in wires.iter_mut().zip(ids) {
+        let response = wire.receive::<ListOffsetsRequest>(5, id).expect("a response");
+        let found = &response.topics[0].partitions[0];
+        assert_eq!((found.error_code, found.offset), (0, 0));
+    }
+
+    // The peak includes the program's code.
+    assert!(peak_kib(dev.child.id()) < 170 << 10, "{} KiB", peak_kib(dev.child.id()));
+}
+
+#[test]
+fn batch_whose_recompressed_copy_cannot_fit_gets_an_error() {
+    let _alone = crate::alone();
+    let (_dev, mut wire) = start("1", 64);
+    assert_eq!(wire.create_topic("t", 1).expect("a response"), ErrorCode::NONE);
+    assert_eq!(wire.set_config((2, "t"), "compression.type", Some("uncompressed")), ErrorCode::NONE);
+
+    let errors = [10 << 20, 30 << 20].map(|size| {
+        let mut random = Random::new(1);
+        let value: Vec<u8> = (0..size / 8).flat_map(|_| random.number().to_le_bytes()).collect();
+        let mut builder = BatchBuilder::new(0).codec(Codec::Lz4, None);
+        builder.push_pair(0, None, Some(&value));
+        wire.produce("t", 0, builder.build().freeze()).expect("a response").0
+    });
+    assert_eq!(errors, [ErrorCode::NONE, ErrorCode::MESSAGE_TOO_LARGE]);
+}
+
+#[test]
+fn client_that_leaks_consumers_leaves_room_for_its_working_ones_and_for_others() {
+    let _alone = crate::alone();
+    let dev = Dev::with_open_files(256, &[]);
+    let connect = || Wire::connect(dev.address(1)).expect("a connection");
+    let mut working = connect();
+    assert_eq!(working.create_topic("t", 1).expect("a response"), ErrorCode::NONE);
+    assert_eq!(working.produce("t", 0, batch(&["first"])).expect("a response").0, ErrorCode::NONE);
+
+    let leaked =
+        (0..300).map(|_| connect()).filter_map(|mut wire| wire.fetch("t", 0, 0, 1).ok().map(|_| wire));
+    let leaked: Vec<_> = leaked.collect();
+    assert!((100..160).contains(&leaked.len()), "{}", leaked.len());
+
+    assert_eq!(working.produce("t", 0, batch(&["second"])).expect("a response"), (ErrorCode::NONE, 1));
+    assert_eq!(connect().create_topic("by-a-tool", 1).expect("a response"), ErrorCode::NONE);
+    if cfg!(target_os = "linux") {
+        let mut other = Wire::connect_from(dev.address(1), [127, 0, 0, 2].into()).expect("a connection");
+        assert_eq!(other.produce("t", 0, batch(&["third"])).expect("a response"), (ErrorCode::NONE, 2));
+    }
+}
+
+#[test]
+fn body_with_millions_of_values_is_refused_at_little_cost() {
+    let _alone = crate::alone();
+    let (dev, _) = start("1", 128);
+    let before_kib = peak_kib(dev.child.id());
+
+    for (count, status) in [(2_000_000, 413), (400_000, 400)] {
+        let body = json!({"that": [{"topic": "t", "records": vec![0; count]}]});
+        assert_eq!(dev.call("POST", "/expect", &body).0, status);
+    }
+    assert!(peak_kib(dev.child.id()) - before_kib < 20 << 10);
 }
 
 #[test]

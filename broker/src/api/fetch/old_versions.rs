@@ -13,15 +13,16 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
+use bytes::Bytes;
 use metadata::config::Value;
 use metadata::image::ConfigResource;
 use net::{Outbox, Reservation};
 use protocol::ErrorCode;
 use protocol::batch::message_set::{self, MessageSet};
 use protocol::batch::{PREFIX_SIZE, batch_size};
+use protocol::memory::Claim;
 use protocol::wire::FieldWriter;
-use storage::LogSlice;
+use storage::{LogSlice, is_shortage};
 
 use crate::api::fetch::read::{Limits, ReadResult, read_loaded};
 use crate::api::fetch::response::FetchResponseData;
@@ -31,6 +32,7 @@ use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
 use crate::limits::client_quotas::{Muting, QuotaClient, QuotaKind};
 use crate::limits::conversion::{LIGHT_BYTES, light_part};
+use crate::limits::shortage::MemoryWait;
 use crate::wire::{PartitionKey, TopicKey, begin_response};
 
 /// The first version that gets record batches without conversion.
@@ -58,11 +60,18 @@ pub(super) fn hide_storage_errors(results: &mut [ReadResult]) {
 /// The state of the down-conversion for one response: the converted message set of each partition, and the
 /// memory and time used.
 pub(super) struct Conversion {
-    sets: HashMap<PartitionKey, BytesMut>,
+    sets: HashMap<PartitionKey, MessageSet>,
     memory: Reservation,
     /// The time spent converting, excluding waits.
     took: Duration,
     muting: Arc<Muting>,
+}
+
+/// Why a partition's records were not converted.
+enum Failure {
+    /// The memory is not free now.
+    Shortage,
+    Code(ErrorCode),
 }
 
 impl Conversion {
@@ -93,7 +102,7 @@ impl Conversion {
 
         // Divide the response evenly among the partitions that have records.
         let mut left = limits.max_bytes.min(granted.unwrap_or(0));
-        let mut decompressed_bytes = 0;
+        let (mut decompressed_bytes, mut wait) = (0, MemoryWait::default());
         let share = left / results.iter().filter(|result| result.len() > 0).count().max(1);
 
         for (request, result) in requests.iter_mut().zip(results) {
@@ -112,11 +121,19 @@ impl Conversion {
                 && (self.sets.is_empty() || (left > 0 && decompressed_bytes < MAX_DECOMPRESSED_BYTES))
             {
                 match self.convert_partition(ctx, result, request.fetch_offset, limits.version, room).await {
-                    Err(error) => *result = ReadResult::failed(request.key.clone(), error),
+                    Err(Failure::Code(error)) => *result = ReadResult::failed(request.key.clone(), error),
+                    // The consumer gets this partition's records with a later fetch.
+                    Err(Failure::Shortage) if !self.sets.is_empty() => break,
+                    Err(Failure::Shortage) => {
+                        let partition = format!("{}-{}", topic_name(&request.key.0), request.key.1);
+                        if !wait.pause("convert a batch for an old consumer of", &partition).await {
+                            *result = ReadResult::failed(request.key.clone(), ErrorCode::MESSAGE_TOO_LARGE);
+                        }
+                    }
                     Ok(set) if !set.bytes.is_empty() => {
                         left = left.saturating_sub(set.bytes.len());
                         decompressed_bytes += set.opened_bytes;
-                        self.sets.insert(request.key.clone(), set.bytes);
+                        self.sets.insert(request.key.clone(), set);
                         break;
                     }
                     Ok(set) if set.next_offset > request.fetch_offset => {
@@ -132,7 +149,7 @@ impl Conversion {
             }
 
             if let Some(slice) = &mut result.slice {
-                slice.len = self.sets.get(&request.key).map_or(0, BytesMut::len);
+                slice.len = self.sets.get(&request.key).map_or(0, |set| set.bytes.len());
             }
         }
 
@@ -168,9 +185,14 @@ impl Conversion {
         offset: i64,
         version: i16,
         room: usize,
-    ) -> Result<MessageSet, ErrorCode> {
+    ) -> Result<MessageSet, Failure> {
         let convert = |log: &[u8]| {
-            message_set::to_messages(log, i8::from(version >= 2), offset, room).map_err(|error| error.code())
+            message_set::to_messages(log, i8::from(version >= 2), offset, room).map_err(|error| {
+                match error.is_shortage() {
+                    true => Failure::Shortage,
+                    false => Failure::Code(error.code()),
+                }
+            })
         };
         let whole = || convert(&read_batches(result, room)?);
         let light = || {
@@ -223,9 +245,13 @@ impl Conversion {
         response: &FetchResponseData,
         out: &mut Outbox,
     ) {
+        // The messages are copied once more. Without the memory for that, the consumer has to fetch them again.
+        let (bytes, mut claim) = (response.results.iter().map(ReadResult::len).sum(), Claim::new());
+        let has_memory = claim.cover(bytes).is_ok();
+
         let mark = begin_response(out, correlation_id, false);
         out.buffer()
-            .reserve(response.results.iter().map(|result| result.len() + super::PARTITION_BYTES).sum());
+            .reserve(response.results.len() * super::PARTITION_BYTES + if has_memory { bytes } else { 0 });
         let mut w = FieldWriter::new(out.buffer(), false);
         if version >= 1 {
             w.i32(response.throttle_ms);
@@ -235,11 +261,11 @@ impl Conversion {
         w.array(topics.clone().count());
         for topic in topics {
             let mut w = FieldWriter::new(out.buffer(), false);
-            w.string(if let TopicKey::Name(name) = &topic[0].key.0 { name } else { "" });
+            w.string(topic_name(&topic[0].key.0));
             w.array(topic.len());
             for result in topic {
-                let messages =
-                    self.sets.get(&result.key).filter(|_| result.len() > 0).map_or(&[][..], |set| set);
+                let set = self.sets.get(&result.key).filter(|_| has_memory && result.len() > 0);
+                let messages = set.map_or(&[][..], |set| &set.bytes);
                 let mut w = FieldWriter::new(out.buffer(), false);
                 w.i32(result.key.1);
                 w.i16(result.error.code());
@@ -250,6 +276,11 @@ impl Conversion {
         }
         out.end_frame(mark);
     }
+}
+
+/// These versions have no topic ids.
+fn topic_name(topic: &TopicKey) -> &str {
+    if let TopicKey::Name(name) = topic { name } else { "" }
 }
 
 /// The topic's `message.downconversion.enable`, which exists only in ZooKeeper mode.
@@ -264,15 +295,18 @@ fn is_enabled(ctx: &Context, topic: &TopicKey) -> bool {
 }
 
 /// Reads enough batches of a result to yield about `room` bytes of messages.
-fn read_batches(result: &ReadResult, room: usize) -> Result<Vec<u8>, ErrorCode> {
-    let failed =
-        |error| result.owner.as_ref().map_or(ErrorCode::KAFKA_STORAGE_ERROR, |owner| owner.failed(error));
-    result.slice.as_ref().map_or(Ok(Vec::new()), |slice| read(slice, room)).map_err(failed)
+fn read_batches(result: &ReadResult, room: usize) -> Result<Bytes, Failure> {
+    let failed = |error| match &result.owner {
+        _ if is_shortage(&error) => Failure::Shortage,
+        Some(owner) => Failure::Code(owner.failed(error)),
+        None => Failure::Code(ErrorCode::KAFKA_STORAGE_ERROR),
+    };
+    result.slice.as_ref().map_or(Ok(Bytes::new()), |slice| read(slice, room)).map_err(failed)
 }
 
 /// Reads the first `room` bytes of a slice, or its whole first batch if that is larger. That is usually
 /// enough for `room` bytes of messages, because messages are rarely smaller than the batches they come from.
-fn read(slice: &LogSlice, room: usize) -> io::Result<Vec<u8>> {
+fn read(slice: &LogSlice, room: usize) -> io::Result<Bytes> {
     let start =
         |len: usize| LogSlice { segment: slice.segment.clone(), len: len.min(slice.len), ..*slice }.read();
     let first = batch_size(&start(PREFIX_SIZE)?).ok().flatten().unwrap_or(PREFIX_SIZE);

@@ -26,7 +26,6 @@ fn args(topic_partition: &TopicPartition) -> ValidateArgs<'_> {
         timestamp_before_max_ms: i64::MAX,
         timestamp_after_max_ms: i64::MAX,
         max_decompressed_bytes: DEFAULT_MAX_DECOMPRESSED_BYTES,
-        free_memory_bytes: usize::MAX,
         max_decompressed_record_bytes: usize::MAX,
     }
 }
@@ -35,11 +34,7 @@ fn args(topic_partition: &TopicPartition) -> ValidateArgs<'_> {
 fn after(codec: Codec, kib: usize) -> DecompressionBudget {
     let mut budget = DecompressionBudget::default();
     budget
-        .validate(
-            &mut batch(codec, kib),
-            &args(&TopicPartition::new("t", 0)),
-            &DecompressionSlots::new(1, ProcessMemory::default()),
-        )
+        .validate(&mut batch(codec, kib), &args(&TopicPartition::new("t", 0)), &DecompressionSlots::new(1))
         .unwrap();
     budget
 }
@@ -69,7 +64,7 @@ fn rejected_batch_counts_as_heavy_only_if_it_was_compressed() {
             .validate(
                 &mut batch(codec, 900),
                 &ValidateArgs { compacted: true, ..args(&partition) },
-                &DecompressionSlots::new(1, ProcessMemory::default()),
+                &DecompressionSlots::new(1),
             )
             .unwrap_err();
         assert_eq!(budget.is_heavy(), codec != Codec::None, "{codec:?}");
@@ -88,13 +83,7 @@ fn gzip_blocks_without_content_count_as_work() {
     patch_crc(&mut padded);
 
     let mut budget = DecompressionBudget::default();
-    budget
-        .validate(
-            &mut padded,
-            &args(&TopicPartition::new("t", 0)),
-            &DecompressionSlots::new(1, ProcessMemory::default()),
-        )
-        .unwrap();
+    budget.validate(&mut padded, &args(&TopicPartition::new("t", 0)), &DecompressionSlots::new(1)).unwrap();
     assert!(budget.is_heavy());
 }
 
@@ -114,8 +103,7 @@ fn large_or_slow_recompression_is_known_to_be_heavy_before_it_starts() {
 
 #[test]
 fn first_large_batch_of_a_connection_waits_for_a_slot_and_a_small_one_does_not() {
-    let (slots, partition) =
-        (DecompressionSlots::new(1, ProcessMemory::default()), TopicPartition::new("t", 0));
+    let (slots, partition) = (DecompressionSlots::new(1), TopicPartition::new("t", 0));
     let produce = |kib| {
         DecompressionBudget::default()
             .validate(&mut batch(Codec::Lz4, kib), &args(&partition), &slots)

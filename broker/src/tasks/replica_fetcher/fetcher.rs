@@ -201,7 +201,7 @@ impl Fetcher {
                 self.due = self.followed.keys().copied().collect();
             }
             Input::Disconnected => self.link = Link::Failed,
-            Input::Oversized(key) => self.handle_oversized(key, now_ms, ctx),
+            Input::Oversized(key) => self.handle_oversized(key, now_ms),
             Input::Fetched(response) => self.fetched(&response, now_ms, ctx),
             Input::Offsets(range) => self.handle_out_of_range(range, now_ms, ctx),
             Input::LogStartsPersisted(unwritten) => self.trimmed = unwritten,
@@ -393,20 +393,19 @@ impl Fetcher {
     /// Pauses the partition with the oversized batch, so that the other partitions can continue in the next
     /// session.
     #[cold]
-    fn handle_oversized(&mut self, key: Option<Key>, now_ms: i64, ctx: &Context) {
+    fn handle_oversized(&mut self, key: Option<Key>, now_ms: i64) {
         static WARNINGS: LogPause = LogPause::new();
         self.link = Link::Failed;
         let Some(followed) = key.and_then(|key| self.followed.get_mut(&key)) else { return };
         followed.paused_until_ms = now_ms + MEMORY_PAUSE_MS;
 
         if WARNINGS.is_over(tokio::time::Instant::now()) {
-            let memory = ctx.config.capacity.process_memory;
             tracing::warn!(
                 "{}: the next batch does not fit in memory, so replication is paused. Only {} MiB of the node's {} MiB are \
                  free. If this lasts, give the node more memory",
                 followed.partition.name,
-                memory.free_bytes() >> 20,
-                memory.limit_bytes() >> 20
+                protocol::memory::free_bytes() >> 20,
+                protocol::memory::limit_bytes() >> 20
             );
         }
     }

@@ -119,7 +119,7 @@ async fn connect(ctx: &Context, leader: i32) -> Result<(Connection, i16), Client
         waits_while_receiving: true,
         // The leader sends at least one batch, however large it is.
         response_bytes: i32::MAX as usize,
-        memory: ctx.config.capacity.process_memory.for_replication(),
+        claims_memory: true,
         ..connection_limits(client_id, &ctx.config.to_brokers, &settings)
     };
     let peer = format!("The partition leader, broker {leader},");

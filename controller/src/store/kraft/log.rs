@@ -346,7 +346,7 @@ impl raft::Log for KraftLog {
             return Ok(Bytes::new());
         }
         let slice = self.log.read(offset, max_bytes, end, true).map_err(failed)?;
-        Ok(Bytes::from(slice.read()?))
+        Ok(protocol::memory::essential(|| slice.read())?)
     }
 
     fn size(&self) -> u64 {

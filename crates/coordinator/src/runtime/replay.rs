@@ -77,7 +77,8 @@ impl<S: Shard> Load<S> {
         scratch: &mut Vec<u8>,
     ) -> Result<(), LoadError> {
         let producer_id = header.is_transactional().then_some(header.producer_id);
-        for record in batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), scratch)? {
+        let limit = max_decompressed(batch.bytes.len(), LOG_RATIO);
+        for record in protocol::memory::essential(|| batch.open_records(limit, scratch))? {
             let record =
                 record.map_err(|source| LoadError::Record { base_offset: header.base_offset, source })?;
             let offset = header.base_offset.saturating_add(i64::from(record.offset_delta));

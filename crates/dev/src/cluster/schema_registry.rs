@@ -11,7 +11,6 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use metadata::config::Overrides;
 use metadata::image::{ConfigResource, TopicImage};
-use net::ProcessMemory;
 use protocol::messages::{ProduceRequest, ProduceResponse};
 use registry::{
     Fetched, Registry, Request, Response, SYNC_CONFIG, Syncs, TOPIC, Topic, TopicDescription, TopicError,
@@ -40,7 +39,7 @@ pub(super) struct SchemaRegistry {
 struct OwnTopic(Weak<Cluster>);
 
 impl SchemaRegistry {
-    pub(super) fn new(cluster: Weak<Cluster>, memory: ProcessMemory) -> Self {
+    pub(super) fn new(cluster: Weak<Cluster>, memory: usize) -> Self {
         Self { registry: Registry::new(OwnTopic(cluster)).within_memory(memory), reads: AtomicU64::new(0) }
     }
 }

@@ -1,13 +1,14 @@
 //! Reads from the socket into a buffer that grows as far as the memory allows.
 //!
-//! A large request first needs its turn in the [budget](crate::budget), and then enough free memory in the
-//! process. If that does not become free, the batches of a Produce request that do not fit are discarded, and
+//! A large request first needs its turn in the [budget](crate::budget), and then a [`Claim`] for the
+//! process's memory. If that does not become free, the batches of a Produce request that do not fit are discarded, and
 //! the broker responds with errors for them.
 
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use protocol::memory::{self, Claim, SMALL_BYTES};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::Instant;
 
@@ -65,14 +66,7 @@ impl<S: Service> Connection<S> {
         } else if self.read.is_discarding() {
             // The frame's size still includes batches that will be discarded, so the buffer grows in small
             // steps.
-            let new_size = self.read.memory() + BUFFER_BYTES;
-            let memory = self.bounds.limits.memory;
-            match memory.is_large(new_size) {
-                true => memory
-                    .take(BUFFER_BYTES, || self.read.grow(new_size))
-                    .ok_or(io::ErrorKind::OutOfMemory)??,
-                false => self.read.grow(new_size)?,
-            }
+            self.read.grow(self.read.memory() + BUFFER_BYTES)?;
         } else {
             if self.granted < frame {
                 if !self.frames.reserve(frame, cx.waker()) {
@@ -82,7 +76,7 @@ impl<S: Service> Connection<S> {
                 self.timeouts.frame_moved_on();
             }
 
-            if self.bounds.limits.memory.is_large(frame) {
+            if frame > SMALL_BYTES {
                 return self.grow_large(frame);
             }
             self.read.grow(frame)?;
@@ -94,21 +88,23 @@ impl<S: Service> Connection<S> {
     /// wait.
     #[cold]
     fn grow_large(&mut self, frame: usize) -> io::Result<bool> {
-        let memory = self.bounds.limits.memory;
-        if let Some(grown) = memory.take(frame.saturating_sub(self.read.memory()), || self.read.grow(frame)) {
+        // Only the next step is claimed, so that a slow peer keeps no more from others than it has sent. Asking
+        // for the whole rest first avoids reading half of a frame that cannot be completed.
+        let rest_fits = Claim::new().cover(frame.saturating_sub(self.read.memory())).is_ok();
+        if rest_fits && self.read.grow(frame).is_ok() {
             self.short_since = None;
-            return grown.map(|()| true);
+            return Ok(true);
         }
 
         let now = Instant::now();
         let waited = now - *self.short_since.get_or_insert(now);
-        if frame <= memory.usable_bytes() && waited < self.timeouts.memory_wait() {
+        if frame <= memory::usable_bytes() && waited < self.timeouts.memory_wait() {
             // Give up the turn, so that requests that fit do not wait behind this one.
             self.granted = 0;
             return Ok(false);
         }
 
-        let free_bytes = memory.free_bytes() + self.read.memory();
+        let free_bytes = memory::free_bytes() + self.read.memory();
         static WARNINGS: LogPause = LogPause::new();
         if WARNINGS.is_over(now) {
             tracing::warn!(
@@ -116,7 +112,7 @@ impl<S: Service> Connection<S> {
                  Give the node more memory, or send smaller records",
                 crate::dev::links::ends(self.stream.socket())?[0],
                 free_bytes >> 20,
-                memory.limit_bytes() >> 20
+                memory::limit_bytes() >> 20
             );
         }
 

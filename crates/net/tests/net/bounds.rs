@@ -10,8 +10,7 @@ use std::time::Duration;
 use minikafka_net::tasks::Tasks;
 use minikafka_net::{
     Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, ConnectionSetup, EarlyResponse, Listener,
-    ListenerQuota, MemoryBudget, Outbox, ProcessMemory, QuotaSettings, RequestOutcome, RetainedMemory,
-    Service,
+    ListenerQuota, MemoryBudget, Outbox, QuotaSettings, RequestOutcome, RetainedMemory, Service,
 };
 use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
@@ -227,38 +226,25 @@ async fn lowering_the_limit_closes_the_longest_idle_connection() {
 }
 
 #[tokio::test]
-async fn without_free_files_a_new_connection_replaces_the_longest_idle_one() {
-    let settings = QuotaSettings { files: 3, ..QuotaSettings::default() };
-    let server = serve(1, ConnectionLimits::default(), settings, PLENTY).await;
-    let mut waiting = server.served(0).await;
+async fn without_free_files_a_new_connection_replaces_only_an_idle_one_that_has_no_data_requests() {
+    let settings = QuotaSettings { files: 3, exempt: Some("B".to_owned()), ..QuotaSettings::default() };
+    let server = serve(2, ConnectionLimits::default(), settings, PLENTY).await;
+    let mut waiting = server.served(1).await;
     waiting.write_all(&frame(b"w")).await.unwrap();
-    let mut idle = server.served(0).await;
-    let mut recent = server.served(0).await;
 
-    // The pause is what makes a connection the longer idle one.
-    tokio::time::sleep(Duration::from_millis(5)).await;
-    assert!(is_served(&mut recent).await);
+    let mut member = server.served(1).await;
+    let heartbeat = frame(&protocol::versions::ApiKey::HEARTBEAT.to_be_bytes());
+    member.write_all(&heartbeat).await.unwrap();
+    member.read_exact(&mut vec![0; heartbeat.len()]).await.unwrap();
+    let mut idle = server.served(1).await;
 
     server.served(0).await;
     assert!(is_closed(&mut idle).await);
-    assert!(is_served(&mut recent).await);
+    assert!(is_served(&mut member).await);
     assert!(
         timeout(A_WHILE, waiting.read_i32()).await.is_err(),
         "a connection with a pending request stays open"
     );
-}
-
-#[tokio::test]
-async fn without_free_memory_only_many_idle_connections_are_replaced() {
-    let settings = QuotaSettings { memory: ProcessMemory::new(1), ..QuotaSettings::default() };
-    let server = serve(1, ConnectionLimits::default(), settings, PLENTY).await;
-    let mut clients = Vec::new();
-    for _ in 0..260 {
-        clients.push(server.served(0).await);
-    }
-
-    server.wait_for_connections(257).await;
-    assert!(is_served(&mut clients[259]).await);
 }
 
 /// The evicted connection belongs to another listener.

@@ -4,7 +4,7 @@ mod copier;
 
 use bytes::{BufMut, BytesMut};
 
-pub use self::copier::BatchCopier;
+pub use self::copier::{BatchCopier, CopyError};
 use super::record::{RecordData, RecordRef, put_record, put_record_ref};
 use super::{
     CONTROL, DELETE_HORIZON, HEADER_SIZE, LENGTH_OVERHEAD, LOG_APPEND_TIME, MAGIC, NO_LEADER_EPOCH,

@@ -23,6 +23,7 @@ use super::{
     i32_at, i64_at,
 };
 use crate::compress::{self, Codec, DecompressError};
+use crate::memory::Claim;
 
 /// The position of the CRC, which is where format 2 has the partition leader epoch.
 const AT_CRC: usize = AT_LEADER_EPOCH;
@@ -104,7 +105,10 @@ pub(super) fn unpack(
 ) -> Result<Vec<u8>, DecompressError> {
     match codec {
         Codec::Lz4 if header.magic == 0 => {
-            compress::decompress(codec, &compress::with_right_lz4_checksum(compressed), limit)
+            let mut claim = Claim::new();
+            let corrected =
+                claim.allocate(compressed.len(), || compress::with_right_lz4_checksum(compressed))?;
+            compress::decompress(codec, &corrected, limit)
         }
         _ => compress::decompress(codec, compressed, limit),
     }
@@ -158,11 +162,16 @@ pub(super) fn convert(
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<i32, OpenRecordsError> {
-    let mut count = 0;
+    let (mut count, mut claim, mut claimed) = (0, Claim::new(), Ok(()));
     each_record(header, message, limit, |offset_delta, timestamp_delta, record| {
-        put_record(offset_delta, timestamp_delta, record, out);
-        count += 1;
+        let total = out.len() + super::record_size(offset_delta, timestamp_delta, record);
+        claimed = claimed.and_then(|()| claim.cover(total));
+        if claimed.is_ok() {
+            put_record(offset_delta, timestamp_delta, record, out);
+            count += 1;
+        }
     })?;
+    claimed.map_err(DecompressError::from)?;
     Ok(count)
 }
 

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::ErrorCode;
 use crate::compress::{self, Codec, DecompressError, LOG_RATIO, max_decompressed};
+use crate::memory::{Claim, Shortage};
 
 /// Down-conversion of a batch stops after producing this many bytes of uncompressed messages. The client
 /// fetches the rest with its next request.
@@ -51,11 +52,24 @@ impl From<OpenRecordsError> for ConvertError {
     }
 }
 
+impl From<Shortage> for ConvertError {
+    fn from(shortage: Shortage) -> Self {
+        Self::Decompress(shortage.into())
+    }
+}
+
 impl ConvertError {
+    /// Whether the conversion may succeed when more memory is free.
+    pub fn is_shortage(&self) -> bool {
+        matches!(self, Self::Decompress(DecompressError::NoMemory(_)))
+    }
+
     /// Returns the error code for the partition.
     pub fn code(&self) -> ErrorCode {
         match self {
-            Self::Decompress(DecompressError::TooLarge(_)) => ErrorCode::MESSAGE_TOO_LARGE,
+            Self::Decompress(DecompressError::TooLarge(_) | DecompressError::NoMemory(_)) => {
+                ErrorCode::MESSAGE_TOO_LARGE
+            }
             Self::Batch(_) | Self::Decompress(_) | Self::Record(_) => ErrorCode::CORRUPT_MESSAGE,
             Self::Invalid(_) => ErrorCode::INVALID_RECORD,
             Self::Zstd => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
@@ -74,6 +88,7 @@ pub fn to_batch(set: &[u8], mut limit: usize) -> Result<Option<BytesMut>, Conver
     }
 
     let mut builder = BatchBuilder::with_capacity(0, set.len());
+    let (mut claim, mut is_compressed) = (Claim::new(), false);
     for message in batches(set) {
         let message = message?;
         let header = verified_header(message, first.magic)?;
@@ -85,16 +100,21 @@ pub fn to_batch(set: &[u8], mut limit: usize) -> Result<Option<BytesMut>, Conver
         let content = legacy::content(&header, message.bytes)?;
         let codec = old_codec(&header)?;
         if codec == Codec::None {
+            claim.cover(builder.size() + message.bytes.len())?;
             builder.push(header.max_timestamp, &content);
             continue;
         }
 
-        builder = builder.codec(codec, None);
+        (builder, is_compressed) = (builder.codec(codec, None), true);
         let inner = legacy::unpack(&header, codec, content.value.unwrap_or_default(), limit)?;
         limit = limit.saturating_sub(inner.len());
+        claim.cover(builder.size() + inner.len())?;
         push_inner(&inner, header.magic, &mut builder)?;
     }
-    Ok(Some(builder.build()))
+
+    // The same records compress to about the same size again.
+    let compressed_bytes = if is_compressed { set.len() } else { 0 };
+    Ok(Some(claim.allocate(builder.size() + compressed_bytes, || builder.build())?))
 }
 
 /// Appends the decompressed inner messages of a wrapper message to the batch.
@@ -138,6 +158,7 @@ pub struct MessageSet {
     pub next_offset: i64,
     /// The total uncompressed size of the records that were scanned, in bytes.
     pub opened_bytes: usize,
+    claim: Claim,
 }
 
 /// Down-converts the batches of a log to the format `magic`, starting at `offset`. The result is limited to
@@ -148,7 +169,8 @@ pub struct MessageSet {
 /// If a batch fails after some messages have been converted, those messages are returned. The consumer gets
 /// the error when its fetch starts at the failing batch.
 pub fn to_messages(log: &[u8], magic: i8, offset: i64, room: usize) -> Result<MessageSet, ConvertError> {
-    let mut set = MessageSet { bytes: BytesMut::new(), next_offset: offset, opened_bytes: 0 };
+    let mut set =
+        MessageSet { bytes: BytesMut::new(), next_offset: offset, opened_bytes: 0, claim: Claim::new() };
     let mut scratch = Vec::new();
     for batch in batches(log) {
         let before = set.bytes.len();
@@ -181,13 +203,14 @@ impl MessageSet {
             return Ok(true);
         }
         if header.magic <= magic {
-            self.bytes.put_slice(batch.bytes);
+            self.claim
+                .allocate(self.bytes.len() + batch.bytes.len(), || self.bytes.put_slice(batch.bytes))?;
             return Ok(true);
         }
 
         let codec = old_codec(&header)?;
         let attributes = if magic == 0 { 0 } else { (header.attributes & LOG_APPEND_TIME) as u8 };
-        let (mut messages, mut is_whole) = (BytesMut::new(), true);
+        let (mut messages, mut claim, mut is_whole) = (BytesMut::new(), Claim::new(), true);
         let mut wrapper = Message { magic, attributes, offset: 0, timestamp: -1, key: None, value: None };
         // In a wrapper of format 1, offsets are relative to the first message.
         let mut base = (codec == Codec::None || magic == 0).then_some(0);
@@ -207,20 +230,32 @@ impl MessageSet {
             let timestamp = header.timestamp_of(&record);
             (wrapper.offset, wrapper.timestamp) = (offset, wrapper.timestamp.max(timestamp));
             let offset = offset.wrapping_sub(*base.get_or_insert(offset));
-            Message { offset, timestamp, key: record.key, value: record.value, ..wrapper }.put(&mut messages);
+            let message = Message { offset, timestamp, key: record.key, value: record.value, ..wrapper };
+            claim.allocate(messages.len() + record.size, || message.put(&mut messages))?;
         }
 
         if codec == Codec::None || messages.is_empty() {
-            self.bytes.put_slice(&messages);
+            // Moving the first messages saves a copy of a large record.
+            match self.bytes.is_empty() {
+                true => (self.bytes, self.claim) = (messages, claim),
+                false => self
+                    .claim
+                    .allocate(self.bytes.len() + messages.len(), || self.bytes.put_slice(&messages))?,
+            }
             return Ok(is_whole);
         }
 
-        let mut compressed = compress::compress(codec, None, &messages);
+        // The same records compress to about the same size again.
+        let expected_bytes = batch.bytes.len().min(messages.len());
+        let mut compressed =
+            claim.allocate(messages.len() + expected_bytes, || compress::compress(codec, None, &messages))?;
+        drop(messages);
         if codec == Codec::Lz4 && magic == 0 {
             compress::set_old_lz4_checksum(&mut compressed);
         }
-        Message { attributes: attributes | codec.id(), value: Some(&compressed), ..wrapper }
-            .put(&mut self.bytes);
+
+        let wrapper = Message { attributes: attributes | codec.id(), value: Some(&compressed), ..wrapper };
+        self.claim.allocate(self.bytes.len() + compressed.len(), || wrapper.put(&mut self.bytes))?;
         Ok(is_whole)
     }
 }
@@ -311,6 +346,19 @@ mod tests {
                 }
                 _ => {}
             }
+        }
+    }
+
+    #[test]
+    fn large_conversion_fails_without_free_memory() {
+        for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4] {
+            let log = batch(0, codec, 1, &vec![7; 3 << 20]);
+            let set = to_messages(&log, 1, 0, 0).unwrap().bytes;
+
+            crate::memory::with_free_bytes(1 << 20, || {
+                assert!(to_messages(&log, 1, 0, 0).unwrap_err().is_shortage(), "{codec:?}");
+                assert!(to_batch(&set, usize::MAX).unwrap_err().is_shortage(), "{codec:?}");
+            });
         }
     }
 

@@ -4,6 +4,7 @@ use super::decompressor::Decompressor;
 #[cfg(feature = "zstd")]
 use super::zstandard;
 use super::{Codec, DecompressError, gzip, lz4, snappy};
+use crate::memory::Claim;
 
 /// A buffer larger than this is freed after use.
 const KEEP: usize = 4 * 1024 * 1024;
@@ -21,7 +22,7 @@ impl Decompressor {
             #[cfg(not(feature = "zstd"))]
             Codec::Zstd => Format::Unavailable(codec),
         };
-        Pieces { tools: self, format, input, limit, left: limit, memory_bytes: usize::MAX, start: 0, end: 0 }
+        Pieces { tools: self, format, input, limit, left: limit, claim: Claim::new(), start: 0, end: 0 }
     }
 }
 
@@ -34,8 +35,8 @@ pub struct Pieces<'d> {
     input: &'d [u8],
     limit: usize,
     left: usize,
-    /// See [`Pieces::within_memory`].
-    memory_bytes: usize,
+    /// For a snappy block or a zstd window. Nothing else can be large.
+    claim: Claim,
     /// The part of the buffer that was not consumed yet.
     start: usize,
     end: usize,
@@ -54,14 +55,6 @@ enum Format {
 }
 
 impl Pieces<'_> {
-    /// Limits the decompressed bytes that are in memory at once. Only a snappy block and a zstd window can be
-    /// large.
-    #[must_use]
-    pub fn within_memory(mut self, bytes: usize) -> Self {
-        self.memory_bytes = bytes;
-        self
-    }
-
     /// Returns bytes that were not consumed yet. The result is empty only at the end.
     #[inline]
     pub fn peek(&mut self) -> Result<&[u8], DecompressError> {
@@ -93,10 +86,7 @@ impl Pieces<'_> {
                 };
             }
             Format::Gzip(reader) => reader.fill(input, tools)?,
-            Format::Snappy(reader) => match reader.fill(input, tools, self.left.min(self.memory_bytes)) {
-                Err(DecompressError::TooLarge(_)) if self.memory_bytes < self.left => {
-                    return Err(DecompressError::NoMemory(self.memory_bytes));
-                }
+            Format::Snappy(reader) => match reader.fill(input, tools, self.left, &mut self.claim) {
                 Err(DecompressError::TooLarge(_)) => return Err(DecompressError::TooLarge(self.limit)),
                 result => result?,
             },
@@ -106,9 +96,7 @@ impl Pieces<'_> {
                 // A window takes memory only as far as it has been filled.
                 let filled = reader.fill(input, tools)?;
                 let window_bytes = tools.zstd.as_ref().map_or(0, |context| context.sizeof());
-                if window_bytes.min(self.limit - self.left + filled) > self.memory_bytes {
-                    return Err(DecompressError::NoMemory(self.memory_bytes));
-                }
+                self.claim.cover(window_bytes.min(self.limit - self.left + filled))?;
                 filled
             }
             #[cfg(not(feature = "zstd"))]

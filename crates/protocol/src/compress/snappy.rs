@@ -7,6 +7,7 @@ use bytes::{BufMut, BytesMut};
 
 use super::decompressor::Decompressor;
 use super::{Codec, DecompressError};
+use crate::memory::Claim;
 
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const HEADER: usize = 16;
@@ -32,6 +33,7 @@ impl Reader {
         input: &mut &[u8],
         tools: &mut Decompressor,
         limit: usize,
+        claim: &mut Claim,
     ) -> Result<usize, DecompressError> {
         let framed = match self.framed {
             Some(framed) => framed,
@@ -45,7 +47,7 @@ impl Reader {
         };
         if !framed {
             let block = std::mem::take(input);
-            return if block.is_empty() { Ok(0) } else { unpack(block, tools, limit) };
+            return if block.is_empty() { Ok(0) } else { unpack(block, tools, limit, claim) };
         }
         while let Some((len, rest)) = input.split_first_chunk::<4>() {
             if *len == MAGIC[..4] {
@@ -57,7 +59,7 @@ impl Reader {
             let (block, rest) =
                 rest.split_at_checked(len).ok_or(DecompressError::Truncated(Codec::Snappy))?;
             *input = rest;
-            let filled = unpack(block, tools, limit)?;
+            let filled = unpack(block, tools, limit, claim)?;
             if filled > 0 {
                 return Ok(filled);
             }
@@ -76,7 +78,12 @@ fn skip_header(input: &mut &[u8]) -> Result<(), DecompressError> {
     Ok(())
 }
 
-fn unpack(block: &[u8], tools: &mut Decompressor, limit: usize) -> Result<usize, DecompressError> {
+fn unpack(
+    block: &[u8],
+    tools: &mut Decompressor,
+    limit: usize,
+    claim: &mut Claim,
+) -> Result<usize, DecompressError> {
     let len = snap::raw::decompress_len(block).map_err(|_| corrupt("invalid block length"))?;
     if len / MAX_RATIO > block.len() {
         return Err(corrupt("impossible block length"));
@@ -84,7 +91,9 @@ fn unpack(block: &[u8], tools: &mut Decompressor, limit: usize) -> Result<usize,
     if len > limit {
         return Err(DecompressError::TooLarge(limit));
     }
-    snap::raw::Decoder::new().decompress(block, tools.room(len)).map_err(|_| corrupt("invalid block"))
+
+    let room = claim.allocate(len, || tools.room(len))?;
+    snap::raw::Decoder::new().decompress(block, room).map_err(|_| corrupt("invalid block"))
 }
 
 /// Appends a frame.

@@ -63,8 +63,6 @@ pub(crate) struct Rules<'a> {
     pub(crate) advances: &'a Advances,
     /// `delete.retention.ms`.
     pub(crate) delete_retention_ms: i64,
-    /// [`super::CleanArgs::free_memory`].
-    pub(crate) free_memory: &'a dyn Fn(usize) -> usize,
 }
 
 /// What a cleaning carries from one batch to the next.
@@ -158,7 +156,7 @@ impl Rules<'_> {
     ) -> Result<Option<CleanedBatch>, Unreadable> {
         let may_expire = header.is_control() || !progress.has_skipped(header);
         let is_expired = may_expire && self.is_expired(header);
-        let records = BatchRecords::open(header, batch, &mut progress.scratch, self.free_memory)?;
+        let records = BatchRecords::open(header, batch, &mut progress.scratch)?;
 
         // Select the records to keep.
         let (mut retained, mut first_offset) = (Selection::default(), None);

@@ -93,16 +93,17 @@ impl CleaningJob {
         let aborted = self.aborted.iter().filter(|txn| txn.last_offset >= start).copied().collect();
         let mut transactions = Transactions::new(aborted);
         for source in self.sources.iter().filter(|source| source.next_base_offset > start) {
-            let complete = source.walk(&self.dir, args.stop, args.free_memory, |header, batch| {
+            let complete = source.walk(&self.dir, args.stop, |header, batch| {
                 // Track transactions, because the records of an aborted transaction must stay out of the map.
                 // Here it only matters that a marker ends its transaction, so every marker is passed as an
                 // abort.
                 if header.is_control() {
                     transactions.on_marker(header, Some(true));
                 } else if header.last_offset() >= start && !transactions.on_data(header) {
-                    let records = batch.loaded().ok_or(Unreadable::TooLarge).and_then(|batch| {
-                        BatchRecords::open(header, batch, &mut progress.scratch, args.free_memory)
-                    });
+                    let records = batch
+                        .loaded()
+                        .ok_or(Unreadable::TooLarge)
+                        .and_then(|batch| BatchRecords::open(header, batch, &mut progress.scratch));
                     match records.and_then(|records| add_keys(&mut map, start, &records)) {
                         Ok(true) => {}
                         Ok(false) => return Ok(false),
@@ -248,7 +249,6 @@ impl Cleaning<'_> {
             now_ms: args.now_ms,
             advances: &job.advances,
             delete_retention_ms: job.config.delete_retention_ms.max(0),
-            free_memory: args.free_memory,
         };
         let mut out =
             CleanedSegment::create(&job.dir, sources[0].base_offset, job.config.index_interval_bytes)?;
@@ -262,7 +262,7 @@ impl Cleaning<'_> {
             let mut failed = None;
             let written = Cell::new(0);
             let stop = |read: usize| (args.stop)(read + written.take());
-            source.walk(&job.dir, &stop, args.free_memory, |header, batch| {
+            source.walk(&job.dir, &stop, |header, batch| {
                 let (outcome, txn) = rules.batch(header, batch.loaded(), progress)?;
                 changed |= outcome != CleanedBatch::Keep;
                 let left = match &outcome {

@@ -12,6 +12,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::hint::black_box;
 
 use protocol::batch::{RecordRef, RecordSink};
+use protocol::memory::{Claim, SMALL_BYTES};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 /// The smallest number of slots, even if less memory is allowed.
@@ -54,8 +55,9 @@ impl RecordSink for KeyHasher {
 #[derive(Debug)]
 pub struct OffsetMap {
     /// The table. It is allocated as zeroed memory, so the operating system only provides a page when it is
-    /// first used.
+    /// first used. The claim therefore counts for as long as the map exists.
     slots: Vec<Slot>,
+    _claim: Claim,
     max_keys: u64,
     keys: u64,
     latest_offset: i64,
@@ -71,9 +73,16 @@ impl OffsetMap {
         // At least one slot always stays free, so that every probe terminates.
         let needed = ((keys as f64 / load_factor.min(PREFERRED_LOAD)) as u64).saturating_add(2);
         let allowed = (memory_bytes / size_of::<Slot>() as u64).max(MIN_SLOTS);
-        let slots = needed.min(allowed);
+
+        // A small map needs more passes, but can always be had.
+        let (mut slots, mut claim) = (needed.min(allowed), Claim::new());
+        if claim.cover(slots as usize * size_of::<Slot>()).is_err() {
+            slots = (SMALL_BYTES / size_of::<Slot>()) as u64;
+        }
+
         OffsetMap {
             slots: vec![[0; 3]; slots as usize],
+            _claim: claim,
             max_keys: ((slots as f64 * load_factor) as u64).clamp(1, slots - 1),
             keys: 0,
             latest_offset: -1,

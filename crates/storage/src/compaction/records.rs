@@ -11,11 +11,10 @@ use protocol::batch::{
 use protocol::compress::{
     Codec, DecompressError, LOG_RATIO, decompress_into, max_decompressed, with_decompressor,
 };
+use protocol::memory::SMALL_BYTES;
 
 use super::offset_map::{KeyHash, OffsetMap};
 
-/// A batch of up to this size is decompressed only once, and is assumed to fit in memory.
-pub(super) const SMALL_BYTES: usize = 2 * 1024 * 1024;
 /// The number of records whose keys are looked up together.
 const READ_AHEAD: usize = 64;
 
@@ -95,9 +94,6 @@ pub(super) struct BatchRecords<'a> {
     /// The codec of `bytes`, which may have been decompressed already.
     codec: Codec,
     bytes: &'a [u8],
-    /// The memory for the decompressor, and for a copy of the batch.
-    free_bytes: usize,
-    free_memory: &'a dyn Fn(usize) -> usize,
 }
 
 impl<'a> BatchRecords<'a> {
@@ -105,23 +101,18 @@ impl<'a> BatchRecords<'a> {
         header: &'a BatchHeader,
         batch: &RawBatch<'a>,
         scratch: &'a mut Vec<u8>,
-        free_memory: &'a dyn Fn(usize) -> usize,
     ) -> Result<Self, Unreadable> {
         scratch.clear();
         scratch.shrink_to(SMALL_BYTES);
 
         let (mut count, mut codec) = (header.records_count, Codec::None);
         let bytes = if header.magic < MAGIC {
-            // Old messages are in memory twice while they are converted to records.
-            let limit = max_decompressed(batch.bytes.len(), LOG_RATIO);
-            count = match batch.open_records(SMALL_BYTES, scratch) {
-                Ok(records) => records.left(),
-                Err(_) => batch.open_records(limit.min(free_memory(2 * limit) / 2), scratch)?.left(),
-            };
+            count = batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), scratch)?.left();
             &scratch[..]
         } else {
             let body = &batch.bytes[HEADER_SIZE..];
             codec = header.codec().ok_or(DecompressError::Unsupported(header.codec_id()))?;
+            // A small batch is decompressed only once.
             if codec != Codec::None && decompress_into(codec, body, SMALL_BYTES, scratch).is_ok() {
                 codec = Codec::None;
                 &scratch[..]
@@ -130,15 +121,7 @@ impl<'a> BatchRecords<'a> {
             }
         };
 
-        let is_small = codec == Codec::None && bytes.len() <= SMALL_BYTES;
-        Ok(Self {
-            header,
-            count,
-            codec,
-            bytes,
-            free_bytes: if is_small { usize::MAX } else { free_memory(0) },
-            free_memory,
-        })
+        Ok(Self { header, count, codec, bytes })
     }
 
     /// Passes `map` and each record to `visit`, until it returns false. Returns whether all were visited.
@@ -178,13 +161,7 @@ impl<'a> BatchRecords<'a> {
             (header.base_offset + i64::from(offset_delta), header.timestamp_of_delta(timestamp_delta))
         };
 
-        // The decompressor of a snappy or zstd batch may need as much memory as the copy.
-        let parts = if self.codec == Codec::None { 1 } else { 2 };
-        let limit = match self.free_bytes {
-            usize::MAX => usize::MAX,
-            _ => (self.free_memory)(parts * self.bytes.len()) / parts,
-        };
-        let mut copier = BatchCopier::new(builder, limit);
+        let mut copier = BatchCopier::new(builder, usize::MAX);
         self.stream(|records| {
             selection.iter().try_for_each(|is_selected| {
                 if is_selected { copier.copy(records, offset_and_timestamp) } else { records.next_record() }
@@ -216,8 +193,7 @@ impl<'a> BatchRecords<'a> {
             _ => max_decompressed(HEADER_SIZE + self.bytes.len(), LOG_RATIO),
         };
         with_decompressor(|decompressor| {
-            let mut pieces =
-                decompressor.pieces(self.codec, self.bytes, limit).within_memory(self.free_bytes);
+            let mut pieces = decompressor.pieces(self.codec, self.bytes, limit);
             Ok(read(&mut RecordStream::new(&mut pieces))?)
         })
     }

@@ -7,7 +7,6 @@ use std::time::SystemTime;
 use protocol::batch::{BatchHeader, RawBatch};
 
 use super::CleanError;
-use super::records::SMALL_BYTES;
 use crate::error::StorageError;
 use crate::names::FileKind;
 use crate::scan::{BatchScan, Depth, Step, is_unknown_format};
@@ -26,7 +25,7 @@ pub(crate) struct Source {
 pub(super) enum Stored<'a> {
     /// They are in memory, and their CRC is valid.
     Loaded(RawBatch<'a>),
-    /// They do not fit in memory, and have not been checked.
+    /// Their CRC is valid, but they do not fit in memory.
     OnDisk { file: &'a SegmentFile, position: u64 },
 }
 
@@ -62,13 +61,12 @@ impl Source {
         std::fs::metadata(dir.join(FileKind::Log.name(self.base_offset))).and_then(|m| m.modified()).ok()
     }
 
-    /// Passes each batch of the segment to `visit`, validated if it fits in memory. Stops early if `visit`
+    /// Passes each batch of the segment to `visit`, after checking its CRC. Stops early if `visit`
     /// returns false. Returns true if all batches were visited.
     pub(super) fn walk(
         &self,
         dir: &Path,
         stop: &dyn Fn(usize) -> bool,
-        free_memory: &dyn Fn(usize) -> usize,
         mut visit: impl FnMut(&BatchHeader, &Stored<'_>) -> Result<bool, String>,
     ) -> Result<bool, CleanError> {
         let path = dir.join(FileKind::Log.name(self.base_offset));
@@ -79,7 +77,7 @@ impl Source {
             Err(e) => return Err(StorageError::of("open", path)(e).into()),
         };
 
-        let mut scan = BatchScan::new(&file, 0, self.size, Depth::Checked);
+        let mut scan = BatchScan::new(&file, 0, self.size, Depth::Loaded);
         let mut next_offset = self.base_offset;
         let mut read = 0;
         loop {
@@ -93,7 +91,7 @@ impl Source {
                 position,
                 reason,
             };
-            let step = match scan.step_if(|size| size <= SMALL_BYTES || size <= free_memory(size)) {
+            let step = match scan.step() {
                 Err(e) if is_unknown_format(&e) => return Err(corrupt(scan.position(), e.to_string())),
                 step => step.map_err(StorageError::of("read", &path))?,
             };

@@ -40,7 +40,6 @@ fn args(now_ms: i64) -> CleanArgs<'static> {
         now_ms,
         replicated_offset: i64::MAX,
         memory_bytes: 1 << 20,
-        free_memory: &|_| usize::MAX,
         load_factor: 0.9,
         hash_seed: RandomState::new(),
         stop: &|_| false,

@@ -175,12 +175,9 @@ pub struct LogSlice {
 
 impl LogSlice {
     /// Copies the slice into memory. The result is shorter than `len` only if the log was truncated in the
-    /// meantime.
-    pub fn read(&self) -> std::io::Result<Vec<u8>> {
-        let mut bytes = vec![0; self.len];
-        let n = self.segment.read_at(&mut bytes, self.position)?;
-        bytes.truncate(n);
-        Ok(bytes)
+    /// meantime. Fails with a [shortage](crate::is_shortage) if the memory is not free.
+    pub fn read(&self) -> std::io::Result<bytes::Bytes> {
+        self.segment.read_bytes(self.position, self.len)
     }
 }
 

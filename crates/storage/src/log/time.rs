@@ -5,8 +5,11 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use protocol::batch::{BatchHeader, HEADER_SIZE, MAGIC, RawBatch, RecordStream};
+use protocol::batch::{
+    BatchHeader, HEADER_SIZE, MAGIC, OpenRecordsError, RawBatch, RecordStream, RecordStreamError,
+};
 use protocol::compress::{LOG_RATIO, max_decompressed, with_decompressor};
+use protocol::memory::Shortage;
 
 use super::Log;
 use super::api::TimestampOffset;
@@ -246,25 +249,24 @@ impl SearchRange {
                 continue;
             }
 
-            let mut bytes = vec![0; (scan.next_position() - scan.position()) as usize];
-            let n = self.file.read_at(&mut bytes, scan.position()).map_err(failed())?;
-            bytes.truncate(n);
-            let first =
-                first_record(&header, &bytes, |offset, at| at >= timestamp && offset >= self.first_offset);
-            if let Some(found) = first.ok_or_else(|| corrupt(scan.position()))? {
-                return Ok(Some(found));
+            let bytes = self.file.read_bytes(scan.position(), header.size()).map_err(failed())?;
+            match first_record(&header, &bytes, |offset, at| at >= timestamp && offset >= self.first_offset) {
+                Ok(None) => {}
+                Ok(found) => return Ok(found),
+                Err(Some(shortage)) => return Err(failed()(shortage.into()).into()),
+                Err(None) => return Err(corrupt(scan.position())),
             }
         }
     }
 }
 
-/// Finds the first record of a batch whose offset and timestamp satisfy `predicate`. Returns `Some(None)` if
-/// no record does, and `None` if the batch cannot be decoded.
+/// Finds the first record of a batch whose offset and timestamp satisfy `predicate`. The error is `None` if the
+/// batch cannot be decoded.
 fn first_record(
     header: &BatchHeader,
     bytes: &[u8],
     predicate: impl Fn(i64, i64) -> bool,
-) -> Option<Option<TimestampOffset>> {
+) -> Result<Option<TimestampOffset>, Option<Shortage>> {
     let if_matching = |offset_delta: i32, timestamp_delta: i64| {
         let offset = header.base_offset.saturating_add(i64::from(offset_delta));
         let timestamp = header.timestamp_of_delta(timestamp_delta);
@@ -276,24 +278,32 @@ fn first_record(
     if header.magic < MAGIC {
         let mut scratch = Vec::new();
         let limit = max_decompressed(bytes.len(), LOG_RATIO);
-        let records = RawBatch { position: 0, bytes }.open_records(limit, &mut scratch).ok()?;
-        return Some(
-            records.flatten().find_map(|record| if_matching(record.offset_delta, record.timestamp_delta)),
-        );
+        let records =
+            RawBatch { position: 0, bytes }.open_records(limit, &mut scratch).map_err(
+                |error| match error {
+                    OpenRecordsError::Decompress(error) => error.shortage(),
+                    OpenRecordsError::Batch(_) => None,
+                },
+            )?;
+        return Ok(records
+            .flatten()
+            .find_map(|record| if_matching(record.offset_delta, record.timestamp_delta)));
     }
 
     // The current format is streamed, so decompression stops at the first match.
-    let codec = header.codec()?;
-    let body = bytes.get(HEADER_SIZE..)?;
+    let (codec, body) = header.codec().zip(bytes.get(HEADER_SIZE..)).ok_or(None)?;
     with_decompressor(|decompressor| {
         let mut pieces = decompressor.pieces(codec, body, max_decompressed(body.len(), LOG_RATIO));
         let mut records = RecordStream::new(&mut pieces);
         for _ in 0..header.records_count {
-            let record = records.next_record().ok()?;
+            let record = records.next_record().map_err(|error| match error {
+                RecordStreamError::Decompress(error) => error.shortage(),
+                RecordStreamError::Record(_) => None,
+            })?;
             if let Some(found) = if_matching(record.offset_delta, record.timestamp_delta) {
-                return Some(Some(found));
+                return Ok(Some(found));
             }
         }
-        Some(None)
+        Ok(None)
     })
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use protocol::batch::{self, BatchHeader, RawBatch};
+use protocol::batch::{self, BatchHeader};
 
 use super::{BatchScan, Depth, SECTOR_BYTES, Step, has_offsets, is_unknown_format};
 use crate::segment_file::SegmentFile;
@@ -46,13 +46,12 @@ pub(crate) struct Search<'a> {
     bounds: Bounds,
     /// The remaining budget for verifying candidates, in bytes.
     left: u64,
-    buffer: Vec<u8>,
 }
 
 impl<'a> Search<'a> {
     /// A search in the first `end` bytes of a segment.
     pub(crate) fn new(file: &'a SegmentFile, end: u64, bounds: Bounds) -> Self {
-        Search { file, end, bounds, left: end.saturating_mul(MAX_READ_FACTOR), buffer: Vec::new() }
+        Search { file, end, bounds, left: end.saturating_mul(MAX_READ_FACTOR) }
     }
 
     /// Searches byte by byte from position `from` for a batch with a valid CRC and an offset of at least
@@ -94,7 +93,7 @@ impl<'a> Search<'a> {
                     return Ok(None);
                 };
                 self.left = left;
-                if let Some(base_offset) = self.base_offset_if_good(position, size)?
+                if let Some(base_offset) = self.base_offset_if_good(position, &header)?
                     && base_offset >= next_offset
                     && !self.begins_in_zeros(from, position)?
                 {
@@ -106,16 +105,13 @@ impl<'a> Search<'a> {
         Ok(None)
     }
 
-    fn base_offset_if_good(&mut self, position: u64, size: usize) -> io::Result<Option<i64>> {
-        if self.buffer.len() < size {
-            self.buffer.resize(size, 0);
+    fn base_offset_if_good(&self, position: u64, header: &BatchHeader) -> io::Result<Option<i64>> {
+        match BatchScan::new(self.file, position, position + header.size() as u64, Depth::Checked).step() {
+            Ok(Step::Batch(exact)) => Ok(Some(exact.base_offset)),
+            // The batch is intact, and whoever reads it next reports its format.
+            Err(error) if is_unknown_format(&error) => Ok(Some(header.base_offset)),
+            step => step.map(|_| None),
         }
-
-        let bytes = &mut self.buffer[..size];
-        if self.file.read_at(bytes, position)? < size || batch::verify_crc(bytes).is_err() {
-            return Ok(None);
-        }
-        Ok(RawBatch { position: 0, bytes }.exact_header().ok().map(|header| header.base_offset))
     }
 
     /// Whether zeros in the damage after `from` may have overwritten the base offset of the batch at

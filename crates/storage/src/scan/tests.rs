@@ -32,7 +32,7 @@ fn make_dir(bytes: &[u8]) -> tempfile::TempDir {
 }
 
 fn read(log: &Log, offset: i64) -> Vec<u8> {
-    log.read(offset, 1 << 20, i64::MAX, true).unwrap().read().unwrap()
+    log.read(offset, 1 << 20, i64::MAX, true).unwrap().read().unwrap().into()
 }
 
 /// The position of the message that has `offset`, or the next one.

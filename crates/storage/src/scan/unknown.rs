@@ -11,21 +11,21 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use protocol::batch::control::ControlRecord;
-use protocol::batch::{BatchHeader, LENGTH_OVERHEAD, MAGIC, PREFIX_SIZE, RawBatch, verify_crc};
+use protocol::batch::{BatchHeader, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC, PREFIX_SIZE, RawBatch};
 
 /// Magic values that future versions of Kafka may use. Any other unknown magic is damage.
 const LATER_MAGICS: RangeInclusive<u8> = 3..=15;
 
-/// Whether a batch with an unknown magic byte is really a format 2 batch with one flipped bit in that byte.
-/// The CRC does not cover the magic byte, so such a batch still has a valid format 2 CRC.
+/// Returns the header of a batch with an unknown magic byte, if it may be a format 2 batch with one flipped bit
+/// in that byte. The CRC does not cover the magic byte, so such a batch still has a valid format 2 CRC.
 ///
 /// A magic of 3 is never treated as a flipped bit, because the next message format may well use the same CRC.
-pub(super) fn has_flipped_magic(batch: &mut [u8]) -> bool {
-    let Some(magic) = batch.get_mut(PREFIX_SIZE - 1) else { return false };
-    let found = std::mem::replace(magic, MAGIC.cast_unsigned());
-    found != *LATER_MAGICS.start()
-        && (found ^ MAGIC.cast_unsigned()).is_power_of_two()
-        && verify_crc(batch).is_ok()
+pub(super) fn with_unflipped_magic(bytes: &[u8]) -> Option<BatchHeader> {
+    let mut header = *bytes.first_chunk::<HEADER_SIZE>()?;
+    let found = std::mem::replace(&mut header[PREFIX_SIZE - 1], MAGIC.cast_unsigned());
+
+    let is_flipped = found != *LATER_MAGICS.start() && (found ^ MAGIC.cast_unsigned()).is_power_of_two();
+    BatchHeader::parse(&header).ok().filter(|_| is_flipped)
 }
 
 /// The part of an intact batch that this version does not understand.
@@ -52,12 +52,11 @@ struct UnknownFormat {
 }
 
 impl Unknown {
-    /// If `bytes` seems to start with a batch of a newer message format, returns that format and the size of
-    /// the batch.
+    /// If `bytes` seems to start with a batch of a newer message format, returns that format.
     ///
     /// The CRC of an unknown format cannot be verified. The batch is considered intact if its base offset is
     /// possible in this segment, and its length fits into the remaining `left` bytes.
-    pub(super) fn magic(bytes: &[u8], segment_base_offset: i64, left: u64) -> Option<(Unknown, usize)> {
+    pub(super) fn magic(bytes: &[u8], segment_base_offset: i64, left: u64) -> Option<Unknown> {
         let (offset, rest) = bytes.split_first_chunk()?;
         let (length, _) = rest.split_first_chunk()?;
         let magic = *bytes.get(PREFIX_SIZE - 1)?;
@@ -66,7 +65,7 @@ impl Unknown {
         let size = LENGTH_OVERHEAD as u64 + u64::from(u32::from_be_bytes(*length));
         let is_whole =
             (0..=i64::from(i32::MAX)).contains(&relative) && (PREFIX_SIZE as u64..=left).contains(&size);
-        (is_whole && LATER_MAGICS.contains(&magic)).then_some((Unknown::Magic(magic), size as usize))
+        (is_whole && LATER_MAGICS.contains(&magic)).then_some(Unknown::Magic(magic))
     }
 
     /// Looks for an unknown codec or control record type in a batch with a valid CRC.

@@ -1,6 +1,6 @@
 //! Rewrites a batch, to change its codec or because its offset deltas do not count up from 0.
 
-use protocol::batch::{BatchBuilder, BatchCopier, BatchHeader, TimestampType};
+use protocol::batch::{BatchBuilder, BatchCopier, BatchHeader, CopyError, TimestampType};
 use protocol::compress::{Codec, DecompressError};
 
 use super::{RecordCheck, ValidateArgs, ValidateError, ValidatedBatch};
@@ -24,7 +24,7 @@ pub(super) fn rewrite(
         builder = builder.append_time(args.now_ms);
     }
     let limit = args.max_message_bytes as usize;
-    let mut copier = BatchCopier::new(builder, limit.min(args.free_memory_bytes));
+    let mut copier = BatchCopier::new(builder, limit);
 
     // Validate each record, and copy it to the next offset of the new batch.
     let mut check = RecordCheck::new(header, args);
@@ -45,9 +45,9 @@ pub(super) fn rewrite(
     };
 
     // The new codec may have made the batch too large.
-    let rewritten = copier.build().map_err(|size| match size > limit {
-        true => ValidateError::TooLarge { size, limit },
-        false => DecompressError::NoMemory(args.free_memory_bytes).into(),
+    let rewritten = copier.build().map_err(|error| match error {
+        CopyError::TooLarge(size) => ValidateError::TooLarge { size, limit },
+        CopyError::NoMemory(shortage) => DecompressError::NoMemory(shortage).into(),
     })?;
     Ok(ValidatedBatch {
         records: header.records_count,

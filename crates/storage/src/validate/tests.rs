@@ -34,7 +34,6 @@ fn args() -> ValidateArgs<'static> {
         timestamp_before_max_ms: i64::MAX,
         timestamp_after_max_ms: 3_600_000,
         max_decompressed_bytes: DEFAULT_MAX_DECOMPRESSED_BYTES,
-        free_memory_bytes: usize::MAX,
         max_decompressed_record_bytes: usize::MAX,
     }
 }

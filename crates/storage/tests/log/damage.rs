@@ -57,7 +57,6 @@ fn clean_with(log: &RefCell<Log>, now_ms: i64, meanwhile: impl Fn(&mut Log)) -> 
         now_ms,
         replicated_offset: i64::MAX,
         memory_bytes: 1 << 20,
-        free_memory: &|_| usize::MAX,
         load_factor: 0.9,
         hash_seed: RandomState::new(),
         stop: &|_| false,

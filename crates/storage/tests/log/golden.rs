@@ -282,7 +282,6 @@ fn compacted_segment_matches_kafka_byte_for_byte() {
     let args = CleanArgs {
         now_ms,
         memory_bytes: 1 << 20,
-        free_memory: &|_| usize::MAX,
         replicated_offset: i64::MAX,
         load_factor: 0.9,
         hash_seed: RandomState::new(),

@@ -252,7 +252,6 @@ fn clean_all(log: &RefCell<Log>) -> u64 {
         now_ms: NOW,
         replicated_offset: i64::MAX,
         memory_bytes: 1 << 20,
-        free_memory: &|_| usize::MAX,
         load_factor: 0.9,
         hash_seed: RandomState::new(),
         stop: &|_| false,

@@ -166,7 +166,6 @@ fn check(bytes: &[u8], flags: u8, (kind, times): (u8, u8)) {
         timestamp_before_max_ms: i64::MAX,
         timestamp_after_max_ms: if times & 4 != 0 { 3_600_000 } else { i64::MAX },
         max_decompressed_bytes: LIMIT,
-        free_memory_bytes: usize::MAX,
         max_decompressed_record_bytes: usize::MAX,
     };
     let mut copy = bytes.to_vec();

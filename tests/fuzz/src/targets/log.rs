@@ -229,7 +229,6 @@ fn compact(mut log: Log) -> Log {
     let args = CleanArgs {
         now_ms: NOW_MS,
         memory_bytes: 64 * 1024,
-        free_memory: &|_| usize::MAX,
         replicated_offset: i64::MAX,
         load_factor: 0.9,
         hash_seed: RandomState::new(),

@@ -36,7 +36,7 @@ impl ReadLog for LocalLog {
     fn read(&self, offset: i64, max_bytes: usize) -> Option<Piece> {
         let piece = self.0.read(offset, max_bytes)?;
         let (batches, log_start) = (
-            if piece.slice.len == 0 { Default::default() } else { piece.slice.read().ok()?.into() },
+            if piece.slice.len == 0 { Default::default() } else { piece.slice.read().ok()? },
             piece.log_start,
         );
         let fate = move |batch: &BatchHeader| match () {

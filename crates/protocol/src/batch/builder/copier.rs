@@ -11,7 +11,8 @@ use crate::batch::{
     HEADER_SIZE, RecordRef, RecordSink, RecordSkim, RecordStream, RecordStreamError, put_varint, put_varlong,
     varint_size, varlong_size,
 };
-use crate::compress::{Codec, Compressor, with_decompressor};
+use crate::compress::{Codec, Compressor, table_bytes, with_decompressor};
+use crate::memory::{self, Claim, Shortage};
 
 /// Records are compressed once this many bytes are waiting. Most batches are smaller, and are compressed in
 /// one step.
@@ -25,6 +26,17 @@ pub struct BatchCopier {
     /// The bytes that have been passed to the compressor.
     flushed_bytes: usize,
     limit: usize,
+    /// For the compressor and its output. After a shortage, the copier discards what it gets.
+    claim: Result<Claim, Shortage>,
+}
+
+/// Why a [`BatchCopier`] has no batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CopyError {
+    /// The batch exceeds the limit. This is the size that it had reached when the copier gave up.
+    TooLarge(usize),
+    /// The batch does not fit in the free memory.
+    NoMemory(Shortage),
 }
 
 /// The copy of one record.
@@ -36,7 +48,7 @@ struct RecordCopy<'c, F> {
 impl BatchCopier {
     /// Continues the batch of `builder`. The finished batch may have at most `limit` bytes.
     pub fn new(builder: BatchBuilder, limit: usize) -> Self {
-        Self { builder, compressor: None, flushed_bytes: 0, limit }
+        Self { builder, compressor: None, flushed_bytes: 0, limit, claim: Ok(Claim::new()) }
     }
 
     /// Copies the next record. `offset_and_timestamp` gets its offset delta and timestamp delta, and returns
@@ -49,12 +61,16 @@ impl BatchCopier {
         records.next_into(&mut RecordCopy { copier: self, offset_and_timestamp })
     }
 
-    /// Completes the batch. If it exceeds the limit, the error is the size that it had reached when the
-    /// copier gave up.
-    pub fn build(mut self) -> Result<BytesMut, usize> {
+    /// Completes the batch.
+    pub fn build(mut self) -> Result<BytesMut, CopyError> {
+        self.claim_for_waiting_bytes();
+        let _claim = self.claim.map_err(CopyError::NoMemory)?;
+
         let batch = match self.compressor.take() {
             None => self.builder.build(),
-            Some(compressor) if compressor.size() > self.limit => return Err(compressor.size()),
+            Some(compressor) if compressor.size() > self.limit => {
+                return Err(CopyError::TooLarge(compressor.size()));
+            }
             Some(mut compressor) => {
                 compressor.write(&self.builder.bytes[HEADER_SIZE..]);
                 let uncompressed_bytes = self.flushed_bytes + self.builder.size();
@@ -63,30 +79,42 @@ impl BatchCopier {
                 if self.builder.codec != Codec::None
                     && looks_like_a_bomb(uncompressed_bytes, &self.builder.bytes)
                 {
-                    self.builder.bytes = to_lz4(self.builder.codec, &self.builder.bytes[HEADER_SIZE..]);
+                    // At such a ratio, the result is small.
+                    let compressed = &self.builder.bytes[HEADER_SIZE..];
+                    self.builder.bytes = memory::essential(|| to_lz4(self.builder.codec, compressed));
                     self.builder.codec = Codec::Lz4;
                 }
                 self.builder.seal()
             }
         };
-        if batch.len() > self.limit { Err(batch.len()) } else { Ok(batch) }
+        if batch.len() > self.limit { Err(CopyError::TooLarge(batch.len())) } else { Ok(batch) }
     }
 
     /// Compresses the waiting bytes if there are enough of them. Once the batch is too large, it discards
     /// them instead.
     fn flush_if_full(&mut self) {
-        let BatchBuilder { codec, level, bytes, .. } = &mut self.builder;
-        if bytes.len() < BUFFER_BYTES {
+        if self.builder.bytes.len() < BUFFER_BYTES {
             return;
         }
+        self.claim_for_waiting_bytes();
 
+        let BatchBuilder { codec, level, bytes, .. } = &mut self.builder;
         let compressor =
             self.compressor.get_or_insert_with(|| Compressor::new(*codec, *level, header_space()));
-        if compressor.size() <= self.limit {
+        if self.claim.is_ok() && compressor.size() <= self.limit {
             compressor.write(&bytes[HEADER_SIZE..]);
         }
         self.flushed_bytes += bytes.len() - HEADER_SIZE;
         bytes.truncate(HEADER_SIZE);
+    }
+
+    /// The output for the waiting bytes is small, so it is claimed only with the next ones.
+    fn claim_for_waiting_bytes(&mut self) {
+        let tables = table_bytes(self.builder.codec, self.builder.level, self.builder.size());
+        let total = tables + self.compressor.as_ref().map_or(0, Compressor::size);
+        if let Ok(Err(shortage)) = self.claim.as_mut().map(|claim| claim.cover(total)) {
+            self.claim = Err(shortage);
+        }
     }
 
     fn put(&mut self, bytes: &[u8]) {
@@ -181,7 +209,7 @@ mod tests {
         builder.build()
     }
 
-    fn copy(batch: &[u8], codec: Codec, limit: usize) -> Result<BytesMut, usize> {
+    fn copy(batch: &[u8], codec: Codec, limit: usize) -> Result<BytesMut, CopyError> {
         let header = RawBatch { position: 0, bytes: batch }.header().unwrap();
         let offset_and_timestamp = |offset, time| (7 + i64::from(offset), header.timestamp_of_delta(time));
         let mut copier = BatchCopier::new(BatchBuilder::new(7).codec(codec, None), limit);
@@ -218,8 +246,9 @@ mod tests {
     fn copier_stops_collecting_once_the_batch_exceeds_its_limit() {
         let (plain, compressed) = (source(Codec::None), source(Codec::Lz4));
         assert!(copy(&compressed, Codec::None, plain.len()).is_ok());
-        assert_eq!(copy(&compressed, Codec::None, plain.len() - 1), Err(plain.len()));
-        assert!(copy(&compressed, Codec::None, 1000).unwrap_err() < 2 * BUFFER_BYTES);
+        assert_eq!(copy(&compressed, Codec::None, plain.len() - 1), Err(CopyError::TooLarge(plain.len())));
+        let stopped = copy(&compressed, Codec::None, 1000);
+        assert!(matches!(stopped, Err(CopyError::TooLarge(size)) if size < 2 * BUFFER_BYTES));
     }
 
     #[test]

@@ -29,8 +29,11 @@ fn append(
 fn clean_with(bench: &mut Bench, free_bytes: usize) -> Vec<i64> {
     bench.now += 1_000_000;
     let cleanable = bench.log.borrow_mut().cleanable(bench.now).unwrap().unwrap();
-    let args = CleanArgs { free_memory: &|_| free_bytes, ..args(bench.now) };
-    clean(|| bench.log.borrow_mut(), &cleanable, args, drop).unwrap();
+    let args = args(bench.now);
+    protocol::memory::with_free_bytes(free_bytes, || {
+        clean(|| bench.log.borrow_mut(), &cleanable, args, drop)
+    })
+    .unwrap();
 
     let (bytes, mut offsets) = (read_all(&bench.log.borrow()), Vec::new());
     for batch in protocol::batch::batches(&bytes).map(Result::unwrap) {
