@@ -8,10 +8,11 @@ use std::fs;
 use std::path::Path;
 
 use protocol::batch::control::ControlRecord;
-use protocol::batch::{self, BatchHeader, NO_TIMESTAMP, RawBatch, TimestampType, verify_crc};
+use protocol::batch::{self, BatchHeader, NO_TIMESTAMP, RawBatch, TimestampType};
 use protocol::compress::{LOG_RATIO, max_decompressed};
 use storage::producer_state::ProducerStates;
 
+use super::batch_file::{BatchFile, Found, corrupt};
 use crate::args::jopt::{Exit, Options, Usage, parts};
 use crate::args::option::{Arity, Opt};
 use crate::java::exception::{Exception, Thrown};
@@ -65,6 +66,9 @@ pub(crate) const USAGE: Usage = Usage {
 
 /// What needs Java classes, and the records of a topic that minikafka does not have.
 const NOT_YET: [&str; 3] = ["key-decoder-class", "remote-log-metadata-decoder", "value-decoder-class"];
+
+/// The output is written once this much is waiting.
+const BUFFER_BYTES: usize = 64 * 1024;
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
@@ -184,34 +188,49 @@ impl Dump {
             None => format!("Log starting offset: {}", base_offset(file)?),
         });
 
-        let bytes = read(file)?;
-        let limit = usize::try_from(self.limit).unwrap_or_default().min(bytes.len());
-
-        let mut last = None::<i64>;
-        let mut complaints = String::new();
-        let mut batches = batch::batches(&bytes[..limit]);
-        for batch in batches.by_ref() {
-            let Ok(batch) = batch else { break };
-            let header = batch.header().map_err(corrupt)?;
-            let mut text = batch_line(&batch, &header);
-            if self.with_records {
-                self.records(&batch, &header, &mut text, &mut |offset| {
-                    if let Some(last) = last.filter(|last| last + 1 != offset) {
-                        complaints.push_str(&format!("  {last} is followed by {offset}\n"));
-                    }
-                    last = Some(offset);
-                })?;
-            }
-            screen::out_text(&text);
-        }
+        let mut batches = BatchFile::open(file, u64::try_from(self.limit).unwrap_or_default())?;
+        let mut text = String::new();
+        let complaints = self.batches(file, &mut batches, &mut text);
+        screen::out_text(&text);
+        let complaints = complaints?;
 
         if batches.trailing() > 0 && self.limit == i32::MAX {
             let name = Path::new(file).file_name().unwrap_or_default().to_string_lossy();
             screen::mark_failed();
             screen::out(format!("Found {} invalid bytes at the end of {name}", batches.trailing()));
         }
-        if !complaints.is_empty() {
-            complaints.insert_str(0, &format!("Non-consecutive offsets in {file}\n"));
+        Ok(complaints)
+    }
+
+    /// Prints the batches through the buffer `text`. Returns the complaints that it has not printed yet.
+    fn batches(&self, file: &str, batches: &mut BatchFile, text: &mut String) -> Thrown<String> {
+        let (mut last, mut complaints) = (None::<i64>, String::new());
+        let mut title = Some(format!("Non-consecutive offsets in {file}\n"));
+
+        while let Some(found) = batches.next_batch()? {
+            let is_valid = batches.is_valid(&found)?;
+            if !is_valid {
+                screen::mark_failed();
+            }
+            text.push_str(&batch_line(&found, is_valid));
+
+            if self.with_records {
+                self.records(&batches.load(&found)?, &found.header, text, &mut |offset| {
+                    if let Some(last) = last.filter(|last| last + 1 != offset) {
+                        complaints.extend(title.take());
+                        complaints.push_str(&format!("  {last} is followed by {offset}\n"));
+                    }
+                    last = Some(offset);
+                })?;
+            }
+
+            // A compacted segment can have millions of gaps.
+            if text.len() >= BUFFER_BYTES {
+                screen::out_text(&std::mem::take(text));
+            }
+            if complaints.len() >= 16 * BUFFER_BYTES {
+                screen::err(std::mem::take(&mut complaints).trim_end_matches('\n'));
+            }
         }
         Ok(complaints)
     }
@@ -280,10 +299,6 @@ impl Dump {
     }
 }
 
-fn corrupt(error: impl ToString) -> Exception {
-    Exception::new("org.apache.kafka.common.errors.CorruptRecordException", error.to_string())
-}
-
 fn time_name(header: &BatchHeader) -> &'static str {
     match header.timestamp_type() {
         _ if header.magic == 0 => "NoTimestampType",
@@ -320,7 +335,7 @@ fn control_text(control: &ControlRecord, value: &[u8]) -> String {
     }
 }
 
-fn batch_line(batch: &RawBatch<'_>, header: &BatchHeader) -> String {
+fn batch_line(Found { position, header }: &Found, is_valid: bool) -> String {
     let horizon = header.delete_horizon_ms();
     let horizon =
         horizon.map_or_else(|| "OptionalLong.empty".to_owned(), |time| format!("OptionalLong[{time}]"));
@@ -345,14 +360,12 @@ fn batch_line(batch: &RawBatch<'_>, header: &BatchHeader) -> String {
         )
     };
 
-    let is_valid = verify_crc(batch.bytes).inspect_err(|_| screen::mark_failed()).is_ok();
     format!(
-        "{front} position: {} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: {is_valid}\n",
-        batch.position,
+        "{front} position: {position} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: {is_valid}\n",
         time_name(header),
         header.max_timestamp,
         header.size(),
-        batch.magic(),
+        header.magic,
         header.crc,
     )
 }

@@ -7,18 +7,18 @@ mod commands;
 mod glob;
 mod nodes;
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufRead, stdin};
 use std::path::Path;
 
 use metadata::MetadataImage;
 use metadata::loader::Loader;
-use protocol::batch;
 use protocol::compress::{LOG_RATIO, max_decompressed};
 use protocol::records::Record;
 use rustix::fs::{FlockOperation, fcntl_lock};
 
 use self::commands::Shell;
+use super::batch_file::{BatchFile, corrupt};
 use crate::args::argparse::Commands;
 use crate::args::jopt::Exit;
 use crate::args::option::Opt;
@@ -111,32 +111,24 @@ fn lock(path: &Path) -> Thrown<Option<File>> {
 
 /// Reads all records of a file.
 fn load(path: &Path) -> Thrown<MetadataImage> {
-    let corrupt = |error: &dyn ToString| {
-        Exception::new("org.apache.kafka.common.errors.CorruptRecordException", error.to_string())
-    };
-
-    let bytes =
-        fs::read(path).map_err(|error| Exception::file(&path.to_string_lossy(), &error).asynchronous())?;
+    let mut file = BatchFile::open(&path.to_string_lossy(), u64::MAX).map_err(Exception::asynchronous)?;
 
     let mut loader = Loader::new(MetadataImage::empty());
-    for batch in batch::batches(&bytes) {
-        let batch = batch.map_err(|error| corrupt(&error))?;
-        let header = batch.header().map_err(|error| corrupt(&error))?;
+    while let Some(found) = file.next_batch()? {
+        let header = found.header;
         if header.is_control() {
             continue;
         }
 
+        let batch = file.load(&found)?;
         let mut scratch = Vec::new();
         let records = batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), &mut scratch);
-        for record in records.map_err(|error| corrupt(&error))? {
-            let record = record.map_err(|error| corrupt(&error))?;
+        for record in records.map_err(corrupt)? {
+            let record = record.map_err(corrupt)?;
             let offset = header.base_offset + i64::from(record.offset_delta);
             let time = header.timestamp_of(&record);
-            let (metadata, _) =
-                Record::decode(record.value.unwrap_or_default()).map_err(|error| corrupt(&error))?;
-            loader
-                .replay(offset, header.partition_leader_epoch, time, &metadata)
-                .map_err(|error| corrupt(&error))?;
+            let (metadata, _) = Record::decode(record.value.unwrap_or_default()).map_err(corrupt)?;
+            loader.replay(offset, header.partition_leader_epoch, time, &metadata).map_err(corrupt)?;
         }
     }
 

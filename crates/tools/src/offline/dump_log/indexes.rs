@@ -3,12 +3,12 @@
 //!
 //! An index of the active segment can end with zeros, which are no entries.
 
-use protocol::batch::{RawBatch, batches};
 use storage::txn_index::{AbortedTxn, TXN_ENTRY_SIZE};
 
 use super::{base_offset, max_timestamp, read};
 use crate::args::jopt::Options;
 use crate::java::exception::{Exception, Thrown};
+use crate::offline::batch_file::{BatchFile, Found};
 use crate::output::screen;
 
 /// Runs `--index-sanity-check` on a file.
@@ -95,19 +95,20 @@ fn offset_entries(file: &str) -> Thrown<Vec<(i64, usize)>> {
 }
 
 /// The log beside an index.
-fn log_of(file: &str) -> Thrown<Vec<u8>> {
-    read(&format!("{}.log", file.rsplit_once('.').map_or(file, |(name, _)| name)))
+fn log_of(file: &str) -> Thrown<BatchFile> {
+    BatchFile::open(&format!("{}.log", file.rsplit_once('.').map_or(file, |(name, _)| name)), u64::MAX)
 }
 
-/// The batches from this position on.
-fn batches_from(log: &[u8], position: usize) -> impl Iterator<Item = RawBatch<'_>> {
-    batches(log.get(position..).unwrap_or_default()).map_while(Result::ok)
+/// The first batch from this position on whose last offset is at least `offset`.
+fn find(log: &mut BatchFile, position: usize, offset: i64) -> Option<Found> {
+    log.seek(position as u64);
+    std::iter::from_fn(|| log.next_batch().ok().flatten()).find(|found| found.header.last_offset() >= offset)
 }
 
 /// Prints an `.index` file. Returns where it does not fit its log.
 pub(super) fn offsets(file: &str, options: &Options) -> Thrown<String> {
     let entries = offset_entries(file)?;
-    let log = log_of(file)?;
+    let mut log = log_of(file)?;
     if entries.is_empty() {
         screen::out(format!("{file} is empty."));
         return Ok(String::new());
@@ -118,8 +119,7 @@ pub(super) fn offsets(file: &str, options: &Options) -> Thrown<String> {
 
     let mut complaints = String::new();
     for (offset, position) in entries {
-        let last =
-            batches_from(&log, position).next().and_then(|batch| Some(batch.header().ok()?.last_offset()));
+        let last = find(&mut log, position, i64::MIN).map(|found| found.header.last_offset());
         if last != Some(offset) {
             let last = last.unwrap_or(-1);
             complaints.push_str(&format!("  Index offset: {offset}, log offset: {last}\n"));
@@ -140,7 +140,7 @@ pub(super) fn offsets(file: &str, options: &Options) -> Thrown<String> {
 pub(super) fn times(file: &str, options: &Options) -> Thrown<String> {
     let base = base_offset(file)?;
     let bytes = read(file)?;
-    let log = log_of(file)?;
+    let mut log = log_of(file)?;
     let positions = offset_entries(&file.replace(".timeindex", ".index"))?;
     let entries = bytes.as_chunks::<12>().0;
     if options.has("index-sanity-check") {
@@ -158,15 +158,12 @@ pub(super) fn times(file: &str, options: &Options) -> Thrown<String> {
         if at > 0 && offset == base {
             break;
         }
-        let position = positions
-            .iter()
-            .rev()
-            .find(|(indexed, _)| *indexed <= offset)
-            .map_or(0, |(_, position)| *position);
-        let last = |batch: &RawBatch<'_>| batch.header().map_or(-1, |header| header.last_offset());
-        match batches_from(&log, position).find(|batch| last(batch) >= offset) {
-            Some(batch) if last(&batch) == offset => {
-                let max = max_timestamp(&batch)?;
+        let indexed = &positions[..positions.partition_point(|(indexed, _)| *indexed <= offset)];
+        let position = indexed.last().map_or(0, |(_, position)| *position);
+        let last = |found: &Found| found.header.last_offset();
+        match find(&mut log, position, offset) {
+            Some(found) if last(&found) == offset => {
+                let max = max_timestamp(&log.load(&found)?)?;
                 if max != time {
                     different.push_str(&format!("  Index timestamp: {time}, log timestamp: {max}\n"));
                 }
