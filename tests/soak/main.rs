@@ -3,6 +3,7 @@
 mod age;
 mod failover;
 mod network;
+mod overload;
 mod sizes;
 
 use std::process::ExitCode;
@@ -10,10 +11,11 @@ use std::process::ExitCode;
 type Run = fn(&[String]) -> Option<ExitCode>;
 
 /// The name, usage and entry point of each run.
-const RUNS: [(&str, &str, Run); 4] = [
+const RUNS: [(&str, &str, Run); 5] = [
     ("age", age::USAGE, age::run),
     ("failover", failover::USAGE, failover::run),
     ("network", network::USAGE, network::run),
+    ("overload", overload::USAGE, overload::run),
     ("sizes", sizes::USAGE, sizes::run),
 ];
 

@@ -2,7 +2,7 @@
 //!
 //! Each step runs on a fresh process. It passes if the work succeeds, and the process then still takes a record from a new client.
 
-mod work;
+pub(crate) mod work;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -64,6 +64,8 @@ cargo xtask soak kill [--rounds N] [--first-round M] [--damage-every K]
                                       kill -9 under load, rounds M to N (0 to 1000); damage to files in one of K (5)
 cargo xtask soak age [--mode kraft|zookeeper|dev] [--minutes N] [--memory MIB] [--cpus N] [--rest SECONDS]
                                       equal waves of short-lived clients; fails unless what the brokers use levels off
+cargo xtask soak overload [--minutes N] [--seed N]
+                                      large batches and leaked connections in 128 MiB and 1,024 files
 cargo xtask soak sizes --baseline PROGRAM [--memory MIB] [--only TEXT]
                                       the largest work in a small container; fails if the baseline does more (needs root)
 cargo xtask soak network [--mode kraft|zookeeper|ensemble] [--minutes N] [--only kafka] ...
@@ -127,7 +129,7 @@ fn main() -> ExitCode {
             Some(env) => soak_kill(&shell, &env),
             None => return usage(),
         },
-        ["soak", "age" | "network" | "sizes", ..] => soak(&shell, &args[1..]),
+        ["soak", "age" | "network" | "overload" | "sizes", ..] => soak(&shell, &args[1..]),
         ["soak", "chaos", options @ ..] => match chaos_options(options) {
             Some((faults, mode, env)) => soak_chaos(&shell, faults, mode, &env),
             None => return usage(),

@@ -215,6 +215,6 @@ fn connect(dev: &Dev) -> Outcome<Wire> {
     Ok(Wire::connect_within(dev.address(1), TIMEOUT, TIMEOUT)?)
 }
 
-fn succeeded(error: ErrorCode) -> Outcome {
+pub(crate) fn succeeded(error: ErrorCode) -> Outcome {
     if error == ErrorCode::NONE { Ok(()) } else { Err(format!("the broker responds with {error:?}").into()) }
 }
