@@ -10,7 +10,7 @@
 //! | Open segments | 1/8 of the file descriptor limit; others are reopened on demand | `storage::open_files` |
 //! | Request memory | `queued.max.request.bytes` | `net::budget` |
 //! | Request size | `socket.request.max.bytes` | `net::connection` |
-//! | Any buffer above 2 MiB that holds batches | The free memory of the process | `protocol::memory`, `shortage` |
+//! | Buffers above 2 MiB, and the handling of large requests | The free memory of the process | `protocol::memory`, `shortage` |
 //! | Decoded request | 4 times its size plus 8 MiB, or 64 times its size if it is small | `protocol::guard` |
 //! | Incomplete request | 30 s for the rest and its memory, renewed whenever 4 KiB arrive | `net::connection::timeouts` |
 //! | Unread responses | `connections.max.idle.ms` | `net::connection::timeouts` |

@@ -289,7 +289,7 @@ impl Appending<'_> {
         // If the request did not fit in memory, the connection replaced some of its batches with
         // placeholders:
         //
-        // - `POSTPONED_RECORDS`: earlier batches of this request used up the memory. This batch would fit on
+        // - `POSTPONED_RECORDS`: earlier batches of this request, or other work, used up the memory. This batch would fit on
         //   its own, so it gets an error that the client retries.
         // - `DISCARDED_RECORDS`: the batch is too large even on its own.
         if records == DISCARDED_RECORDS || records == POSTPONED_RECORDS {

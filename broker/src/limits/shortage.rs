@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use net::LogPause;
 use protocol::ErrorCode;
-use protocol::memory::{self, Remedy, SMALL_BYTES};
+use protocol::memory::{self, SMALL_BYTES};
 use tokio::time::Instant;
 
 /// How often work asks for its memory again, and the pause between two attempts. Together, they stay well
@@ -33,16 +33,6 @@ impl MemoryWait {
     }
 }
 
-/// The remedy for the cleaner, which cannot start a batch again, and so waits on its own thread.
-pub(crate) fn wait_blocking(attempts: u32) -> Remedy {
-    if attempts >= ATTEMPTS / 2 {
-        return Remedy::Fail;
-    }
-
-    std::thread::sleep(PAUSE);
-    Remedy::Retry
-}
-
 /// The error for a produced batch whose memory was not free. A Produce request cannot wait once it has begun, so
 /// the producer is told to try again if other work holds large memory.
 pub(crate) fn produce_error(request_bytes: usize, partition: &impl Display) -> ErrorCode {
@@ -55,7 +45,8 @@ pub(crate) fn produce_error(request_bytes: usize, partition: &impl Display) -> E
     ErrorCode::MESSAGE_TOO_LARGE
 }
 
-fn warn(work: &str, partition: &impl Display) {
+/// Logs that `work` has failed for lack of memory.
+pub(crate) fn warn(work: &str, partition: &impl Display) {
     static WARNINGS: LogPause = LogPause::new();
     if WARNINGS.is_over(Instant::now()) {
         tracing::warn!(

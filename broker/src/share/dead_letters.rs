@@ -17,11 +17,12 @@ use protocol::batch::OpenRecordsError;
 use protocol::batch::{self, BatchBuilder, RecordData, record_size};
 use protocol::compress::DecompressError;
 use protocol::compress::{LOG_RATIO, max_decompressed};
-use protocol::memory::{Claim, Shortage};
+use protocol::memory::{self, Claim, Shortage};
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{ProduceRequest, TopicName};
 use storage::AppendOrigin;
+use storage::is_memory_shortage;
 use storage::validate::validate;
 
 use super::in_flight::DeadLetters;
@@ -29,6 +30,7 @@ use crate::clock;
 use crate::cluster::auto_topics::{AutoTopics, is_valid_name};
 use crate::cluster::peers::Peers;
 use crate::config::{BrokerSettings, SettingsSource};
+use crate::limits::shortage;
 use crate::metadata_cache::MetadataCache;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;
@@ -124,8 +126,8 @@ impl DeadLetterQueues {
 
         // All records from one source partition go to the same partition of the dead-letter topic.
         let topic = image.topics.by_id(key.topic).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
-        let originals = if copies { self.read(key, letters).await? } else { Vec::new() };
         let max_bytes = settings.log.max_message_bytes.min(settings.log.segment_bytes) as usize;
+        let originals = if copies { self.read(key, letters, max_bytes).await? } else { Vec::new() };
         let index = key.partition % i32::try_from(target.partitions.len()).unwrap_or(i32::MAX).max(1);
         let leader = target.partitions.get(&index).map_or(-1, |partition| partition.leader);
         let limit = clock::millis(self.settings.load().request_timeout_ms.into());
@@ -190,7 +192,12 @@ impl DeadLetterQueues {
 
     /// Reads the original records from the source partition, up to about [`ROUND_BYTES`]. Narrows `letters`
     /// to the offsets that were read.
-    async fn read(&self, key: &ShareKey, letters: &mut DeadLetters) -> Result<Vec<Original>, ErrorCode> {
+    async fn read(
+        &self,
+        key: &ShareKey,
+        letters: &mut DeadLetters,
+        max_bytes: usize,
+    ) -> Result<Vec<Original>, ErrorCode> {
         let partition = self.replicas.by_id(key.topic, key.partition)?;
         let (log_dir, DeadLetters { first, last, .. }) = (partition.log_dir(), *letters);
         let read = move || {
@@ -198,7 +205,15 @@ impl DeadLetterQueues {
             let from = first.max(state.log.log_start_offset());
             let slice = partition.read(&state, from, ROUND_BYTES, ReadBound::HighWatermark, true).ok()?;
             drop(state);
-            originals(&slice.read().ok()?, first, last).ok()
+
+            match slice.read().and_then(|bytes| Ok(originals(&bytes, first, last, max_bytes)?)) {
+                // The record's headers say where it is, so one that can never be copied need not block the others.
+                Err(error) if is_memory_shortage(&error) && memory::claims() == 0 => {
+                    shortage::warn("copy a dead letter's record from", &partition.name);
+                    Some((Vec::new(), first))
+                }
+                read => read.ok(),
+            }
         };
         let read = self.replicas.read_blocking(log_dir, read).await.flatten();
         let (originals, read_up_to) = read.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
@@ -254,8 +269,14 @@ fn succeeded(code: ErrorCode) -> Result<(), ErrorCode> {
 }
 
 /// Extracts the records at offsets `first..=last` from the batches in `bytes`, stopping early once the
-/// extracted records total [`ROUND_BYTES`]. Also returns the offset up to which the result is complete.
-fn originals(bytes: &[u8], first: i64, last: i64) -> Result<(Vec<Original>, i64), Shortage> {
+/// extracted records total [`ROUND_BYTES`]. Also returns the offset up to which the result is complete. A key
+/// or value above `max_bytes` is left out, because the dead-letter topic would not take it.
+fn originals(
+    bytes: &[u8],
+    first: i64,
+    last: i64,
+    max_bytes: usize,
+) -> Result<(Vec<Original>, i64), Shortage> {
     let mut claim = Claim::new();
     let (mut found, mut size, mut scratch, mut end) = (Vec::new(), 0, Vec::new(), last);
     for raw in batch::batches(bytes).map_while(Result::ok) {
@@ -268,10 +289,11 @@ fn originals(bytes: &[u8], first: i64, last: i64) -> Result<(Vec<Original>, i64)
         for record in records.into_iter().flatten().map_while(Result::ok) {
             let offset = header.base_offset + i64::from(record.offset_delta);
             if (first..=last).contains(&offset) {
-                // The record is copied here, and again into the batch of dead letters.
+                let [key, value] =
+                    [record.key, record.value].map(|part| part.filter(|part| part.len() <= max_bytes));
                 size += record.size;
-                claim.cover(2 * size)?;
-                found.push((offset, record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec)));
+                let copy = || (offset, key.map(<[u8]>::to_vec), value.map(<[u8]>::to_vec));
+                found.push(claim.allocate(size.min(ROUND_BYTES + 2 * max_bytes), copy)?);
                 if size >= ROUND_BYTES {
                     return Ok((found, offset));
                 }

@@ -18,7 +18,6 @@ use std::time::{Duration, Instant};
 
 use net::tasks::Tasks;
 use parking_lot::Mutex;
-use protocol::memory;
 use storage::PendingDeletion;
 use storage::compaction::{CleanArgs, CleanError, Cleanable, Cleaned};
 use storage::dirs::Checkpoint;
@@ -35,7 +34,6 @@ use crate::clock;
 use crate::clock::millis;
 use crate::context::Context;
 use crate::limits::memory::MemoryShares;
-use crate::limits::shortage;
 use crate::metadata_cache::is_internal;
 use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::partition::{LockedLog, Partition};
@@ -304,7 +302,7 @@ impl Cleaner {
             old.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms))
         };
         let began = Instant::now();
-        let cleaned = memory::when_short(shortage::wait_blocking, || clean(lock, cleanable, args, remove))?;
+        let cleaned = clean(lock, cleanable, args, remove)?;
 
         tracing::info!(
             partition = %partition.name, from = cleanable.first_dirty_offset, to = cleaned.end_offset,

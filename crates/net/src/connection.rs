@@ -17,6 +17,7 @@
 //! read buffer. Nothing is read while the socket's send buffer is full, or while an exclusive request is
 //! pending. If the peer disconnects, a parked request is notified before it is polled again.
 
+mod large_request;
 mod link;
 mod recall;
 mod receive;
@@ -35,6 +36,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
+use self::large_request::within_memory;
 use self::timeouts::{Held, Missing, Timeouts};
 use self::totals::Totals;
 use crate::budget::in_use::CountedSocket;
@@ -335,6 +337,7 @@ impl<S: Service> Connection<S> {
 
             // Handle the complete frames in the read buffer.
             let handled = self.handle_frames();
+            let was_heavy = self.service.is_turn_over(&self.session);
             self.service.turn_ended(&mut self.session);
             if self.frames.is_counted() && !self.frames.has_free_pass(0) {
                 // Shrink now, or a peer that sends continuously would keep its large buffer forever.
@@ -368,7 +371,7 @@ impl<S: Service> Connection<S> {
                 }
             }
 
-            if more {
+            if more || was_heavy {
                 self.yield_to_others().await;
                 continue;
             }
@@ -594,7 +597,7 @@ impl<S: Service> Connection<S> {
             }
 
             let outcome = if self.parked.is_empty() {
-                self.service.call(&mut self.session, frame, &mut self.out)
+                within_memory(frame, |frame| self.service.call(&mut self.session, frame, &mut self.out))
             } else if !self.service.may_overtake(frame) {
                 // This wait is parked behind the pending requests, so the frame is retried after they
                 // complete.
@@ -602,7 +605,8 @@ impl<S: Service> Connection<S> {
             } else {
                 // Use a separate outbox, because the responses of the parked requests must be sent first.
                 let mut out = Outbox::new();
-                let outcome = self.service.call(&mut self.session, frame, &mut out);
+                let outcome =
+                    within_memory(frame, |frame| self.service.call(&mut self.session, frame, &mut out));
                 if matches!(outcome, RequestOutcome::Responded) {
                     self.parked_bytes += out.memory();
                     self.parked.push_back(Parked::Responded(out));

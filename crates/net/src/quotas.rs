@@ -259,7 +259,7 @@ impl ConnectionQuotas {
         let (now, files) = (Instant::now(), state.settings.files);
         let activity = Arc::new(Activity::new(now));
         let mut slots = self.slots.lock();
-        let id = slots.enter(&activity, files, now).ok_or_else(|| slots.remedy(files))?;
+        let id = slots.enter(ip, &activity, files, now).ok_or_else(|| slots.remedy(files))?;
 
         // The rate comes last, because a connection that waits must be recorded only once.
         let throttle_ms = state.addresses.record(ip, self.now_ms());

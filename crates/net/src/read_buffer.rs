@@ -128,9 +128,10 @@ impl ReadBuffer {
     }
 
     /// Discards the batches of the first frame beyond `max_record_bytes`, now and as they arrive. Returns
-    /// false unless it is a Produce request.
-    pub(crate) fn discard_records(&mut self, max_record_bytes: usize) -> bool {
-        let Some(cutter) = RecordCutter::of(&self.data[self.start..self.end], max_record_bytes) else {
+    /// false unless it is a Produce request. See [`RecordCutter::of`].
+    pub(crate) fn discard_records(&mut self, max_record_bytes: usize, later_bytes: usize) -> bool {
+        let Some(cutter) = RecordCutter::of(&self.data[self.start..self.end], max_record_bytes, later_bytes)
+        else {
             return false;
         };
 

@@ -28,8 +28,8 @@ const REPLICATION_MARGIN_PART: usize = 32;
 static LEDGER: Mutex<Ledger> = Mutex::new(Ledger::UNLIMITED);
 
 thread_local! {
-    /// See [`when_short`].
-    static REMEDY: Cell<fn(u32) -> Remedy> = const { Cell::new(|_| Remedy::Fail) };
+    /// See [`essential`].
+    static IS_ESSENTIAL: Cell<bool> = const { Cell::new(false) };
     /// See [`with_free_bytes`].
     static PRETENDED_FREE_BYTES: Cell<usize> = const { Cell::new(usize::MAX) };
 }
@@ -57,17 +57,6 @@ impl From<Shortage> for io::Error {
     fn from(shortage: Shortage) -> Self {
         Self::new(io::ErrorKind::OutOfMemory, shortage)
     }
-}
-
-/// What a claim does if its memory is not free.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Remedy {
-    /// It returns a [`Shortage`].
-    Fail,
-    /// It measures again.
-    Retry,
-    /// It takes the memory from the margin.
-    Exceed,
 }
 
 #[derive(Debug)]
@@ -148,24 +137,12 @@ pub fn claims() -> usize {
     ledger().claims
 }
 
-/// Runs `work`. If one of its claims finds too little memory, it calls `remedy` with the number of its earlier
-/// attempts. `remedy` may block.
-pub fn when_short<T>(remedy: fn(u32) -> Remedy, work: impl FnOnce() -> T) -> T {
-    struct Restore(fn(u32) -> Remedy);
-
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            REMEDY.set(self.0);
-        }
-    }
-
-    let _restore = Restore(REMEDY.replace(remedy));
-    work()
-}
-
 /// Runs work that a node cannot do without, such as loading its own state. Its claims count, but never fail.
 pub fn essential<T>(work: impl FnOnce() -> T) -> T {
-    when_short(|_| Remedy::Exceed, work)
+    let before = IS_ESSENTIAL.replace(true);
+    let result = work();
+    IS_ESSENTIAL.set(before);
+    result
 }
 
 /// For tests: runs `work` as if no more than `bytes` were ever free.
@@ -224,30 +201,19 @@ impl Claim {
         let more = (total - self.bytes).max(STEP_BYTES);
         let margin_part = if self.is_for_replication { REPLICATION_MARGIN_PART } else { MARGIN_PART };
 
-        let mut attempts = 0;
-        loop {
-            let mut locked = ledger();
-            locked.end_promise(self);
-            if more > locked.free_bytes(margin_part) {
-                (locked.limit.trim)();
-            }
+        let mut ledger = ledger();
+        ledger.end_promise(self);
+        if more > ledger.free_bytes(margin_part) {
+            (ledger.limit.trim)();
 
-            let free_bytes = locked.free_bytes(margin_part);
-            if more <= free_bytes {
-                locked.grant(self, more);
-                return Ok(());
-            }
-
-            drop(locked);
-            match REMEDY.get()(attempts) {
-                Remedy::Fail => return Err(Shortage { free_bytes }),
-                Remedy::Retry => attempts += 1,
-                Remedy::Exceed => {
-                    ledger().grant(self, more);
-                    return Ok(());
-                }
+            let free_bytes = ledger.free_bytes(margin_part);
+            if more > free_bytes && !IS_ESSENTIAL.get() {
+                return Err(Shortage { free_bytes });
             }
         }
+
+        ledger.grant(self, more);
+        Ok(())
     }
 }
 
@@ -319,14 +285,5 @@ mod tests {
             assert_eq!(essential(|| Claim::new().cover(50 * MIB)), Ok(()));
             assert_eq!(Claim::new().cover(SMALL_BYTES + 1), Err(Shortage { free_bytes: 0 }));
         });
-    }
-
-    #[test]
-    fn claim_that_waits_gets_the_memory_that_becomes_free() {
-        let free_later = |attempts| {
-            PRETENDED_FREE_BYTES.set(attempts as usize * MIB);
-            Remedy::Retry
-        };
-        assert_eq!(with_free_bytes(0, || when_short(free_later, || Claim::new().cover(5 * MIB))), Ok(()));
     }
 }

@@ -68,6 +68,14 @@ pub fn is_shortage(error: &(dyn Error + 'static)) -> bool {
     })
 }
 
+/// Whether the shortage is that of a [claim](protocol::memory::Claim), which is usual on a small node.
+pub fn is_memory_shortage(error: &(dyn Error + 'static)) -> bool {
+    let causes = std::iter::successors(Some(error), |error| (*error).source());
+    causes
+        .filter_map(|error| error.downcast_ref::<io::Error>()?.get_ref())
+        .any(|inner| inner.is::<Shortage>())
+}
+
 /// Why a read returns no data.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {

@@ -32,7 +32,7 @@ pub mod validate;
 pub use advances::Advances;
 pub use cold::ColdPart;
 pub use config::LogConfig;
-pub use error::{ReadError, StorageError, is_shortage};
+pub use error::{ReadError, StorageError, is_memory_shortage, is_shortage};
 pub use log::{
     AppendArgs, AppendError, AppendInfo, ExpiredSegments, FlushJob, Log, LogSlice, OpenArgs, OpenError,
     PendingDeletion, RecoveryReport,

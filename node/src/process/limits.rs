@@ -15,6 +15,9 @@ const MIN_MEMORY_BYTES: usize = 32 << 20;
 /// everything else.
 const EIGHTHS_FOR_CONNECTIONS: usize = 6;
 
+/// Under a low limit, an eighth is not enough for a node's own sockets and files.
+const MIN_OTHER_FILES: usize = 80;
+
 /// The value of `memory.limit.bytes`.
 pub(crate) fn configured_memory(properties: &StaticConfig) -> Option<usize> {
     let bytes = BrokerConfig::of(&Layers::of(properties)).memory_limit_bytes?;
@@ -35,7 +38,9 @@ pub(crate) fn capacity(configured_memory: Option<usize>) -> Capacity {
 
     let memory_bytes = memory(configured_memory);
     protocol::memory::set_limit(Limit { bytes: memory_bytes, in_use: net::memory_in_use, trim: trim_heap });
-    Capacity { memory_bytes, files: eighth * EIGHTHS_FOR_CONNECTIONS }
+
+    let files = (eighth * EIGHTHS_FOR_CONNECTIONS).saturating_sub(MIN_OTHER_FILES.saturating_sub(eighth));
+    Capacity { memory_bytes, files: files.max(2 * eighth) }
 }
 
 /// Returns the limits for one broker in a `dev` cluster of `brokers` brokers. Their connections share one

@@ -10,9 +10,10 @@ use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
 use protocol::compress::Codec;
+use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::list_offsets_request::ListOffsetsTopic;
 use protocol::messages::produce_request::PartitionProduceData;
-use protocol::messages::{ListOffsetsRequest, ProduceRequest};
+use protocol::messages::{FetchRequest, ListOffsetsRequest, ProduceRequest};
 use serde_json::json;
 
 fn start(brokers: &str, memory_mib: usize) -> (Dev, Wire) {
@@ -133,6 +134,21 @@ fn batch_whose_recompressed_copy_cannot_fit_gets_an_error() {
 }
 
 #[test]
+fn request_whose_handling_cannot_fit_closes_only_its_connection() {
+    let _alone = crate::alone();
+    let (dev, mut wire) = start("1", 128);
+    let fetch = |count| {
+        let partitions = (0..count).map(|index| FetchPartition::default().with_partition(index)).collect();
+        FetchRequest::default()
+            .with_topics(vec![FetchTopic::default().with_topic(name("t")).with_partitions(partitions)])
+    };
+
+    let mut other = Wire::connect(dev.address(1)).expect("a connection");
+    assert!(other.call(4, &fetch(400_000)).is_err());
+    assert_eq!(wire.call(4, &fetch(20_000)).expect("a response").responses[0].partitions.len(), 20_000);
+}
+
+#[test]
 fn client_that_leaks_consumers_leaves_room_for_its_working_ones_and_for_others() {
     let _alone = crate::alone();
     let dev = Dev::with_open_files(256, &[]);
@@ -144,9 +160,13 @@ fn client_that_leaks_consumers_leaves_room_for_its_working_ones_and_for_others()
     let leaked =
         (0..300).map(|_| connect()).filter_map(|mut wire| wire.fetch("t", 0, 0, 1).ok().map(|_| wire));
     let leaked: Vec<_> = leaked.collect();
-    assert!((100..160).contains(&leaked.len()), "{}", leaked.len());
+    assert!((80..120).contains(&leaked.len()), "{}", leaked.len());
 
     assert_eq!(working.produce("t", 0, batch(&["second"])).expect("a response"), (ErrorCode::NONE, 1));
+
+    // Connections that never stay idle for long must not keep a tool out either.
+    let _polling: Vec<_> =
+        (0..100).map(|_| connect()).filter_map(|mut wire| wire.metadata("t").ok().map(|_| wire)).collect();
     assert_eq!(connect().create_topic("by-a-tool", 1).expect("a response"), ErrorCode::NONE);
     if cfg!(target_os = "linux") {
         let mut other = Wire::connect_from(dev.address(1), [127, 0, 0, 2].into()).expect("a connection");
@@ -162,7 +182,7 @@ fn body_with_millions_of_values_is_refused_at_little_cost() {
 
     for (count, status) in [(2_000_000, 413), (400_000, 400)] {
         let body = json!({"that": [{"topic": "t", "records": vec![0; count]}]});
-        assert_eq!(dev.call("POST", "/expect", &body).0, status);
+        assert_eq!(dev.call("POST", "expect", &body).0, status);
     }
     assert!(peak_kib(dev.child.id()) - before_kib < 20 << 10);
 }

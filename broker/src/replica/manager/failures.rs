@@ -112,7 +112,9 @@ impl ReplicaManager {
     pub(crate) fn io_failed(&self, log_dir: usize, error: &(dyn Error + 'static)) -> bool {
         if !is_shortage(error) {
             self.dir_failed(log_dir, &error);
-        } else if !self.is_shortage_logged.swap(true, Ordering::Relaxed) {
+        } else if !storage::is_memory_shortage(error)
+            && !self.is_shortage_logged.swap(true, Ordering::Relaxed)
+        {
             tracing::error!(
                 "{error}; the disk is fine, but there are too many open files or too little memory: raise the limit for open \
                  files (`ulimit -n`, `LimitNOFILE` of systemd), or give the process more memory"

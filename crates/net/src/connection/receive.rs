@@ -119,8 +119,12 @@ impl<S: Service> Connection<S> {
         self.short_since = None;
         self.timeouts.frame_moved_on();
 
+        // While other work holds large memory, the producer should try again.
+        let own_claims = usize::from(self.read.memory() > SMALL_BYTES);
+        let later_bytes = if memory::claims() > own_claims { memory::usable_bytes() } else { 0 };
+
         // Some memory stays for the rest of the request, and for other connections.
-        if self.read.discard_records(free_bytes / 8 * 7) {
+        if self.read.discard_records(free_bytes / 8 * 7, later_bytes) {
             Ok(true)
         } else {
             Err(io::ErrorKind::OutOfMemory.into())

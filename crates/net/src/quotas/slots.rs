@@ -1,13 +1,14 @@
 //! Shares out the connections that the file descriptors and the memory of the process allow, on all listeners.
 //!
-//! A connection becomes a *data connection* with its first request that produces, fetches, or belongs to a group
-//! member or a transaction. Two rules keep a client that leaks connections from harming others:
+//! A connection becomes a *data connection* with its first request that produces, fetches, belongs to a group
+//! member or a transaction, or comes from a node. Two rules keep a client that leaks connections from harming others:
 //!
 //! 1. A data connection is never closed for a newcomer. Instead, a client gets no further ones when it has
 //!    its share: they are closed at their first such request, and the client tries again later. The share leaves
-//!    room for other clients, and a sixteenth of the slots for all other connections. Replicas have no limit.
+//!    room for other clients, and for connections of the other kind. Nodes have no limit.
 //! 2. Any other connection holds no state, and its client reconnects when it needs to. If no slot is free, a new
-//!    connection replaces the oldest one that is idle. So tools and nodes always get in.
+//!    connection replaces one that is between two requests: the oldest of the client that has the most. So tools and
+//!    nodes always get in.
 //!
 //! A client is an IP address, because one application can use any number of client ids.
 
@@ -25,10 +26,9 @@ use tokio::time::Instant;
 use super::activity::Activity;
 
 /// The requests that make a data connection.
-const DATA_APIS: [i16; 16] = [
+const DATA_APIS: [i16; 15] = [
     ApiKey::PRODUCE,
     ApiKey::FETCH,
-    ApiKey::OFFSET_COMMIT,
     ApiKey::JOIN_GROUP,
     ApiKey::SYNC_GROUP,
     ApiKey::HEARTBEAT,
@@ -43,11 +43,24 @@ const DATA_APIS: [i16; 16] = [
     ApiKey::TXN_OFFSET_COMMIT,
     ApiKey::END_TXN,
 ];
+/// The requests that only nodes send.
+const NODE_APIS: [i16; 8] = [
+    ApiKey::BROKER_HEARTBEAT,
+    ApiKey::VOTE,
+    ApiKey::BEGIN_QUORUM_EPOCH,
+    ApiKey::FETCH_SNAPSHOT,
+    ApiKey::ENVELOPE,
+    ApiKey::ALTER_PARTITION,
+    ApiKey::LEADER_AND_ISR,
+    ApiKey::UPDATE_METADATA,
+];
 /// The first version of AddPartitionsToTxn that only brokers send.
 const VERIFICATION_VERSION: i16 = 4;
 
-/// After a shorter pause, a tool is probably between two requests. Nodes send their heartbeats more often, too.
-const MIN_IDLE: Duration = Duration::from_secs(3);
+/// After a shorter pause, a tool is probably about to send its next request.
+const MIN_IDLE: Duration = Duration::from_millis(100);
+/// A client with fewer data connections than this may take half of the slots that are kept for other connections.
+const FEW: usize = 4;
 /// The slots that exist however little memory is free.
 const FIRST_SLOTS: usize = 512;
 /// Further slots are added this many at a time, while the memory for them is free.
@@ -66,15 +79,33 @@ pub(super) struct Slots {
     added: usize,
     next_id: u64,
     /// The connections that may be replaced, oldest first.
-    others: BTreeMap<u64, Arc<Activity>>,
+    others: BTreeMap<u64, (IpAddr, Arc<Activity>)>,
+    others_by_client: Counts,
     closing: usize,
     data: usize,
-    data_by_client: HashMap<IpAddr, usize>,
+    data_by_client: Counts,
+}
+
+/// The number of connections of each client that has any.
+#[derive(Default)]
+struct Counts(HashMap<IpAddr, usize>);
+
+impl Counts {
+    fn add(&mut self, client: IpAddr) {
+        *self.0.entry(client).or_default() += 1;
+    }
+
+    fn remove(&mut self, client: IpAddr) {
+        if let Some(count @ 2..) = self.0.remove(&client) {
+            self.0.insert(client, count - 1);
+        }
+    }
 }
 
 /// Whether this request makes its connection a data connection.
 pub(super) fn is_data(frame: &[u8]) -> bool {
-    frame.first_chunk().is_some_and(|key| DATA_APIS.contains(&i16::from_be_bytes(*key)))
+    let key = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
+    key.is_some_and(|key| DATA_APIS.contains(&key) || NODE_APIS.contains(&key))
 }
 
 /// Whether a node of the cluster has sent this request.
@@ -84,29 +115,37 @@ pub(super) fn is_from_node(frame: &[u8]) -> bool {
         ApiKey::ADD_PARTITIONS_TO_TXN => header.api_version >= VERIFICATION_VERSION,
         ApiKey::FETCH => guard::decode::<FetchRequest>(header.api_version, &frame[header.body_start..])
             .is_ok_and(|fetch| fetch.replica_id.0 >= 0 || fetch.replica_state.replica_id.0 >= 0),
-        _ => false,
+        key => NODE_APIS.contains(&key),
     }
 }
 
 impl Slots {
     /// Gives a new connection a slot, and returns its id. `None` if it must wait. At most `files` connections
     /// are open.
-    pub(super) fn enter(&mut self, activity: &Arc<Activity>, files: usize, now: Instant) -> Option<u64> {
+    pub(super) fn enter(
+        &mut self,
+        client: IpAddr,
+        activity: &Arc<Activity>,
+        files: usize,
+        now: Instant,
+    ) -> Option<u64> {
         let has_slot = self.open() < self.capacity(files) || self.grow(files) || self.close_idle(now);
         if !has_slot {
             return None;
         }
 
         self.next_id += 1;
-        self.others.insert(self.next_id, activity.clone());
+        self.others.insert(self.next_id, (client, activity.clone()));
+        self.others_by_client.add(client);
         Some(self.next_id)
     }
 
     /// Whether a client may have another data connection. Its own ones count an eighth more, so that there is
     /// always room for a client that has fewer.
     pub(super) fn has_share_left(&mut self, client: IpAddr, files: usize) -> bool {
-        let load = self.data + self.data_by_client.get(&client).map_or(0, |own| own / 8);
-        while load >= self.capacity(files) - self.capacity(files) / 16 {
+        let own = self.data_by_client.0.get(&client).copied().unwrap_or(0);
+        let kept_part = if own < FEW { 32 } else { 16 };
+        while self.data + own / 8 >= self.capacity(files) - self.capacity(files) / kept_part {
             if !self.grow(files) {
                 return false;
             }
@@ -116,10 +155,10 @@ impl Slots {
 
     /// Counts a connection as a data connection. Returns false if it is already being replaced.
     pub(super) fn make_data(&mut self, id: u64, client: IpAddr) -> bool {
-        let is_open = self.others.remove(&id).is_some();
+        let is_open = self.remove_other(id).is_some();
         if is_open {
             self.data += 1;
-            *self.data_by_client.entry(client).or_default() += 1;
+            self.data_by_client.add(client);
         }
         is_open
     }
@@ -129,11 +168,9 @@ impl Slots {
         match client {
             Some(client) => {
                 self.data -= 1;
-                if let Some(own @ 2..) = self.data_by_client.remove(&client) {
-                    self.data_by_client.insert(client, own - 1);
-                }
+                self.data_by_client.remove(client);
             }
-            None if self.others.remove(&id).is_some() => {}
+            None if self.remove_other(id).is_some() => {}
             None => self.closing -= 1,
         }
 
@@ -170,12 +207,27 @@ impl Slots {
             return false;
         }
 
-        let idle = self.others.iter().find(|(_, activity)| activity.is_idle_for(MIN_IDLE, now));
-        let Some((&id, activity)) = idle else { return false };
+        let most = self
+            .others_by_client
+            .0
+            .iter()
+            .max_by_key(|(client, count)| (**count, **client))
+            .map(|(client, _)| client);
+        let mut idle = self.others.iter().filter(|(_, (_, activity))| activity.is_idle_for(MIN_IDLE, now));
+        let replaced = idle.clone().find(|(_, (client, _))| Some(client) == most).or_else(|| idle.next());
+        let Some(activity) = replaced.map(|(id, _)| *id).and_then(|id| self.remove_other(id)) else {
+            return false;
+        };
+
         activity.close();
-        self.others.remove(&id);
         self.closing += 1;
         true
+    }
+
+    fn remove_other(&mut self, id: u64) -> Option<Arc<Activity>> {
+        let (client, activity) = self.others.remove(&id)?;
+        self.others_by_client.remove(client);
+        Some(activity)
     }
 }
 
@@ -188,7 +240,7 @@ mod tests {
         let (client, now) = (IpAddr::from([10, 0, 0, client]), Instant::now());
         let mut opened = 0;
         while slots.has_share_left(client, files) {
-            let id = slots.enter(&Arc::new(Activity::new(now)), files, now).unwrap();
+            let id = slots.enter(client, &Arc::new(Activity::new(now)), files, now).unwrap();
             opened += usize::from(slots.make_data(id, client));
         }
         opened
@@ -197,8 +249,8 @@ mod tests {
     #[test]
     fn client_with_the_most_connections_leaves_room_for_the_next_one_and_for_tools() {
         let mut slots = Slots::default();
-        assert_eq!([1, 2, 3].map(|client| take_share(&mut slots, client, 768)), [640, 72, 8]);
-        assert_eq!(768 - slots.open(), 48);
+        assert_eq!([1, 2, 3, 4, 5].map(|client| take_share(&mut slots, client, 768)), [640, 72, 8, 4, 4]);
+        assert_eq!(768 - slots.open(), 40);
     }
 
     #[test]

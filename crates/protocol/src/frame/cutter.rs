@@ -11,7 +11,7 @@ use crate::wire::{DecodeError, FieldWriter, Form, Reader};
 
 /// Takes the place of a partition's records if they do not fit in memory. It is shorter than any batch.
 pub const DISCARDED_RECORDS: &[u8; 9] = b"discarded";
-/// The same for records that would fit without those before them in the request.
+/// The same for records that would fit without those before them in the request, or without other work.
 pub const POSTPONED_RECORDS: &[u8; 9] = b"postponed";
 
 /// However little memory is free, batches stay in the request until they add up to this size.
@@ -32,6 +32,7 @@ pub struct RecordCutter {
     pending: Pending,
     retained_record_bytes: usize,
     max_record_bytes: usize,
+    later_bytes: usize,
     form: Form,
     next: Part,
     topics_left: usize,
@@ -58,8 +59,9 @@ enum Part {
 
 impl RecordCutter {
     /// A cutter for the frame that begins with these bytes, including its size field. `None` unless it is a
-    /// Produce request. It keeps batches while they add up to at most `max_record_bytes`.
-    pub fn of(frame: &[u8], max_record_bytes: usize) -> Option<Self> {
+    /// Produce request. It keeps batches while they add up to at most `max_record_bytes`. A batch of up to
+    /// `later_bytes` may fit when other work has ended.
+    pub fn of(frame: &[u8], max_record_bytes: usize, later_bytes: usize) -> Option<Self> {
         let mut fields = Reader::new(frame);
         let left = usize::try_from(fields.i32().ok()?).ok()?;
         let (api_key, version) = (fields.i16().ok()?, fields.i16().ok()?);
@@ -70,6 +72,7 @@ impl RecordCutter {
             pending: Pending::Keep(0),
             retained_record_bytes: 0,
             max_record_bytes: max_record_bytes.max(MIN_RETAINED_BYTES),
+            later_bytes,
             form: Form { version, flexible: is_flexible(api_key, version) },
             next: Part::Head,
             topics_left: 0,
@@ -190,7 +193,7 @@ impl RecordCutter {
         let overwritten = records.bytes(DISCARDED_RECORDS.len())?.len();
         let mut replacement = BytesMut::from(&index.to_be_bytes()[..]);
         FieldWriter::new(&mut replacement, self.form.flexible).length(Some(overwritten), false);
-        replacement.extend_from_slice(if size <= self.max_record_bytes {
+        replacement.extend_from_slice(if size <= self.max_record_bytes.max(self.later_bytes) {
             POSTPONED_RECORDS
         } else {
             DISCARDED_RECORDS
@@ -245,7 +248,7 @@ mod tests {
 
     /// Passes `sent` through a cutter in pieces. Returns what remains, and whether the cutter has finished.
     fn cut(sent: &[u8], piece: usize) -> (Vec<u8>, bool) {
-        let mut cutter = RecordCutter::of(sent, 0).unwrap();
+        let mut cutter = RecordCutter::of(sent, 0, 0).unwrap();
         let mut buffer = sent[..8].to_vec();
         for piece in sent[8..].chunks(piece) {
             buffer.extend_from_slice(piece);

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, BufReader, Read};
 
-use protocol::batch::{BatchHeader, Checksum, HEADER_SIZE, RawBatch, batch_size};
+use protocol::batch::{BatchError, BatchHeader, Checksum, HEADER_SIZE, RawBatch, batch_size};
 use protocol::memory::SMALL_BYTES;
 
 use crate::java::exception::{Exception, Thrown};
@@ -21,6 +21,8 @@ pub(super) struct BatchFile {
     end: u64,
     /// The bytes of the last batch that have been read.
     bytes: Vec<u8>,
+    /// Why the bytes after the last batch are not the beginning of another one.
+    pub(super) damage: Option<BatchError>,
 }
 
 /// A batch whose header has been read.
@@ -37,7 +39,7 @@ impl BatchFile {
         let end = file.metadata().map_err(failed)?.len().min(limit);
 
         let reader = BufReader::with_capacity(READ_BYTES, file);
-        Ok(Self { name: name.to_owned(), reader, read_to: 0, next: 0, end, bytes: Vec::new() })
+        Ok(Self { name: name.to_owned(), reader, read_to: 0, next: 0, end, bytes: Vec::new(), damage: None })
     }
 
     /// Continues at another position.
@@ -55,7 +57,8 @@ impl BatchFile {
         let (position, left) = (self.next, self.trailing());
         self.read(position, left.min(HEADER_SIZE as u64) as usize)?;
 
-        let size = batch_size(&self.bytes).ok().flatten().filter(|size| *size as u64 <= left);
+        let size = batch_size(&self.bytes).map_err(|error| self.damage = Some(error));
+        let size = size.ok().flatten().filter(|size| *size as u64 <= left);
         let Some(size) = size else { return Ok(None) };
         let header = BatchHeader::parse(&self.bytes[..size.min(self.bytes.len())]).map_err(corrupt)?;
 
@@ -73,17 +76,21 @@ impl BatchFile {
         Ok(checksum.sum() == header.crc)
     }
 
-    /// Reads the whole batch. A large one must be valid, because a damaged length can claim most of the file.
+    /// Reads the whole batch. A damaged length can claim most of the file, so a large batch must be valid, or end
+    /// where the file does or another batch begins.
     pub(super) fn load(&mut self, found: &Found) -> Thrown<RawBatch<'_>> {
-        if found.header.size() > SMALL_BYTES && !self.is_valid(found)? {
-            return Err(corrupt(format!(
-                "The batch at position {} does not match its checksum",
-                found.position
-            )));
+        if found.header.size() > SMALL_BYTES && !self.is_valid(found)? && !self.ends_plausibly(found)? {
+            return Err(corrupt(format!("The batch at position {} has a damaged length", found.position)));
         }
 
         self.read(found.position, found.header.size())?;
         Ok(RawBatch { position: found.position as usize, bytes: &self.bytes })
+    }
+
+    fn ends_plausibly(&mut self, Found { position, header }: &Found) -> Thrown<bool> {
+        let end = position + header.size() as u64;
+        self.read(end, (self.end - end).min(HEADER_SIZE as u64) as usize)?;
+        Ok(end == self.end || BatchHeader::parse(&self.bytes).is_ok())
     }
 
     fn read(&mut self, position: u64, len: usize) -> Thrown<()> {
@@ -109,21 +116,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batches_are_checked_without_holding_them_and_a_damaged_large_one_is_never_loaded() {
+    fn large_batch_is_checked_in_pieces_and_loaded_unless_its_length_is_damaged() {
         let mut builder = BatchBuilder::new(0);
         builder.push_pair(0, None, Some(&vec![7; 3 << 20]));
         let batch = builder.build();
-        let mut bytes = [&batch[..], &batch[..], &batch[..100]].concat();
+        let mut bytes = batch.repeat(4);
         bytes[batch.len() + 1000] ^= 1;
+        bytes[2 * batch.len() + 10] ^= 0x10;
 
         let temp = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&temp, bytes).unwrap();
         let mut file = BatchFile::open(temp.path().to_str().unwrap(), u64::MAX).unwrap();
-        let [good, damaged] = [(); 2].map(|()| file.next_batch().unwrap().unwrap());
-        assert!(file.next_batch().unwrap().is_none() && file.trailing() == 100);
+        let [good, bad_value, bad_length] = [(); 3].map(|()| file.next_batch().unwrap().unwrap());
+        assert!(file.next_batch().unwrap().is_none() && file.damage.is_some());
 
-        assert_eq!([&good, &damaged].map(|found| file.is_valid(found).unwrap()), [true, false]);
-        assert!(file.load(&damaged).is_err() && file.bytes.capacity() <= 2 * READ_BYTES);
+        assert_eq!([&good, &bad_value].map(|found| file.is_valid(found).unwrap()), [true, false]);
+        assert!(file.load(&bad_length).is_err() && file.bytes.capacity() <= 2 * READ_BYTES);
+        assert_eq!(file.load(&bad_value).unwrap().bytes.len(), batch.len());
         assert_eq!(file.load(&good).unwrap().bytes, batch);
     }
 }

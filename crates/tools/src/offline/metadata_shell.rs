@@ -132,5 +132,5 @@ fn load(path: &Path) -> Thrown<MetadataImage> {
         }
     }
 
-    Ok(loader.image().clone())
+    file.damage.map_or_else(|| Ok(loader.image().clone()), |damage| Err(corrupt(damage)))
 }
