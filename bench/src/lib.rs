@@ -20,6 +20,7 @@
 pub mod balance;
 pub mod cell;
 pub mod clients;
+pub mod commands;
 pub mod compare;
 pub mod dashboard;
 pub mod floor;

@@ -28,7 +28,7 @@ use minikafka_bench::section::{
 };
 use minikafka_bench::server::{Server, Side};
 use minikafka_bench::turns::Rounds;
-use minikafka_bench::{balance, dashboard, floor, instructions, profile, publish, report};
+use minikafka_bench::{balance, commands, dashboard, floor, instructions, profile, publish, report};
 use minikafka_tests::setup;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
@@ -63,6 +63,15 @@ enum Command {
     },
     /// Time the planner of `minikafka cluster balance` with 100,000 replicas on 30 brokers
     Balance,
+    /// Time the command-line tools beside Apache Kafka's, and the HTTP interfaces, on small and large inputs
+    Commands {
+        /// Only jobs whose name contains this text, as in consumer or large
+        #[arg(long, default_value = "")]
+        only: String,
+        /// Measured rounds of each job
+        #[arg(long, default_value_t = 3)]
+        rounds: usize,
+    },
     /// Measure `minikafka dashboard` with a large cluster and a long search
     Dashboard,
     /// Measure each operation beside 1, 10 and 100 times as much of each thing that it does not touch
@@ -254,6 +263,7 @@ fn main() -> ExitCode {
         Some(Command::Ladder { top, only, seconds, data }) => keep_data_in(&data)
             .and_then(|()| Ladder { top: top as usize, time: Duration::from_secs_f64(seconds), only }.run()),
         Some(Command::Balance) => balance::run(),
+        Some(Command::Commands { only, rounds }) => commands::run(&only, rounds),
         Some(Command::Dashboard) => dashboard::run(),
         Some(Command::Compare(options)) => compare(options),
         Some(Command::Instructions { record }) => instructions::run(record.as_deref()),
