@@ -327,6 +327,37 @@ impl Producer {
         self.shared.failures.take_first().and(waited)
     }
 
+    /// Awaits `room`, and meanwhile sends batches without waiting for `linger.ms`, as when `buffer.memory` is full.
+    ///
+    /// Use this if the program limits its pending records. While it waits for one of them, no record arrives that a
+    /// batch could linger for.
+    ///
+    /// ```no_run
+    /// # async fn example(producer: minikafka_client::Producer) -> minikafka_client::Result<()> {
+    /// use minikafka_client::Record;
+    ///
+    /// let mut pending = std::collections::VecDeque::new();
+    /// for number in 0..1_000_000 {
+    ///     pending.push_back(producer.send(Record::to("numbers").value(&number.to_string())).await?);
+    ///     if pending.len() == 1000 && let Some(oldest) = pending.pop_front() {
+    ///         producer.wait_for_room(oldest).await?;
+    ///     }
+    /// }
+    /// producer.flush().await
+    /// # }
+    /// ```
+    pub async fn wait_for_room<F: Future>(&self, room: F) -> F::Output {
+        let (mut room, mut skip_linger) = (std::pin::pin!(room), None);
+        std::future::poll_fn(|context| {
+            let poll = room.as_mut().poll(context);
+            if poll.is_pending() {
+                skip_linger.get_or_insert_with(|| SkipLingerGuard::new(&self.shared));
+            }
+            poll
+        })
+        .await
+    }
+
     /// Waits for the results of all current batches. With `include_expired`, it also waits for the requests
     /// of batches whose delivery timeout expired in flight. Returns their first unseen error.
     async fn wait_for_batches(&self, include_expired: bool) -> Result<()> {

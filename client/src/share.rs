@@ -207,6 +207,11 @@ impl ShareConsumer {
         self.receive(1).await
     }
 
+    /// Returns a record that the consumer has already acquired. It neither waits nor fetches.
+    pub fn try_recv(&mut self) -> Option<SharedRecord> {
+        self.next_ready()
+    }
+
     /// Waits for a record, of which the application can start `room` now. Without room, it waits for an error.
     async fn receive(&mut self, room: usize) -> Result<SharedRecord> {
         if self.fairness.must_yield(Instant::now()) {

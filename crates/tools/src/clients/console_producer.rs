@@ -10,6 +10,7 @@ mod serializers;
 use std::collections::VecDeque;
 
 use client::{Client, Delivery, ErrorCode, Producer, Record};
+use futures_util::FutureExt;
 use registry::Format;
 
 use self::input::Piece;
@@ -88,7 +89,7 @@ const LINE_READER: &str = "org.apache.kafka.tools.LineMessageReader";
 /// The same class before Kafka 4.
 const OLD_LINE_READER: &str = "kafka.tools.ConsoleProducer$LineMessageReader";
 /// Records whose results nobody has looked at yet.
-const MAX_PENDING_RECORDS: usize = 10_000;
+const MAX_PENDING_RECORDS: usize = 50_000;
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
@@ -183,11 +184,7 @@ impl Task {
                     input.close();
                     code = signalled;
                 }
-                result = first_result(&mut progress.open) => {
-                    if let Some(sent) = progress.open.pop_front() {
-                        self.report(&sent, result, progress);
-                    }
-                }
+                result = self.first_result(&mut progress.open) => self.report_finished(result, progress),
                 pieces = input.recv(), if progress.open.len() < MAX_PENDING_RECORDS => {
                     let Some(pieces) = pieces else { return Ok(code) };
                     for piece in pieces {
@@ -195,6 +192,27 @@ impl Task {
                     }
                 }
             }
+        }
+    }
+
+    /// Waits for the result of the oldest record.
+    async fn first_result(&self, open: &mut VecDeque<Sent>) -> client::Result<()> {
+        let is_full = open.len() >= MAX_PENDING_RECORDS;
+        match open.front_mut() {
+            Some(first) if is_full => self.producer.wait_for_room(first.result()).await,
+            Some(first) => first.result().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Reports the oldest record, which has this result, and the finished ones behind it.
+    fn report_finished(&self, first_result: client::Result<()>, progress: &mut Progress) {
+        let mut next = Some(first_result);
+        while let Some(result) = next
+            && let Some(sent) = progress.open.pop_front()
+        {
+            self.report(&sent, result, progress);
+            next = progress.open.front_mut().and_then(|sent| sent.result().now_or_never());
         }
     }
 
@@ -327,14 +345,6 @@ impl Sent {
             Ok(delivery) => delivery.await.map(drop),
             Err(error) => Err(error.clone()),
         }
-    }
-}
-
-/// Waits for the result of the first record.
-async fn first_result(open: &mut VecDeque<Sent>) -> client::Result<()> {
-    match open.front_mut() {
-        Some(first) => first.result().await,
-        None => std::future::pending().await,
     }
 }
 

@@ -53,6 +53,8 @@ pub(crate) const USAGE: Usage = Usage {
     ],
 };
 
+/// The output is written once this much is waiting.
+const OUTPUT_BYTES: usize = 64 * 1024;
 const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleShareConsumer";
 const GROUP: &str = "console-share-consumer";
 
@@ -71,6 +73,13 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     }
     screen::err(format!("Processed a total of {count} messages"));
     exit_with(code)
+}
+
+/// Records that have been formatted, but neither printed nor acknowledged.
+#[derive(Default)]
+struct Printing {
+    output: Vec<u8>,
+    records: Vec<SharedRecord>,
 }
 
 /// What the options ask for.
@@ -126,11 +135,22 @@ impl Task {
 
     /// Prints records until there are enough, none comes any more, or nobody reads the output.
     async fn print(&mut self, count: &mut u64) -> u8 {
-        let mut output = Vec::new();
+        let mut printing = Printing::default();
         while self.limit.is_none_or(|limit| *count < limit) {
-            let shared = match self.next().await {
+            // Records that are there already are printed together.
+            let ready = self.consumer.try_recv();
+            if (ready.is_none() || printing.output.len() >= OUTPUT_BYTES) && !self.flush(&mut printing) {
+                return 0;
+            }
+            let next = match ready {
+                Some(ready) => Ok(ready),
+                None => self.next().await,
+            };
+
+            let shared = match next {
                 Ok(shared) => shared,
                 Err(exception) => {
+                    self.flush(&mut printing);
                     let code = u8::from(!is_at_end(&exception, *count, &self.client, None).await);
                     screen::log_error("Error processing message, terminating consumer process: ", CLASS);
                     screen::err(exception);
@@ -140,15 +160,10 @@ impl Task {
 
             *count += 1;
             let formatted =
-                self.formatter.write(&shared.record, Some(shared.delivery_count), &mut output).await;
-
-            // An acknowledgement cannot be taken back, so the record is printed first.
-            if !written(&mut output) {
-                return 0;
-            }
-
+                self.formatter.write(&shared.record, Some(shared.delivery_count), &mut printing.output).await;
             match formatted {
-                Ok(()) => self.consumer.acknowledge(&shared, self.how),
+                Ok(()) => printing.records.push(shared),
+                Err(_) if !self.flush(&mut printing) => return 0,
                 Err(exception) if self.rejects_errors => {
                     screen::log_error("Error processing message, rejecting this message: ", CLASS);
                     screen::err(exception);
@@ -162,7 +177,17 @@ impl Task {
             }
         }
 
+        self.flush(&mut printing);
         0
+    }
+
+    /// An acknowledgement cannot be taken back, so the records are printed first. Returns false if nobody reads them.
+    fn flush(&mut self, printing: &mut Printing) -> bool {
+        let is_written = written(&mut printing.output);
+        for shared in printing.records.drain(..).filter(|_| is_written) {
+            self.consumer.acknowledge(&shared, self.how);
+        }
+        is_written
     }
 
     async fn next(&mut self) -> Thrown<SharedRecord> {

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use client::{Delivery, Producer, Record};
+use futures_util::FutureExt;
 use jiff::Timestamp;
 use tokio::sync::mpsc;
 
@@ -154,7 +155,7 @@ impl Task {
         let began_at = Timestamp::now().as_millisecond();
         while self.limit.is_none_or(|limit| *count < limit) {
             // The receiver ends after the sender.
-            let Ok(permit) = results.reserve().await else { return };
+            let Ok(permit) = self.producer.wait_for_room(results.reserve()).await else { return };
 
             let key = self.keys.map(|keys| (*count % keys.max(1)).to_string());
             let value = self.prefix.map_or_else(|| count.to_string(), |prefix| format!("{prefix}.{count}"));
@@ -184,13 +185,27 @@ impl Task {
 
 /// Tells what became of each record. Returns how many were written.
 async fn print_results(mut sent: mpsc::Receiver<Sent>) -> u64 {
+    let (mut acked, mut taken, mut output) = (0, Vec::new(), String::new());
+    while sent.recv_many(&mut taken, MAX_PENDING_RECORDS / 8).await > 0 {
+        acked += print_each(taken.drain(..), &mut output).await;
+        screen::out_text(&std::mem::take(&mut output));
+    }
+    acked
+}
+
+/// Collects the events in `output`, which is printed before each wait. Returns how many records were written.
+async fn print_each(sent: impl Iterator<Item = Sent>, output: &mut String) -> u64 {
     let mut acked = 0;
-    while let Some(Sent { key, value, topic, delivery }) = sent.recv().await {
+    for Sent { key, value, topic, delivery } in sent {
         let key = text_or_null(key.as_deref().map(str::as_bytes));
         let value = text(&value);
-        let result = match delivery {
-            Ok(delivery) => delivery.await,
-            Err(error) => Err(error),
+        let mut result = std::pin::pin!(async { delivery?.await });
+        let result = match result.as_mut().now_or_never() {
+            Some(result) => result,
+            None => {
+                screen::out_text(&std::mem::take(output));
+                result.await
+            }
         };
 
         match result {
@@ -203,7 +218,7 @@ async fn print_results(mut sent: mpsc::Receiver<Sent>) -> u64 {
                     ("topic", text(&position.topic)),
                     ("partition", position.partition.to_string()),
                 ];
-                events::print("producer_send_success", &fields);
+                events::append(output, "producer_send_success", &fields);
             }
             Err(error) => {
                 let error = Exception::from(error);
@@ -215,7 +230,7 @@ async fn print_results(mut sent: mpsc::Receiver<Sent>) -> u64 {
                     ("message", text(&error.message())),
                 ];
                 screen::mark_failed();
-                events::print("producer_send_error", &fields);
+                events::append(output, "producer_send_error", &fields);
             }
         }
     }

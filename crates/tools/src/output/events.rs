@@ -10,9 +10,18 @@ pub(crate) fn print(name: &str, fields: &[(&str, String)]) {
     screen::out(line(Timestamp::now().as_millisecond(), name, fields));
 }
 
+/// Like [`print()`], for a caller that prints `buffer` later.
+pub(crate) fn append(buffer: &mut String, name: &str, fields: &[(&str, String)]) {
+    buffer.push_str(&line(Timestamp::now().as_millisecond(), name, fields));
+    buffer.push('\n');
+}
+
 fn line(now: i64, name: &str, fields: &[(&str, String)]) -> String {
-    let fields: String = fields.iter().map(|(key, value)| format!(",{}:{value}", text(key))).collect();
-    format!("{{\"timestamp\":{now},\"name\":{}{fields}}}", text(name))
+    // Names and keys are our own, and need no escaping.
+    let mut line = String::with_capacity(256);
+    line.extend(["{\"timestamp\":", &now.to_string(), ",\"name\":\"", name, "\""]);
+    line.extend(fields.iter().flat_map(|(key, value)| [",\"", key, "\":", value]));
+    line + "}"
 }
 
 /// A text, or null.
