@@ -39,4 +39,6 @@ pub(crate) use in_flight::{
 };
 pub(crate) use partitions::{AcquireRequest, Dependencies, SharePartition, SharePartitions, log_start};
 pub(crate) use persister::{EndOffsets, Persister};
-pub(crate) use sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, SessionGuard, SessionRequest, TopicPartition};
+pub(crate) use sessions::{
+    FINAL_EPOCH, Fetching, INITIAL_EPOCH, Member, SessionGuard, SessionRequest, TopicPartition,
+};

@@ -37,14 +37,11 @@ use crate::replica::partition::{LockedLog, Partition};
 use crate::replica::waiters::Waiters;
 
 use super::in_flight::{ARCHIVING, AcquireLimit, InFlight, Limits, Lock, Write};
-use super::sessions::{Member, ShareSessions, TopicPartition};
+use super::sessions::{Member, PAUSE_BEFORE_RECHECK, ShareSessions, TopicPartition};
 use super::{
     AcknowledgeError, Acknowledgement, AcquiredRange, DeadLetterQueues, FetchedBatch, Outcome, Persister,
 };
 
-/// After this long without a fetch, a share partition's state is checked against the share coordinator. The
-/// group may have been empty in the meantime, which allows an administrator to change its offsets.
-const IDLE_BEFORE_RECHECK_MS: i64 = 1_000;
 /// The maximum time that a group's share partitions stay loaded after its last session ends, to finish
 /// writing dead-letter records.
 const ARCHIVING_TIMEOUT: Duration = Duration::from_secs(30);
@@ -348,7 +345,7 @@ impl SharePartitions {
     /// so long that its state must be checked against the share coordinator.
     pub(crate) fn record_use(&self, partition: &SharePartition) -> bool {
         let now_ms = self.now_ms();
-        now_ms - partition.used_ms.swap(now_ms, Ordering::Relaxed) >= IDLE_BEFORE_RECHECK_MS
+        now_ms - partition.used_ms.swap(now_ms, Ordering::Relaxed) >= PAUSE_BEFORE_RECHECK.as_millis() as i64
     }
 
     /// Unloads a share partition if the share coordinator has replaced its state, or has seen a newer leader.

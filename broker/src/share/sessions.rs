@@ -1,24 +1,36 @@
 //! Share sessions, which track the partitions that each member fetches from this broker, so that a request
 //! only has to list the changes.
 //!
+//! A fetch skips the session's *idle* partitions, whose records have all been handed out. Such a partition notifies
+//! the session when that changes. After a change of the metadata or a pause of the member, no partition is idle.
+//!
 //! Invariant: a session ends when the connection that opened it closes, and the member's acquired records in
 //! the session's partitions are released to other members. Records in a partition that the member has removed
 //! from its session stay acquired until they are acknowledged or their lock expires.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use net::LogPause;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use uuid::Uuid;
+
+use crate::replica::waiters::{IdlePartitions, IdleRegistration, Wait};
+use crate::wire::TopicKey;
 
 /// The epoch of a request that opens a session.
 pub(crate) const INITIAL_EPOCH: i32 = 0;
 /// The epoch of the last request of a session.
 pub(crate) const FINAL_EPOCH: i32 = -1;
+
+/// After this long without a fetch, a share partition's state is checked against the share coordinator. The
+/// group may have been empty in the meantime, which allows an administrator to change its offsets.
+pub(super) const PAUSE_BEFORE_RECHECK: Duration = Duration::from_secs(1);
 
 /// A partition of a topic.
 pub(crate) type TopicPartition = (Uuid, i32);
@@ -38,25 +50,94 @@ pub(crate) struct SessionRequest {
     pub(crate) added: Vec<TopicPartition>,
     pub(crate) forgotten: Vec<TopicPartition>,
     pub(crate) has_acknowledgements: bool,
+    /// The offset of the broker's metadata.
+    pub(crate) metadata_offset: i64,
 }
 
 /// The partitions that a ShareFetch should read, according to its session.
 pub(crate) struct Fetching {
+    /// The partitions that are not idle.
     pub(crate) partitions: Vec<TopicPartition>,
+    /// Those of them that were idle until now, while the member kept fetching.
+    pub(crate) woken: Vec<TopicPartition>,
+    /// Collects the changes of idle partitions, and identifies the session. `None` if it has no partitions.
+    pub(crate) changes: Option<Arc<IdlePartitions>>,
     /// Set if the request has opened the session.
     pub(crate) guard: Option<SessionGuard>,
 }
 
-#[derive(Debug)]
 struct Session {
     number: u64,
     /// The epoch of the next request.
     epoch: i32,
-    /// The number of ShareFetch requests in this session, not counting the first. It is used to rotate the
-    /// order of the partitions. The session epoch cannot be used for that, because ShareAcknowledge requests
-    /// also advance it.
-    fetches: usize,
-    partitions: Vec<TopicPartition>,
+    partitions: HashSet<TopicPartition>,
+    /// The partitions that are not idle. The one that has waited longest for its turn is first.
+    active: Vec<TopicPartition>,
+    /// The others, each registered with its log and with its share partition.
+    idle: HashMap<TopicPartition, [IdleRegistration; 2]>,
+    changes: Arc<IdlePartitions>,
+    /// The metadata that the last fetch has seen.
+    metadata_offset: i64,
+    last_fetch_end: Instant,
+}
+
+impl Session {
+    fn new(number: u64, metadata_offset: i64) -> Self {
+        Self {
+            number,
+            epoch: 1,
+            partitions: HashSet::new(),
+            active: Vec::new(),
+            idle: HashMap::new(),
+            changes: Arc::default(),
+            metadata_offset,
+            last_fetch_end: Instant::now(),
+        }
+    }
+
+    fn change(&mut self, added: Vec<TopicPartition>, forgotten: &[TopicPartition]) {
+        self.active.extend(added.into_iter().filter(|partition| self.partitions.insert(*partition)));
+
+        // Remove the forgotten partitions last. A request may list a partition both as forgotten and as
+        // added, in order to send its final acknowledgements.
+        for partition in forgotten {
+            self.partitions.remove(partition);
+            self.idle.remove(partition);
+        }
+        if !forgotten.is_empty() {
+            self.active.retain(|partition| self.partitions.contains(partition));
+        }
+    }
+
+    /// Makes the idle partitions that have changed active, and returns them. The next change wakes `wait`.
+    fn wake_changed(&mut self, wait: Option<&Arc<Wait>>) -> Vec<TopicPartition> {
+        let changed = self.changes.take_changed(wait).into_iter().filter_map(|key| match key {
+            (TopicKey::Id(topic), index) => Some((topic, index)),
+            (TopicKey::Name(_), _) => None,
+        });
+        let woken: Vec<_> = changed.filter(|partition| self.idle.remove(partition).is_some()).collect();
+        self.active.extend(&woken);
+        woken
+    }
+
+    fn wake_all(&mut self) -> Vec<TopicPartition> {
+        let mut woken: Vec<_> = self.idle.drain().map(|(partition, _)| partition).collect();
+        woken.sort_unstable();
+        self.active.extend(&woken);
+        woken
+    }
+
+    fn fetching(&self, woken: Vec<TopicPartition>, guard: Option<SessionGuard>) -> Fetching {
+        let changes = (!self.partitions.is_empty()).then(|| self.changes.clone());
+        Fetching { partitions: self.active.clone(), woken, changes, guard }
+    }
+
+    /// All partitions, in a fixed order.
+    fn listed(&self) -> Vec<TopicPartition> {
+        let mut partitions: Vec<_> = self.partitions.iter().copied().collect();
+        partitions.sort_unstable();
+        partitions
+    }
 }
 
 /// All share sessions of this broker.
@@ -104,12 +185,8 @@ impl ShareSessions {
     /// Opens or updates the session of a ShareFetch, and returns the partitions to fetch. The final request
     /// of a session fetches none.
     pub(crate) fn fetch(&self, request: SessionRequest) -> Result<Fetching, ErrorCode> {
-        let SessionRequest { member, epoch, mut added, forgotten, has_acknowledgements } = request;
-        // Deduplicate before taking the lock, which all sessions share.
-        let mut new = HashSet::new();
-        added.retain(|partition| new.insert(*partition));
-        let forgotten: HashSet<_> = forgotten.into_iter().collect();
-
+        let SessionRequest { member, epoch, added, forgotten, has_acknowledgements, metadata_offset } =
+            request;
         let mut open = self.open.lock();
         if epoch == INITIAL_EPOCH {
             // A new session has not acquired any records that it could acknowledge.
@@ -120,7 +197,7 @@ impl ShareSessions {
             // Remove the member's old session first, so that replacing it succeeds even at the limit.
             open.remove(&member);
             if open.len() >= self.limit {
-                if self.rejection_warnings.is_over(tokio::time::Instant::now()) {
+                if self.rejection_warnings.is_over(Instant::now()) {
                     tracing::warn!(
                         "Refusing a share session: group.share.max.share.sessions is {}",
                         self.limit
@@ -130,38 +207,69 @@ impl ShareSessions {
             }
 
             let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-            open.insert(member.clone(), Session { number, epoch: 1, fetches: 0, partitions: added.clone() });
-            let guard = SessionGuard { member, number, abandoned: self.abandoned.clone() };
-            return Ok(Fetching { partitions: added, guard: Some(guard) });
+            let mut session = Session::new(number, metadata_offset);
+            session.change(added, &[]);
+
+            let guard = SessionGuard { member: member.clone(), number, abandoned: self.abandoned.clone() };
+            let fetching = session.fetching(Vec::new(), Some(guard));
+            open.insert(member, session);
+            return Ok(fetching);
         }
 
         let session = next(&mut open, &member, epoch)?;
         if epoch == FINAL_EPOCH {
-            return Ok(Fetching { partitions: Vec::new(), guard: None });
+            return Ok(Fetching { partitions: Vec::new(), woken: Vec::new(), changes: None, guard: None });
+        }
+        session.change(added, &forgotten);
+
+        // ACLs, group settings and leaders change without a notification from a partition.
+        let has_paused = session.last_fetch_end.elapsed() >= PAUSE_BEFORE_RECHECK;
+        let has_new_metadata =
+            std::mem::replace(&mut session.metadata_offset, metadata_offset) != metadata_offset;
+        let mut woken = session.wake_changed(None);
+        if has_paused || has_new_metadata {
+            woken.extend(session.wake_all());
         }
 
-        // Apply the incremental changes.
-        for known in &session.partitions {
-            new.remove(known);
-        }
-        session.partitions.extend(added.into_iter().filter(|partition| new.contains(partition)));
-        // Remove the forgotten partitions last. A request may list a partition both as forgotten and as
-        // added, in order to send its final acknowledgements.
-        session.partitions.retain(|partition| !forgotten.contains(partition));
+        Ok(session.fetching(if has_paused { Vec::new() } else { woken }, None))
+    }
 
-        let mut partitions = session.partitions.clone();
-        if !partitions.is_empty() {
-            // Rotate the order, so that no partition is starved.
-            session.fetches = session.fetches.wrapping_add(1);
-            let first = session.fetches % partitions.len();
-            partitions.rotate_left(first);
-        }
-        Ok(Fetching { partitions, guard: None })
+    /// Returns the idle partitions that have changed during a fetch, which are active from now on. The next change
+    /// wakes `wait`.
+    pub(crate) fn wake_changed(
+        &self,
+        member: &Member,
+        changes: &Arc<IdlePartitions>,
+        wait: &Arc<Wait>,
+    ) -> Vec<TopicPartition> {
+        let mut open = self.open.lock();
+        let session = open.get_mut(member).filter(|session| Arc::ptr_eq(&session.changes, changes));
+        session.map(|session| session.wake_changed(Some(wait))).unwrap_or_default()
+    }
+
+    /// Ends a fetch, which has handed out records of the partitions in `served`, and found those in `idle` to be idle.
+    pub(crate) fn end_fetch(
+        &self,
+        member: &Member,
+        changes: &Arc<IdlePartitions>,
+        served: &HashSet<TopicPartition>,
+        idle: Vec<(TopicPartition, [IdleRegistration; 2])>,
+    ) {
+        let mut open = self.open.lock();
+        let Some(session) = open.get_mut(member).filter(|session| Arc::ptr_eq(&session.changes, changes))
+        else {
+            return;
+        };
+
+        session.idle.extend(idle.into_iter().filter(|(partition, _)| session.partitions.contains(partition)));
+        session.active.retain(|partition| !session.idle.contains_key(partition));
+        session.active.sort_by_key(|partition| served.contains(partition));
+        session.last_fetch_end = Instant::now();
     }
 
     /// Returns the partitions in the session of a member.
     pub(crate) fn partitions(&self, member: &Member) -> Vec<TopicPartition> {
-        self.open.lock().get(member).map(|session| session.partitions.clone()).unwrap_or_default()
+        self.open.lock().get(member).map(Session::listed).unwrap_or_default()
     }
 
     /// Calls `then` if the group has no session. No session can be opened during the call.
@@ -194,7 +302,7 @@ impl ShareSessions {
         let is_meant =
             open.get(member).is_some_and(|session| number.is_none_or(|number| number == session.number));
         let ended = is_meant.then(|| open.remove(member)).flatten();
-        ended.map(|session| session.partitions).unwrap_or_default()
+        ended.as_ref().map(Session::listed).unwrap_or_default()
     }
 }
 
@@ -219,6 +327,7 @@ fn next<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::replica::waiters::{Waiters, WaitsFor};
 
     const A: TopicPartition = (Uuid::from_u128(1), 0);
     const B: TopicPartition = (Uuid::from_u128(1), 1);
@@ -239,19 +348,50 @@ mod tests {
             added: added.to_vec(),
             forgotten: forgotten.to_vec(),
             has_acknowledgements: false,
+            metadata_offset: 0,
         }
     }
 
-    /// A ShareAcknowledge between two fetches does not affect the rotation.
     #[test]
-    fn each_share_fetch_rotates_the_partition_order() {
+    fn partition_with_a_backlog_takes_turns_with_one_that_drains_and_refills() {
         let (sessions, _abandoned) = ShareSessions::new(1);
-        let _opened = sessions.fetch(request("m", 0, &[A, B], &[])).unwrap();
-        let firsts = [1, 3, 5, 7].map(|epoch| {
-            sessions.acknowledge(&member("m"), epoch).unwrap();
-            sessions.fetch(request("m", epoch + 1, &[], &[])).unwrap().partitions[0]
+        let opened = sessions.fetch(request("m", 0, &[A, B], &[])).unwrap();
+        let (changes, waiters) = (opened.changes.unwrap(), Arc::<Waiters>::default());
+        let register = |()| waiters.add_idle(&changes, (TopicKey::Id(B.0), B.1), WaitsFor::Commits);
+
+        let served = [1, 2, 3, 4].map(|epoch| {
+            let first = sessions.fetch(request("m", epoch, &[], &[])).unwrap().partitions[0];
+            let idle = (first == B).then(|| (B, [(); 2].map(register)));
+            sessions.end_fetch(&member("m"), &changes, &[first].into(), idle.into_iter().collect());
+            waiters.readable(1);
+            first
         });
-        assert_eq!(firsts, [B, A, B, A]);
+        assert_eq!(served, [A, B, A, B]);
+    }
+
+    #[test]
+    fn idle_partition_is_skipped_until_it_or_the_metadata_changes() {
+        let (sessions, _abandoned) = ShareSessions::new(1);
+        let opened = sessions.fetch(request("m", 0, &[A, B], &[])).unwrap();
+        let (changes, waiters) = (opened.changes.unwrap(), [(); 2].map(|()| Arc::<Waiters>::default()));
+        let idle = |(topic, index), waiters: &Arc<Waiters>| {
+            let register = |()| waiters.add_idle(&changes, (TopicKey::Id(topic), index), WaitsFor::Commits);
+            ((topic, index), [(); 2].map(register))
+        };
+
+        sessions.end_fetch(
+            &member("m"),
+            &changes,
+            &HashSet::new(),
+            vec![idle(A, &waiters[0]), idle(B, &waiters[1])],
+        );
+        assert_eq!(sessions.fetch(request("m", 1, &[A], &[])).unwrap().partitions, []);
+
+        waiters[1].readable(1);
+        assert_eq!(sessions.fetch(request("m", 2, &[], &[])).unwrap().partitions, [B]);
+
+        let newer = SessionRequest { metadata_offset: 1, ..request("m", 3, &[], &[]) };
+        assert_eq!(sessions.fetch(newer).unwrap().partitions, [B, A]);
     }
 
     /// This takes minutes if each partition is compared with each other one.
@@ -270,7 +410,7 @@ mod tests {
         let fetch = |request| sessions.fetch(request).map(|fetching| fetching.partitions);
         let opened = sessions.fetch(request("m", 0, &[A], &[])).unwrap();
         assert_eq!(opened.partitions, [A]);
-        assert_eq!(fetch(request("m", 1, &[B], &[])), Ok(vec![B, A]));
+        assert_eq!(fetch(request("m", 1, &[B], &[])), Ok(vec![A, B]));
         assert_eq!(fetch(request("m", 1, &[], &[])), Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH));
         assert_eq!(fetch(request("m", 2, &[], &[A])), Ok(vec![B]));
         assert_eq!(sessions.acknowledge(&member("m"), 3), Ok(()));

@@ -37,10 +37,10 @@ use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
 use crate::limits::client_quotas::QuotaClient;
 use crate::replica::partition::ReadBound;
-use crate::replica::waiters::{Wait, WaitsFor};
+use crate::replica::waiters::{IdlePartitions, IdleRegistration, Wait, Waiters, WaitsFor};
 use crate::share::{
-    AcquireLimit, AcquireRequest, FINAL_EPOCH, INITIAL_EPOCH, Member, SessionRequest, SharePartition,
-    TopicPartition, log_start,
+    AcquireLimit, AcquireRequest, FINAL_EPOCH, Fetching, INITIAL_EPOCH, Member, SessionRequest,
+    SharePartition, TopicPartition, log_start,
 };
 use crate::wire::TopicKey;
 
@@ -55,7 +55,10 @@ const MAX_UNKNOWN_PARTITIONS: usize = 1_000;
 struct ShareFetch {
     ctx: Arc<Context>,
     member: Member,
+    /// The session's partitions that are not idle.
     partitions: Vec<TopicPartition>,
+    /// See [`Fetching::changes`].
+    changes: Option<Arc<IdlePartitions>>,
     limits: Limits,
     min_bytes: usize,
     /// Whether the request opens a session. If so, the response also lists the partitions that have no
@@ -94,7 +97,7 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
     // Open or update the session, which determines the partitions to fetch.
     let mut acks = acknowledgements(&request);
     let opened = open_session(ctx, &request, !acks.is_empty());
-    let (member, mut partitions, guard) = match opened {
+    let (member, Fetching { mut partitions, woken, changes, guard }) = match opened {
         Ok(opened) => opened,
         Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
             let wait = Wait::for_bytes(0);
@@ -113,6 +116,11 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
         connection.share_session = Some(guard);
     }
 
+    // An idle partition was in use all the time.
+    for partition in woken.iter().filter_map(|key| loaded(ctx, &member, *key)) {
+        ctx.shares.record_use(&partition);
+    }
+
     // Authorize the topics on every request, because the ACLs may have changed since the session was opened.
     let forbidden = forbidden(ctx, &access, &mut partitions);
     reject_unreadable(&ctx.metadata.image(), &access, &mut acks);
@@ -129,7 +137,7 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
 
     // Apply the acknowledgements before fetching. A share partition limits its number of unacknowledged
     // records, so the acknowledgements may allow this fetch to acquire more.
-    let fetch = ShareFetch::new(ctx, &request, member, partitions, max_response_bytes);
+    let fetch = ShareFetch::new(ctx, &request, member, (partitions, changes), max_response_bytes);
     let acknowledged = apply_acknowledgements(&ctx.shares, &fetch.member, fetch.acquisition.lock_ms, acks);
     let is_last = request.share_session_epoch == FINAL_EPOCH;
 
@@ -185,15 +193,17 @@ fn forbidden(ctx: &Context, access: &Access, partitions: &mut Vec<TopicPartition
     })
 }
 
-type Opened = (Member, Vec<TopicPartition>, Option<crate::share::SessionGuard>);
+/// The group's share partition, if it is loaded.
+fn loaded(ctx: &Context, member: &Member, (topic, partition): TopicPartition) -> Option<Arc<SharePartition>> {
+    ctx.shares.get(&ShareKey { group: member.group.clone(), topic, partition })
+}
 
-/// Opens or updates the member's session. Returns the member and the partitions to fetch. For a new session,
-/// it also returns a guard that ties the session to the connection.
+/// Opens or updates the member's session.
 fn open_session(
     ctx: &Context,
     request: &ShareFetchRequest,
     has_acknowledgements: bool,
-) -> Result<Opened, ErrorCode> {
+) -> Result<(Member, Fetching), ErrorCode> {
     if !is_enabled(ctx) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
@@ -211,6 +221,7 @@ fn open_session(
         added: added.collect(),
         forgotten: forgotten.collect(),
         has_acknowledgements,
+        metadata_offset: ctx.metadata.image().provenance.last_offset,
     })?;
 
     // Limit the memory that a session can occupy with partitions that do not exist.
@@ -219,7 +230,7 @@ fn open_session(
         ctx.shares.end_session(&member, None);
         return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
     }
-    Ok((member, fetching.partitions, fetching.guard))
+    Ok((member, fetching))
 }
 
 fn has_too_many_unknown(ctx: &Context, partitions: &[TopicPartition]) -> bool {
@@ -249,7 +260,7 @@ impl ShareFetch {
         ctx: &Arc<Context>,
         request: &ShareFetchRequest,
         member: Member,
-        partitions: Vec<TopicPartition>,
+        (partitions, changes): (Vec<TopicPartition>, Option<Arc<IdlePartitions>>),
         max_response_bytes: usize,
     ) -> Self {
         // The isolation level and the lock duration are properties of the group, and not part of the request.
@@ -267,6 +278,7 @@ impl ShareFetch {
         Self {
             ctx: ctx.clone(),
             partitions,
+            changes,
             // Only the leader may hand out records. Setting `version` to 0 enforces that, because the read is
             // then treated as a Fetch of version 0, which followers do not serve.
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None, wants_records: true },
@@ -293,9 +305,11 @@ impl ShareFetch {
     async fn run(&self) -> Vec<PartitionResult> {
         // Unload stale share partitions first, so that `open` reloads them.
         self.confirm().await;
-        let (opened, mut found) = self.open().await;
-        if !self.partitions.is_empty() {
-            self.wait_and_take(&opened, &mut found).await;
+        let (mut opened, mut found) = self.open().await;
+        if let Some(changes) = &self.changes {
+            self.wait_and_take(changes, &mut opened, &mut found).await;
+
+            self.end_fetch(changes, &opened, &found);
         }
 
         // Update each partition's time of last use again, so that the time spent waiting does not count as
@@ -314,15 +328,53 @@ impl ShareFetch {
         found
     }
 
+    /// Tells the session which partitions have had their turn, and which are idle.
+    fn end_fetch(
+        &self,
+        changes: &Arc<IdlePartitions>,
+        opened: &[(TopicPartition, Arc<SharePartition>)],
+        found: &[PartitionResult],
+    ) {
+        let (mut served, mut failed) = (HashSet::new(), HashSet::new());
+        for PartitionResult { read, .. } in found {
+            let (TopicKey::Id(topic), index) = read.key else { continue };
+            if read.error == ErrorCode::NONE { &mut served } else { &mut failed }.insert((topic, index));
+        }
+
+        // A partition with an error stays active, so that the next fetch reports it again.
+        let healthy = opened.iter().filter(|(key, _)| !failed.contains(key));
+        let idle = healthy
+            .filter_map(|(key, partition)| Some((*key, self.register_if_idle(changes, *key, partition)?)));
+        self.ctx.shares.sessions.end_fetch(&self.member, changes, &served, idle.collect());
+    }
+
+    /// If all of a partition's records have been handed out, makes it notify the session of its next change.
+    fn register_if_idle(
+        &self,
+        changes: &Arc<IdlePartitions>,
+        (topic, index): TopicPartition,
+        partition: &SharePartition,
+    ) -> Option<[IdleRegistration; 2]> {
+        let log = self.ctx.replicas.by_id(topic, index).ok()?;
+        let is_idle = || partition.next_offset() == Ok(Some(log.high_watermark()));
+        let register = |waiters: &Arc<Waiters>| {
+            waiters.add_idle(changes, (TopicKey::Id(topic), index), WaitsFor::Commits)
+        };
+
+        // The second check sees any change that came too early for the registration.
+        is_idle().then(|| [&log.waiters, &partition.waiters].map(register)).filter(|_| is_idle())
+    }
+
     /// Compares the loaded share partitions with the share coordinator's state, and unloads those that are
     /// stale. The state can go stale while a group is empty, because an administrator may then change its
     /// offsets. So a partition is checked only if the group may have been empty: if the session is new, or if
     /// nobody has fetched from the partition for a while.
     async fn confirm(&self) {
         let (shares, mut checks) = (&self.ctx.shares, JoinSet::new());
-        for (topic, partition) in self.partitions.iter().copied() {
-            let key = ShareKey { group: self.member.group.clone(), topic, partition };
-            if let Some(known) = shares.get(&key).filter(|known| shares.record_use(known) || self.is_first) {
+        for key in &self.partitions {
+            if let Some(known) = loaded(&self.ctx, &self.member, *key)
+                .filter(|known| shares.record_use(known) || self.is_first)
+            {
                 checks.spawn(shares.clone().confirm(known));
             }
         }
@@ -336,25 +388,36 @@ impl ShareFetch {
     /// Waits until `min_bytes` are available or the fetch must respond, and acquires records into `found`.
     async fn wait_and_take(
         &self,
-        opened: &[(TopicPartition, Arc<SharePartition>)],
+        changes: &Arc<IdlePartitions>,
+        opened: &mut Vec<(TopicPartition, Arc<SharePartition>)>,
         found: &mut Vec<PartitionResult>,
     ) {
-        // Records become available when the log commits new ones, or when the share partition releases some.
-        // Register for both events.
         let wait = &self.wait;
-        let logs = opened.iter().filter_map(|(key, _)| self.ctx.replicas.by_id(key.0, key.1).ok());
-        let _logs: Vec<_> = logs.map(|log| log.waiters.add(wait, WaitsFor::Commits)).collect();
-        let _groups: Vec<_> =
-            opened.iter().map(|(_, partition)| partition.waiters.add(wait, WaitsFor::Commits)).collect();
+        let (mut registrations, mut registered, mut has_lost_partition) = (Vec::new(), 0, false);
 
         loop {
             // From here on, any change wakes this fetch, so nothing is missed between the read and the sleep.
             wait.expect(0);
+            for key in self.ctx.shares.sessions.wake_changed(&self.member, changes, wait) {
+                let partition = loaded(&self.ctx, &self.member, key);
+                has_lost_partition |= partition.is_none();
+                opened.extend(partition.map(|partition| (key, partition)));
+            }
+
+            // Records become available when the log commits new ones, or when the share partition releases some.
+            // Register for both events.
+            for (key, partition) in &opened[registered..] {
+                let log = self.ctx.replicas.by_id(key.0, key.1).ok();
+                registrations.extend(log.map(|log| log.waiters.add(wait, WaitsFor::Commits)));
+                registrations.push(partition.waiters.add(wait, WaitsFor::Commits));
+            }
+            registered = opened.len();
 
             // Stop waiting if a partition has an error, so that the member learns of it at once. Also stop if
             // a share partition was unloaded: it will never have records again, and the next fetch reloads it
             // or reports the error.
-            let has_news = found.iter().any(PartitionResult::has_records_or_error)
+            let has_news = has_lost_partition
+                || found.iter().any(PartitionResult::has_records_or_error)
                 || opened.iter().any(|(_, partition)| partition.is_unloaded());
             let must_respond =
                 has_news || self.min_bytes == 0 || wait.is_ended() || Instant::now() >= self.deadline;
@@ -420,7 +483,7 @@ impl ShareFetch {
         // Let the remaining loads finish in the background, so that the next fetch can use them.
         loads.detach_all();
 
-        // Restore the session's order, which rotates so that no partition is starved.
+        // Restore the session's order, in which no partition is starved.
         opened.sort_by_key(|(at, _, _)| *at);
         let mut found = Vec::new();
         let mut ready = Vec::with_capacity(opened.len());
