@@ -76,7 +76,15 @@ pub(crate) struct View<'a, Settings> {
 impl<Settings> View<'_, Settings> {
     /// Whether a new assignment may be computed: `interval_ms` must have passed since the previous one, which
     /// was computed at `assigned_ms`. Until then, members keep their target assignments.
-    pub(super) fn may_assign(&self, assigned_ms: Option<i64>, interval_ms: i32) -> bool {
+    ///
+    /// An assignment visits every member. So a large group waits at least as long as in Apache Kafka, or starting
+    /// all its members would take quadratic time.
+    pub(super) fn may_assign(&self, assigned_ms: Option<i64>, interval_ms: i32, members: usize) -> bool {
+        const LARGE_GROUP: usize = 100;
+        const KAFKA_INTERVAL_MS: i32 = 1000;
+
+        let interval_ms =
+            if members >= LARGE_GROUP { interval_ms.max(KAFKA_INTERVAL_MS) } else { interval_ms };
         assigned_ms.is_none_or(|at| self.now.monotonic_ms - at >= i64::from(interval_ms))
     }
 }

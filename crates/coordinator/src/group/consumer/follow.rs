@@ -60,8 +60,18 @@ impl ConsumerGroup {
         });
         let mut epoch = self.epoch;
         let mut soft = self.soft;
-        if has_changed || soft.checked_at.is_none_or(|at| at < view.topics_changed) {
-            let hash = subscriptions.hash(view.metadata);
+        let is_hash_current = soft.checked_at.is_some_and(|at| at >= view.topics_changed);
+        if has_changed || !is_hash_current {
+            // The hash visits every partition. It stays the same if a member only adds topics that the group has.
+            let keeps_topics = before.topics.is_empty()
+                && before.pattern().is_none()
+                && metadata.pattern().is_none()
+                && metadata.topics.iter().all(|topic| self.topics.contains_key(topic));
+            let hash = if is_hash_current && keeps_topics {
+                self.metadata_hash
+            } else {
+                subscriptions.hash(view.metadata)
+            };
             if has_changed || hash != self.metadata_hash {
                 epoch += 1;
                 records.push(self.epoch_record(epoch, hash));
@@ -76,7 +86,7 @@ impl ConsumerGroup {
         // interval has passed.
         let empty = Partitions::default();
         let assigns = epoch > self.assignment_epoch
-            && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms);
+            && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms, self.members.len());
         let partitions = if assigns {
             soft.assigned_ms = Some(view.now.monotonic_ms);
             Cow::Owned(self.assign(epoch, updated, subscriptions.kind(), view, &mut records))

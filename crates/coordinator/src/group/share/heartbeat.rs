@@ -89,7 +89,7 @@ impl ShareGroup {
         // Compute a new target assignment if the current one is out of date and the assignment interval has
         // passed.
         let assigns = epoch > self.assignment_epoch
-            && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms);
+            && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms, self.members.len());
         let target = if assigns {
             soft.assigned_ms = Some(view.now.monotonic_ms);
             Cow::Owned(self.assign(epoch, (id, &metadata), view, &mut records))
@@ -144,7 +144,14 @@ impl ShareGroup {
             .soft
             .init_requested_ms
             .is_some_and(|at| view.now.monotonic_ms.saturating_sub(at) >= INITIALIZE_RETRY_MS);
-        if !has_changed && self.has_current_hash(view) && !is_retry_due {
+
+        // The check visits every partition. It finds nothing new if a member only adds topics that the group has.
+        let keeps_topics = !has_changed
+            || member.metadata.topics.is_empty()
+                && metadata.topics.iter().all(|topic| self.topics.contains_key(topic));
+        if keeps_topics && self.has_current_hash(view) && !is_retry_due {
+            check.epoch += i32::from(has_changed);
+            check.record = has_changed.then(|| self.epoch_record(check.epoch, self.metadata_hash));
             return check;
         }
 

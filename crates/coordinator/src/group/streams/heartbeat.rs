@@ -116,7 +116,8 @@ impl StreamsGroup {
         // Compute a new target assignment, unless the initial delay or the assignment interval holds it back.
         let initial_delay_end_ms = self.initial_delay_end(view);
         let in_initial_delay = epoch > self.assignment_epoch && view.now.monotonic_ms < initial_delay_end_ms;
-        let may_assign = view.may_assign(self.soft.assigned_ms, view.settings.assignment_interval_ms);
+        let may_assign =
+            view.may_assign(self.soft.assigned_ms, view.settings.assignment_interval_ms, self.members.len());
         let assigns = epoch > self.assignment_epoch && !in_initial_delay && may_assign;
         let assigned = assigns.then(|| self.assign(epoch, (id, &updated), &configured, view, &mut records));
 
