@@ -42,6 +42,8 @@ pub(crate) struct MemoryShares {
     /// The memory for the responses that this broker's replica fetchers receive, from all leaders together.
     /// `None` if `replica.fetch.response.max.bytes` is set, in which case that property is the limit.
     replica_fetch_bytes: Option<usize>,
+    /// Whether a follower may ask for more of a partition than `replica.fetch.max.bytes`, because that is not set.
+    pub(crate) raises_replica_fetches: bool,
     /// The maximum number of partitions in all fetch sessions together.
     pub(crate) session_partitions: usize,
     /// The memory for the metadata and assignments of all group members.
@@ -70,6 +72,7 @@ impl MemoryShares {
             },
             replica_fetch_bytes: (!layers.is_set("replica.fetch.response.max.bytes"))
                 .then(|| share(REPLICA_FETCHES)),
+            raises_replica_fetches: !layers.is_set("replica.fetch.max.bytes"),
             session_partitions: session_bytes.min(share(FETCH_SESSIONS)) / SESSION_PARTITION_BYTES,
             member_bytes: queued.map_or(share(GROUP_MEMBERS), |bytes| bytes / 4),
             decompressions: (share(REST) / DECOMPRESSION_BYTES).clamp(1, MAX_DECOMPRESSIONS),

@@ -11,6 +11,7 @@
 //!
 //! Source: Kafka's `ReplicaFetcherManager`, `AbstractFetcherThread`; KIP-227, KIP-595 (truncation on fetch).
 
+mod catch_up;
 mod fetcher;
 mod high_watermarks;
 mod oversized;

@@ -22,6 +22,7 @@ use protocol::messages::{FetchRequest, FetchResponse};
 use storage::TopicPartition;
 
 use super::Key;
+use super::catch_up::CatchUp;
 use super::response::{self, FetcherStep};
 use super::session::{FetchSettings, FollowerSession, Position};
 use crate::clock::millis;
@@ -112,6 +113,8 @@ struct Followed {
     leader_epoch: i32,
     backoff: Backoff,
     paused_until_ms: i64,
+    /// See [`Position::is_behind`].
+    is_behind: bool,
     /// Notifies the fetcher when something else, such as retention, changes the partition.
     idle: Option<IdleRegistration>,
     /// Set once the fetcher has started waiting for a sync of this log. The fetcher waits only once for each
@@ -143,6 +146,9 @@ pub(super) struct Fetcher {
     due: BTreeSet<Key>,
     idle: Arc<IdlePartitions>,
     session: FollowerSession,
+    catch_up: CatchUp,
+    /// When the last request was sent, unless it was sent beside another one.
+    sent_ms: Option<i64>,
     /// Whether a partition was added since the last request.
     has_new: bool,
     /// Whether the log directory's free space had shrunk to its reserve when the last request was built.
@@ -169,6 +175,8 @@ impl Fetcher {
             due: BTreeSet::new(),
             idle: Arc::default(),
             session: FollowerSession::default(),
+            catch_up: CatchUp::default(),
+            sent_ms: None,
             has_new: false,
             was_short_of_space: false,
             resume_ms: None,
@@ -184,8 +192,15 @@ impl Fetcher {
             Input::Follow { partition, leader_epoch } => {
                 let key = (partition.topic_id, partition.name.partition);
                 let backoff = Backoff::new(millis(PARTITION_RETRY_MIN_MS), backoff_max(ctx));
-                let followed =
-                    Followed { partition, leader_epoch, backoff, paused_until_ms: 0, idle: None, sync: None };
+                let followed = Followed {
+                    partition,
+                    leader_epoch,
+                    backoff,
+                    paused_until_ms: 0,
+                    is_behind: false,
+                    idle: None,
+                    sync: None,
+                };
                 self.followed.insert(key, followed);
                 self.due.insert(key);
                 self.out_of_range.retain(|other| *other != key);
@@ -198,6 +213,7 @@ impl Fetcher {
             Input::Connected(version) => {
                 self.link = Link::Up { version, may_wait: false };
                 self.session.reset();
+                self.catch_up = CatchUp::default();
                 self.due = self.followed.keys().copied().collect();
             }
             Input::Disconnected => self.link = Link::Failed,
@@ -284,9 +300,15 @@ impl Fetcher {
         let leaders = ctx.metadata.image().cluster.brokers.len().saturating_sub(1);
         let share = ctx.memory_shares.bytes_per_replica_fetch(leaders * ctx.replicas.dirs().len());
         settings.max_bytes = settings.max_bytes.min(share);
+        if ctx.memory_shares.raises_replica_fetches {
+            settings.catch_up_bytes =
+                self.catch_up.partition_bytes(settings.partition_max_bytes, settings.max_bytes);
+        }
         if !may_wait {
             settings.max_wait_ms = 0;
         }
+
+        self.sent_ms = (self.session.in_flight() == 0).then_some(now_ms);
         Some(Action::Fetch(self.session.request(version, &settings)))
     }
 
@@ -356,6 +378,7 @@ impl Fetcher {
             }
         }
 
+        let (default_bytes, mut behind) = (ctx.settings().replica_fetch_max_bytes, 0);
         for topic in &response.responses {
             for data in &topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
@@ -367,6 +390,12 @@ impl Fetcher {
                 if requested.leader_epoch != followed.leader_epoch {
                     continue;
                 }
+
+                followed.is_behind = CatchUp::is_behind(
+                    data.records.as_ref().map_or(0, |records| records.len()),
+                    default_bytes,
+                );
+                behind += i32::from(followed.is_behind);
                 match response::take(ctx, &followed.partition, requested, data) {
                     FetcherStep::Fetch => followed.backoff.reset(),
                     FetcherStep::WriteCheckpoints => {
@@ -383,6 +412,9 @@ impl Fetcher {
             }
         }
 
+        if let Some(sent_ms) = self.sent_ms.take() {
+            self.catch_up.on_response(behind, now_ms - sent_ms);
+        }
         self.has_tried_trimmed = false;
         self.session.complete_request();
         if !matches!(self.link, Link::Failed) {
@@ -492,6 +524,8 @@ impl Followed {
             partition.log_start_on_disk(&state),
             response::is_short_of_space(ctx, partition),
         );
+        // A large response would exceed a throttle by many seconds' worth.
+        let position = Position { is_behind: self.is_behind && !is_throttled, ..position };
         let may_change =
             is_throttled || position.is_short_of_space || position.log_start < state.log.log_start_offset();
         if may_change { NextFetch::AtForNow(position) } else { NextFetch::At(position) }

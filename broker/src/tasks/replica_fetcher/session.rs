@@ -30,6 +30,8 @@ pub(super) struct Position {
     /// Whether the follower would discard the records for lack of disk space. It signals this to the leader
     /// by requesting only [`FETCH_BYTES_WITHOUT_SPACE`] bytes of the partition.
     pub(super) is_short_of_space: bool,
+    /// Whether the leader probably has more than the usual limit of the partition.
+    pub(super) is_behind: bool,
 }
 
 impl Position {
@@ -49,6 +51,7 @@ impl Position {
             last_epoch: last_epoch.unwrap_or(-1),
             log_start: log_start.min(offset),
             is_short_of_space,
+            is_behind: false,
         }
     }
 
@@ -73,17 +76,21 @@ pub(super) struct FetchSettings {
     pub(super) min_bytes: i32,
     pub(super) max_bytes: i32,
     pub(super) partition_max_bytes: i32,
+    /// Replaces `partition_max_bytes` for a partition that is behind.
+    pub(super) catch_up_bytes: i32,
 }
 
 impl FetchSettings {
     pub(super) fn new(broker_id: i32, broker_epoch: i64, settings: &BrokerSettings) -> Self {
+        let partition_max_bytes = settings.replica_fetch_max_bytes.max(FETCH_BYTES_WITHOUT_SPACE + 1);
         Self {
             broker_id,
             broker_epoch,
             max_wait_ms: settings.replica_fetch_wait_max_ms,
             min_bytes: settings.replica_fetch_min_bytes,
             max_bytes: settings.replica_fetch_response_max_bytes,
-            partition_max_bytes: settings.replica_fetch_max_bytes.max(FETCH_BYTES_WITHOUT_SPACE + 1),
+            partition_max_bytes,
+            catch_up_bytes: partition_max_bytes,
         }
     }
 
@@ -170,6 +177,8 @@ impl FollowerSession {
             };
             let max_bytes = if position.is_short_of_space {
                 FETCH_BYTES_WITHOUT_SPACE
+            } else if position.is_behind {
+                settings.catch_up_bytes
             } else {
                 settings.partition_max_bytes
             };
@@ -222,10 +231,18 @@ mod tests {
         min_bytes: 1,
         max_bytes: 1000,
         partition_max_bytes: 100,
+        catch_up_bytes: 100,
     };
 
     fn at(offset: i64) -> Position {
-        Position { leader_epoch: 1, offset, last_epoch: 1, log_start: 0, is_short_of_space: false }
+        Position {
+            leader_epoch: 1,
+            offset,
+            last_epoch: 1,
+            log_start: 0,
+            is_short_of_space: false,
+            is_behind: false,
+        }
     }
 
     fn key(index: i32) -> Key {

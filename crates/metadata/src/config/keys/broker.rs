@@ -395,7 +395,7 @@ const KEYS = [
         .does("How long a follower waits before it retries a failed fetch.")
         => replica_fetch_backoff_ms: i32,
     int("replica.fetch.max.bytes").or("1048576").at_least(0)
-        .does("Maximum bytes per partition in a follower's fetch.")
+        .does("Maximum bytes per partition in a follower's fetch. If unset, a follower that is behind on a long link asks for more.")
         => replica_fetch_max_bytes: i32,
     int("replica.fetch.min.bytes").or("1").does("Minimum bytes that a follower's fetch waits for.")
         => replica_fetch_min_bytes: i32,
@@ -444,7 +444,7 @@ const KEYS = [
         .does("Required prefix for the names of dead-letter topics.")
         => dead_letter_queue_prefix: String,
     int("group.consumer.assignment.interval.ms").newer().or("0").at_least(0).cluster_wide()
-        .does("Minimum time between assignment updates in a consumer group. Apache Kafka's default is 1000.")
+        .does("Minimum time between assignment updates in a consumer group. Apache Kafka's default of 1000 is the minimum from 100 members on.")
         => group_consumer_assignment_interval_ms: i32,
     list("group.consumer.assignors").or("uniform,range")
         .does("Server-side assignors available to consumer groups. The first is the default.")
@@ -500,7 +500,7 @@ const KEYS = [
         .does("Minimum session timeout that a member of a classic group can request.")
         => group_min_session_timeout_ms: i32,
     int("group.share.assignment.interval.ms").newer().or("0").at_least(0).cluster_wide()
-        .does("Minimum time between assignment updates in a share group. Apache Kafka's default is 1000.")
+        .does("Minimum time between assignment updates in a share group. Apache Kafka's default of 1000 is the minimum from 100 members on.")
         => group_share_assignment_interval_ms: i32,
     list("group.share.assignors").or("simple"),
     int("group.share.delivery.count.limit").or("5").between(2, 10)
@@ -547,7 +547,7 @@ const KEYS = [
         .does("Time without a heartbeat after which a member is removed from a share group.")
         => group_share_session_timeout_ms: i32,
     int("group.streams.assignment.interval.ms").newer().or("0").at_least(0).cluster_wide()
-        .does("Minimum time between assignment updates in a streams group. Apache Kafka's default is 1000.")
+        .does("Minimum time between assignment updates in a streams group. Apache Kafka's default of 1000 is the minimum from 100 members on.")
         => group_streams_assignment_interval_ms: i32,
     list("group.streams.assignors").newer().or("sticky"),
     int("group.streams.heartbeat.interval.ms").or("5000").at_least(1)
