@@ -48,6 +48,10 @@ const MIN_THROTTLE_SLEEP: Duration = Duration::from_millis(2);
 /// timeout, the follower cleans the log but keeps all tombstones and transaction markers.
 const ISR_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// After the dirtiest log, a worker cleans up to this many logs of up to this size.
+const SMALL_LOGS: usize = 128;
+const SMALL_LOG_BYTES: u64 = 1 << 20;
+
 /// Keeps `log.cleaner.threads` workers running until the tasks are cancelled. Returns immediately if
 /// `log.cleaner.enable` is false.
 pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
@@ -81,6 +85,7 @@ pub(crate) fn clean_due(ctx: Arc<Context>, cancel: CancellationToken) -> Vec<Log
 
     let cleaner = Cleaner::new(ctx, cancel);
     logs.retain(|log| cleaner.clean_now(log, Cleanable::is_due).is_some_and(|removed| removed > 0));
+    cleaner.ctx.replicas.write_checkpoint(Checkpoint::Cleaner);
     logs.iter().map(|log| id_of(log)).collect()
 }
 
@@ -103,10 +108,12 @@ pub(crate) fn roll_and_clean(
     }
 
     // Clean the log even if it has no dirty records, because its clean part may have expired tombstones.
-    cleaner.clean_now(partition, |log| {
+    let removed = cleaner.clean_now(partition, |log| {
         log.cleanable_bytes > 0
             || (log.clean_bytes > 0 && log.first_dirty_offset <= log.first_uncleanable_offset)
-    })
+    });
+    cleaner.ctx.replicas.write_checkpoint(Checkpoint::Cleaner);
+    removed
 }
 
 struct Cleaner {
@@ -175,18 +182,28 @@ impl Cleaner {
                 let cleaner = self.clone();
                 let hangs = ctx.replicas.hangs();
                 cleaned = tokio::select! {
-                    cleaned = blocking(move || cleaner.clean_dirtiest()) => cleaned,
+                    cleaned = blocking(move || cleaner.clean_next()) => cleaned,
                     () = hangs => true,
                 };
             }
         }
     }
 
-    /// Tries to clean one log. Returns false if no log needs it now.
-    fn clean_dirtiest(&self) -> bool {
-        let Some((claim, cleanable)) = self.claim_dirtiest() else { return false };
-        self.clean_claimed(&claim, &cleanable);
-        self.state.lock().schedule.release(id_of(&claim.partition));
+    /// Cleans the dirtiest log, and then small ones that are due. Returns false if no log needs it now.
+    ///
+    /// Finding the dirtiest log and writing the checkpoint visit all logs, and so cost more than cleaning a small
+    /// one.
+    fn clean_next(&self) -> bool {
+        let (dirtiest, small) = self.claim_dirtiest();
+        let Some(dirtiest) = dirtiest else { return false };
+
+        let small =
+            small.into_iter().take_while(|_| !self.cancel.is_cancelled()).filter_map(|log| self.claim(log));
+        for (claim, cleanable) in [dirtiest].into_iter().chain(small) {
+            self.clean_claimed(&claim, &cleanable);
+            self.state.lock().schedule.release(id_of(&claim.partition));
+        }
+        self.ctx.replicas.write_checkpoint(Checkpoint::Cleaner);
         true
     }
 
@@ -242,19 +259,36 @@ impl Cleaner {
         cleaned
     }
 
-    /// Updates the replicated offset of every compacted log, and claims the next log to clean.
-    fn claim_dirtiest(&self) -> Option<(Claim, Cleanable)> {
+    /// Updates the replicated offset of every compacted log, and claims the next log to clean. Also returns some
+    /// small logs that are due.
+    fn claim_dirtiest(&self) -> (Option<(Claim, Cleanable)>, Vec<Arc<Partition>>) {
         let mut state = self.state.lock();
         let mut before = std::mem::take(&mut state.replicated);
-        let mut logs = Vec::new();
+        let (mut logs, mut small) = (Vec::new(), Vec::new());
         for partition in self.ctx.replicas.compacted.members().into_iter().filter(|p| !p.is_offline()) {
             let Some((cleanable, view)) = cleanable(&self.ctx, &partition) else { continue };
+            let is_small = cleanable.clean_bytes + cleanable.cleanable_bytes <= SMALL_LOG_BYTES;
+            if is_small && cleanable.is_due() && small.len() < SMALL_LOGS {
+                small.push(partition.clone());
+            }
+
             let id = id_of(&partition);
             let mut replicated = before.remove(&id).unwrap_or_default();
             logs.push((id, Claim { partition, replicated_offset: replicated.update(view) }, cleanable));
             state.replicated.insert(id, replicated);
         }
-        state.schedule.take(logs, Instant::now())
+        (state.schedule.take(logs, Instant::now()), small)
+    }
+
+    /// Claims one log, if it is still due.
+    fn claim(&self, partition: Arc<Partition>) -> Option<(Claim, Cleanable)> {
+        let mut state = self.state.lock();
+        let (cleanable, view) = cleanable(&self.ctx, &partition).filter(|_| !partition.is_offline())?;
+
+        let id = id_of(&partition);
+        let claim =
+            Claim { partition, replicated_offset: state.replicated.entry(id).or_default().update(view) };
+        (cleanable.is_due() && state.schedule.take_also(id, Instant::now())).then_some((claim, cleanable))
     }
 
     /// Runs one compaction pass over a claimed log.
@@ -318,7 +352,6 @@ impl Cleaner {
         }
 
         self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
-        replicas.write_checkpoint(Checkpoint::Cleaner);
         self.state.lock().schedule.succeeded(id_of(partition));
         crate::dev_hooks::changes::notify();
         Ok(cleaned)

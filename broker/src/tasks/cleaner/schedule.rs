@@ -46,10 +46,7 @@ impl Schedule {
         // corrupt.
         logs.retain(|(_, _, cleanable)| cleanable.is_due());
         self.failing.retain(|failing, _| logs.iter().any(|(id, ..)| id == failing));
-        logs.retain(|(id, ..)| {
-            let pauses = self.failing.get(id).is_some_and(|failures| now < failures.retry_at);
-            !pauses && !self.busy.contains(id) && !self.uncleanable.contains(id)
-        });
+        logs.retain(|(id, ..)| self.is_available(*id, now));
 
         // Start a new round once every remaining log has been taken in this one.
         if logs.iter().all(|(id, ..)| self.taken.contains(id)) {
@@ -61,6 +58,16 @@ impl Schedule {
         self.busy.insert(id);
         self.taken.insert(id);
         Some((log, cleanable))
+    }
+
+    /// Like [`Schedule::take`] for one log that is due, but never starts a new round.
+    pub(super) fn take_also(&mut self, id: LogId, now: Instant) -> bool {
+        self.is_available(id, now) && self.taken.insert(id) && self.busy.insert(id)
+    }
+
+    fn is_available(&self, id: LogId, now: Instant) -> bool {
+        let pauses = self.failing.get(&id).is_some_and(|failures| now < failures.retry_at);
+        !pauses && !self.busy.contains(&id) && !self.uncleanable.contains(&id)
     }
 
     /// Releases a log that [`Schedule::take`] has returned.
