@@ -525,7 +525,8 @@ impl Followed {
             response::is_short_of_space(ctx, partition),
         );
         // A large response would exceed a throttle by many seconds' worth.
-        let position = Position { is_behind: self.is_behind && !is_throttled, ..position };
+        let has_throttle = is_throttled || state.settings.leader_throttled.has(index, state.leader);
+        let position = Position { is_behind: self.is_behind && !has_throttle, ..position };
         let may_change =
             is_throttled || position.is_short_of_space || position.log_start < state.log.log_start_offset();
         if may_change { NextFetch::AtForNow(position) } else { NextFetch::At(position) }
