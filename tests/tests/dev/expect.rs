@@ -77,11 +77,7 @@ fn a_failed_expectation_reports_the_actual_values() {
             case(json!({"records": 0}), 400, "needs a subject"),
             case(json!({"topic": "orders", "lag": 0}), 400, "that[0].lag"),
             case(json!({"topic": "orders", "records": {}}), 400, "atLeast or atMost"),
-            case(
-                json!({"topic": "orders", "records": {"atLeast": 0, "atMots": 0}}),
-                400,
-                "atLeast or atMost",
-            ),
+            case(json!({"topic": "orders", "records": {"atLeast": 0, "atMots": 0}}), 400, "nearest: atMost"),
             case(json!({"group": "billing", "state": "stabel"}), 400, "nearest: Stable"),
             case(json!({"node": 2, "state": "running"}), 404, "that[0].node"),
             ("POST", "expect", json!({"that": []}), 400, "1 to 100"),

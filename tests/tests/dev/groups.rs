@@ -100,7 +100,7 @@ fn the_control_api_can_set_offsets_trigger_a_rebalance_and_delete_a_group(mode: 
         &[
             wrong(json!([]), 400, "at least one"),
             wrong(json!([to(json!(-1))]), 400, "offsets[0].offset"),
-            wrong(json!([to(json!("end"))]), 400, "earliest or latest"),
+            wrong(json!([to(json!("end"))]), 400, "end is not a valid value"),
             wrong(json!([to(json!(0)), to(json!(1))]), 400, "orders-0 is given twice"),
             wrong(json!([to(json!(0)), {"topic": "order", "offset": 0}]), 404, "offsets[1].topic"),
             wrong(json!([{"topic": "orders", "partition": 1, "offset": 0}]), 404, "no partition 1"),

@@ -10,7 +10,7 @@ use minikafka_tests::needs::Need;
 use minikafka_tests::wait::within;
 use minikafka_tests::wire::http::exchange;
 use minikafka_tests::wire::{Wire, batch};
-use protocol::messages::ApiVersionsRequest;
+use protocol::messages::{ApiVersionsRequest, FetchRequest};
 use serde_json::{Value, json};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -75,7 +75,7 @@ fn other_requests_are_served_when_pending_expect_requests_reach_their_limit() {
 fn an_oversized_body_is_rejected_early_with_a_reason() {
     let kafka = Dev::start(&[]);
     // The body is no JSON at its end, so a parser that goes so far says something else.
-    let many = request("POST", "/v1/expect", &format!(r#"{{"that":[{}"#, "{},".repeat(1_000_000)));
+    let many = request("POST", "/v1/expect", &format!(r#"{{"that":[{}"#, "{},".repeat(200_000)));
     let answer = exchange(kafka.address(1), many.replacen("Host", "Connection: close\r\nHost", 1).as_bytes());
     assert!(answer.unwrap().body.contains("at most 100 items"));
     assert_eq!(status(&mut send(&kafka, &request("POST", "/v1/expect", &" ".repeat(20_000_000)))), "413");
@@ -278,16 +278,16 @@ fn idle_connections_from_one_ip_address_do_not_lock_out_other_addresses() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn brokers_share_one_connection_limit_derived_from_the_open_file_limit() {
     let kafka = Dev::with_open_files(512, &["--brokers=2"]);
-    let connect = |node| {
+    let consumer = |node| {
         let mut wire = Wire::connect(kafka.address(node)).unwrap();
-        wire.send(0, &ApiVersionsRequest::default()).unwrap();
-        wire
+        wire.call(4, &FetchRequest::default()).ok().map(|_| wire)
     };
-    // Together they may have 320 connections, however these are spread.
-    let mut first: Vec<_> = (0..300).map(|_| connect(1)).collect();
-    assert!(first[299].is_answered(WAIT_TIMEOUT).unwrap());
-    let mut second: Vec<_> = (0..21).map(|_| connect(2)).collect();
-    assert!(!second[20].is_answered(Duration::from_millis(300)).unwrap());
+
+    // The process has 307 connections. One address gets five sixths of them, however they are spread.
+    let first: Vec<_> = (0..200).map(|_| consumer(1).unwrap()).collect();
+    let second: Vec<_> = (0..100).map_while(|_| consumer(2)).collect();
+    assert!((30..=56).contains(&second.len()), "{}", second.len());
+
     drop(first);
-    assert!(second[20].is_answered(WAIT_TIMEOUT).unwrap());
+    within(WAIT_TIMEOUT).wait_for("room for another consumer", || consumer(2).is_some());
 }
