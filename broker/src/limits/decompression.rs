@@ -22,10 +22,8 @@ const INLINE_BYTES: usize = 1024 * 1024;
 /// Once a connection has done this many bytes of decompression work, it yields to other connections before
 /// its next request.
 const TURN_BYTES: usize = INLINE_BYTES / 2;
-/// Decompressing zstd takes this many times longer than decompressing lz4 or snappy.
-const ZSTD_WEIGHT: usize = 3;
-/// The same for gzip. A batch of 256 KiB thus leaves the thread, which would keep small requests waiting for 0.2 ms.
-const GZIP_WEIGHT: usize = 5;
+/// Decompressing gzip or zstd takes this many times longer than decompressing lz4 or snappy.
+const SLOW_CODEC_WEIGHT: usize = 3;
 /// Each compressed byte of gzip or zstd counts as this many bytes of work. The input is counted because these
 /// codecs can be slow to decode a block even if it produces no output.
 const SLOW_INPUT_WEIGHT: usize = 16;
@@ -129,11 +127,8 @@ impl DecompressionBudget {
         // Charge the work to the connection, weighted by the cost of the codec and of recompression.
         let reported = match &validated {
             Ok(done) if done.rewritten.is_some() => done.opened_bytes.saturating_mul(REWRITE_WEIGHT),
-            Ok(done) if done.first.codec() == Some(Codec::Gzip) => {
-                done.opened_bytes.saturating_mul(GZIP_WEIGHT)
-            }
-            Ok(done) if done.first.codec() == Some(Codec::Zstd) => {
-                done.opened_bytes.saturating_mul(ZSTD_WEIGHT)
+            Ok(done) if matches!(done.first.codec(), Some(Codec::Gzip | Codec::Zstd)) => {
+                done.opened_bytes.saturating_mul(SLOW_CODEC_WEIGHT)
             }
             Ok(done) => done.opened_bytes,
 

@@ -49,8 +49,8 @@ fn slow_codec_ends_the_turn_sooner() {
 
 #[test]
 fn slow_codec_moves_to_another_thread_sooner() {
-    assert!(!after(Codec::Gzip, 128).is_heavy());
-    assert!(after(Codec::Gzip, 256).is_heavy());
+    assert!(!after(Codec::Gzip, 256).is_heavy());
+    assert!(after(Codec::Gzip, 900).is_heavy());
     assert!(!after(Codec::Lz4, 900).is_heavy());
     assert!(after(Codec::Lz4, 2000).is_heavy());
 }
