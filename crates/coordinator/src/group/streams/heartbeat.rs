@@ -116,8 +116,7 @@ impl StreamsGroup {
         // Compute a new target assignment, unless the initial delay or the assignment interval holds it back.
         let initial_delay_end_ms = self.initial_delay_end(view);
         let in_initial_delay = epoch > self.assignment_epoch && view.now.monotonic_ms < initial_delay_end_ms;
-        let may_assign =
-            view.may_assign(self.soft.assigned_ms, view.settings.assignment_interval_ms, self.members.len());
+        let may_assign = self.may_assign(view);
         let assigns = epoch > self.assignment_epoch && !in_initial_delay && may_assign;
         let assigned = assigns.then(|| self.assign(epoch, (id, &updated), &configured, view, &mut records));
 
@@ -164,6 +163,10 @@ impl StreamsGroup {
         }
         let outcome = Heartbeat { response, missing: configured.missing.clone(), member: Some(now.metadata) };
         Ok(Change { records, timer_updates, soft, response: outcome })
+    }
+
+    fn may_assign(&self, view: &View<'_>) -> bool {
+        view.may_assign(self.soft.assigned_ms, view.settings.assignment_interval_ms, self.members.len())
     }
 
     fn response(
