@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
+use protocol::memory;
 use smallvec::SmallVec;
 use tokio::net::TcpStream;
 
@@ -22,7 +23,10 @@ pub const SENDFILE_MIN_BYTES: usize = 8 * 1024;
 const SENDFILE_STEP_BYTES: usize = 1024 * 1024;
 /// Bytes that a connection sends before it yields to others.
 const TURN_BYTES: usize = 4 * 1024 * 1024;
-/// Bytes of a file that are encrypted at once. This is the size of one TLS record.
+/// A node with less memory copies large responses. Pages that `sendfile` has put into the socket of a peer on the same
+/// host stay in this node's container until the peer reads them, and one socket can hold 32 MiB.
+const SENDFILE_MEMORY_BYTES: usize = 1 << 30;
+/// Bytes of a file that are copied at once. This is the size of one TLS record.
 const RECORD_BYTES: usize = 16 * 1024;
 /// A buffer larger than this is freed after use.
 const KEEP_BYTES: usize = 256 * 1024;
@@ -252,6 +256,7 @@ impl Outbox {
     fn try_send_plain(&mut self, socket: &TcpStream) -> io::Result<Sent> {
         self.close_bytes();
         let before = self.sent_bytes;
+        let copies = self.file_bytes > memory::SMALL_BYTES && memory::limit_bytes() < SENDFILE_MEMORY_BYTES;
 
         while self.next_piece < self.pieces.len() {
             if self.sent_bytes - before >= TURN_BYTES {
@@ -266,6 +271,10 @@ impl Outbox {
                         self.sent += n;
                         (n, self.sent == *end)
                     })
+                }
+                Piece::File(range) if copies => {
+                    copy_file(range, |bytes| platform::try_send(socket, bytes, false))
+                        .map(|n| (n, range.len == 0))
                 }
                 Piece::File(range) => try_send_file(socket, range).map(|n| (n, range.len == 0)),
             };
@@ -298,7 +307,7 @@ impl Outbox {
                         self.sent += n;
                         (n, self.sent == *end)
                     }
-                    Piece::File(range) => (encrypt_file(stream, range)?, range.len == 0),
+                    Piece::File(range) => (copy_file(range, |bytes| stream.encrypt(bytes))?, range.len == 0),
                 };
                 self.sent_bytes += n;
                 self.next_piece += usize::from(is_done);
@@ -366,8 +375,8 @@ fn try_send_file(socket: &TcpStream, range: &mut FileRange) -> io::Result<usize>
     Ok(sent)
 }
 
-/// Reads the next bytes of a file range and encrypts them. Returns 0 if the TLS buffer is full.
-fn encrypt_file(stream: &mut TlsStream, range: &mut FileRange) -> io::Result<usize> {
+/// Reads the next bytes of a file range, and passes them to `take`, which returns how many it has taken.
+fn copy_file(range: &mut FileRange, take: impl FnOnce(&[u8]) -> io::Result<usize>) -> io::Result<usize> {
     let mut bytes = [0; RECORD_BYTES];
     let read_len = range.len.min(RECORD_BYTES);
     let read = range.file.with_file(&mut |file| {
@@ -381,7 +390,7 @@ fn encrypt_file(stream: &mut TlsStream, range: &mut FileRange) -> io::Result<usi
         ));
     }
 
-    let taken = stream.encrypt(&bytes[..read])?;
+    let taken = take(&bytes[..read])?;
     range.position += taken as u64;
     range.len -= taken;
     Ok(taken)
