@@ -4,8 +4,8 @@
 
 use std::iter::once;
 
+use protocol::Request;
 use protocol::messages::*;
-use protocol::{Message, Request, upstream};
 
 /// A request that [`Client::call`](crate::Client::call) can send.
 pub trait Ask: Request + Clone {
@@ -29,34 +29,16 @@ macro_rules! responses {
     };
 }
 
-/// Implements [`Ask`] for requests that have both a minikafka struct and a `kafka-protocol` struct, so that
-/// callers can pass either. By default, both are capped at the highest version that `kafka-protocol`
-/// supports.
-macro_rules! replaced {
-    ($($request:ident, |$response:ident| $codes:expr;)+) => {
-        responses! {$(
-            $request, up to upstream::$request::VERSIONS.max, |$response| $codes;
-            upstream::$request, |$response| $codes;
-        )+}
-    };
-}
-
-replaced! {
-    ListOffsetsRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    OffsetCommitRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    OffsetFetchRequest, |a| once(a.error_code).chain(a.groups.iter().map(|g| g.error_code));
-    ApiVersionsRequest, |a| once(a.error_code);
-    TxnOffsetCommitRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    DescribeLogDirsRequest, |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
-    DeleteGroupsRequest, |a| a.results.iter().map(|r| r.error_code);
-    AddRaftVoterRequest, |a| once(a.error_code);
-}
-
 responses! {
     ProduceRequest, up to 12,
         |a| a.responses.iter().flat_map(|t| &t.partition_responses).map(|p| p.error_code);
     FetchRequest,
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
+    ListOffsetsRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
+    OffsetCommitRequest, up to 9, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
+    OffsetFetchRequest, up to 9, |a| once(a.error_code).chain(a.groups.iter().map(|g| g.error_code));
+    TxnOffsetCommitRequest, up to 5, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
+    ApiVersionsRequest, |a| once(a.error_code);
     MetadataRequest, |a| once(a.error_code).chain(a.topics.iter().map(|t| t.error_code));
     FindCoordinatorRequest, |a| once(a.error_code).chain(a.coordinators.iter().map(|c| c.error_code));
     JoinGroupRequest, |a| once(a.error_code);
@@ -65,6 +47,7 @@ responses! {
     SyncGroupRequest, |a| once(a.error_code);
     DescribeGroupsRequest, |a| a.groups.iter().map(|g| g.error_code);
     ListGroupsRequest, |a| once(a.error_code);
+    DeleteGroupsRequest, |a| a.results.iter().map(|r| r.error_code);
     CreateTopicsRequest, |a| a.topics.iter().map(|t| t.error_code);
     DeleteTopicsRequest, |a| a.responses.iter().map(|t| t.error_code);
     DeleteRecordsRequest, |a| a.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code));
@@ -85,6 +68,7 @@ responses! {
     DescribeConfigsRequest, |a| a.results.iter().map(|r| r.error_code);
     AlterConfigsRequest, |a| a.responses.iter().map(|r| r.error_code);
     AlterReplicaLogDirsRequest, |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
+    DescribeLogDirsRequest, |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
     CreatePartitionsRequest, |a| a.results.iter().map(|t| t.error_code);
     CreateDelegationTokenRequest, |a| once(a.error_code);
     RenewDelegationTokenRequest, |a| once(a.error_code);
@@ -121,6 +105,7 @@ responses! {
     GetTelemetrySubscriptionsRequest, |a| once(a.error_code);
     ListConfigResourcesRequest, |a| once(a.error_code);
     DescribeTopicPartitionsRequest, |a| a.topics.iter().map(|t| t.error_code);
+    AddRaftVoterRequest, |a| once(a.error_code);
     RemoveRaftVoterRequest, |a| once(a.error_code);
     DescribeShareGroupOffsetsRequest, |a| a.groups.iter().map(|g| g.error_code);
     AlterShareGroupOffsetsRequest, |a| once(a.error_code);

@@ -215,7 +215,8 @@ mod error;
 mod fairness;
 mod inputs;
 mod leaders;
-pub mod messages;
+/// The request and response structs for [`Client::call`].
+pub use protocol::messages;
 mod metadata;
 mod node;
 mod partition;

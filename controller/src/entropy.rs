@@ -12,10 +12,8 @@ impl Entropy {
     /// A generator from 32 random bytes.
     pub fn from_seed(seed: [u8; 32]) -> Self {
         let mut state = [0; 4];
-        for (word, bytes) in state.iter_mut().zip(seed.chunks_exact(8)) {
-            let mut word_bytes = [0; 8];
-            word_bytes.copy_from_slice(bytes);
-            *word = u64::from_le_bytes(word_bytes);
+        for (word, bytes) in state.iter_mut().zip(seed.as_chunks().0) {
+            *word = u64::from_le_bytes(*bytes);
         }
         // Make sure that the state is not all zeros, because xoshiro would then produce only zeros.
         state[0] |= 1;

@@ -82,7 +82,7 @@ impl MetricsListener {
         let (host, port) = text.strip_prefix("http://")?.trim_end_matches('/').rsplit_once(':')?;
         let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         let is_host = host.is_empty() || !host.contains(['/', '@', '?', ' ']);
-        Some(Self::Http { host: host.to_owned(), port: port.parse().ok()? }).filter(|_| is_host)
+        is_host.then_some(Self::Http { host: host.to_owned(), port: port.parse().ok()? })
     }
 }
 

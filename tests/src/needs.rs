@@ -104,7 +104,8 @@ impl Need {
 
 /// Whether this is a test binary that leaves out its ignored tests. The benchmark and the examples use the same helpers.
 pub fn is_plain_cargo_test() -> bool {
+    // Cargo leaves test binaries in their `out` directory, and moves other programs out of it.
     let is_test_binary =
-        std::env::current_exe().is_ok_and(|exe| exe.parent().is_some_and(|dir| dir.ends_with("deps")));
+        std::env::current_exe().is_ok_and(|exe| exe.parent().is_some_and(|dir| dir.ends_with("out")));
     is_test_binary && !std::env::args_os().any(|word| word == "--ignored" || word == "--include-ignored")
 }

@@ -29,12 +29,10 @@ pub fn target() -> PathBuf {
     profile_dir().parent().expect("programs lie under the target directory").to_path_buf()
 }
 
-/// The directory of the profile that this program was built with, such as `target/debug`. Test binaries are in its `deps`, and
-/// examples in its `examples`.
+/// The directory of the profile that this program was built with, such as `target/debug`.
 fn profile_dir() -> PathBuf {
     let exe = std::env::current_exe().expect("the path of the running program");
-    let mut dirs = exe.ancestors().skip(1);
-    let dir = dirs.find(|dir| !dir.ends_with("deps") && !dir.ends_with("examples"));
+    let dir = exe.ancestors().find(|dir| dir.join("build").is_dir());
     dir.expect("programs lie under the target directory").to_path_buf()
 }
 

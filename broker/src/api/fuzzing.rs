@@ -116,7 +116,7 @@ pub fn encode_produce(
                 13.. => ProducedTopic::Id(partition.topic_id),
                 _ => ProducedTopic::Name(partition.topic.as_str().into()),
             },
-            partitions: smallvec::smallvec![PartitionResult {
+            partitions: smallvec::SmallVec::from([PartitionResult {
                 error: ErrorCode(partition.error),
                 base_offset: partition.offset,
                 log_append_time: partition.second,
@@ -124,7 +124,7 @@ pub fn encode_produce(
                 record_errors: partition.record_errors.clone(),
                 message: partition.message.clone(),
                 ..PartitionResult::new(partition.index)
-            }],
+            }]),
         })
         .collect();
 

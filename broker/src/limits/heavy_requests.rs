@@ -49,7 +49,7 @@ impl Heavy {
     pub(crate) fn take(&self) -> Result<Permit<'_>, OwnedNotified> {
         // Create the future before checking the slots, so that it also sees a slot that is freed in between.
         let freed = self.freed.clone().notified_owned();
-        let taken = self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1));
+        let taken = self.free.try_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1));
         taken.map(|_| Permit(self)).map_err(|_| freed)
     }
 }

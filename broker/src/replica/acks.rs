@@ -27,7 +27,7 @@ pub(crate) struct PendingAck {
 #[derive(Debug, Default)]
 struct BatchResults {
     /// The result of each batch, in the order of the request. `None` while a batch is still waiting.
-    by_index: SmallVec<[Option<ErrorCode>; 4]>,
+    by_index: SmallVec<Option<ErrorCode>, 4>,
     /// The number of batches that have no result yet.
     pending: usize,
 }

@@ -149,7 +149,7 @@ impl DirState {
 
     pub(crate) fn remove_replica(&self) {
         let less = |n: usize| Some(n.saturating_sub(1));
-        let _ = self.replicas.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        let _ = self.replicas.try_update(Ordering::Relaxed, Ordering::Relaxed, less);
     }
 
     /// The absolute path, as in the response to DescribeLogDirs.

@@ -75,7 +75,7 @@ pub(crate) enum Role {
 }
 
 /// A list of broker ids. Up to four are stored without an allocation.
-type Brokers = SmallVec<[i32; 4]>;
+type Brokers = SmallVec<i32, 4>;
 
 /// The mutable part of a partition.
 pub(crate) struct PartitionState {
@@ -401,7 +401,7 @@ impl Partition {
 
         let is_new_partition_epoch = registration.partition_epoch > state.partition_epoch;
         state.partition_epoch = registration.partition_epoch;
-        state.replicas = Brokers::from_slice(&registration.replicas);
+        state.replicas = Brokers::from(&registration.replicas[..]);
 
         // Update the ISR metrics and call `joins_isr` now, before `state.isr` is overwritten. Both need the
         // previous ISR to compare the new one with.
@@ -412,7 +412,7 @@ impl Partition {
             self.traffic.add(Flow::IsrExpands, has_expanded.into());
         }
         let has_caught_up = state.joins_isr(registration, self.shared.node_id);
-        state.isr = Brokers::from_slice(&registration.isr);
+        state.isr = Brokers::from(&registration.isr[..]);
         state.may_be_elected = registration.may_elect(self.shared.node_id);
         state.set_being_added(registration.adding_replicas.contains(&self.shared.node_id));
         let is_reassigned =

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use protocol::StrBytes;
-use protocol::messages::DescribeClusterRequest;
-use protocol::upstream::{ApiVersionsRequest, ApiVersionsResponse};
+use protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest};
 
 use super::Admin;
 use crate::client::accepted;

@@ -433,7 +433,7 @@ impl Positions {
                     };
                     if !known.is_nil() && !topic.is_nil() && known != topic {
                         // Let the application read the old topic's buffered records first.
-                        requests.replaced.extend(Some(requested).filter(|_| tracked.buffered.is_empty()));
+                        requests.replaced.extend(tracked.buffered.is_empty().then_some(requested));
                         continue;
                     }
                     if self.busy.contains(&node.id) || skipped.contains(&node.id) {

@@ -366,7 +366,7 @@ impl Link {
             (Request::BeginQuorumEpoch(own), Response::BeginQuorumEpoch(response)) => Some(&response.leader)
                 .filter(|its| its.epoch == own.leader_epoch && its.id != Some(own.leader_id)),
             (_, Response::Fetch(response)) => {
-                Some(&response.leader).filter(|_| response.error == ErrorCode::UNKNOWN_LEADER_EPOCH)
+                (response.error == ErrorCode::UNKNOWN_LEADER_EPOCH).then_some(&response.leader)
             }
             _ => None,
         };

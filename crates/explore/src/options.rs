@@ -101,7 +101,7 @@ impl Options {
     /// Whether a request comes from a test, as far as the options tell.
     pub(crate) fn ignores(&self, request: &Request) -> bool {
         let excludes = |topic: &String| {
-            let topic = Some(topic.clone()).filter(|_| request.group.is_none());
+            let topic = request.group.is_none().then_some(topic.clone());
             self.excludes(&When { api: Some(request.api.clone()), topic, ..When::default() })
         };
         matches_any(&self.ignore_client, &request.client)

@@ -195,7 +195,7 @@ fn go_failure<'a>(name: &str, output: &'a str) -> Option<&'a str> {
 
     // The kit's report follows the test's own messages.
     let own: usize = messages.take_while(|line| !line.contains(" minikafka at http")).map(str::len).sum();
-    Some(&section[..section.find('\n')? + 1 + own]).filter(|_| own > 0)
+    (own > 0).then_some(&section[..section.find('\n')? + 1 + own])
 }
 
 /// The Rust kit cannot see an error that a test returns, but the test harness prints it.

@@ -104,7 +104,7 @@ pub struct Outbox {
     buffer: Vec<u8>,
     /// The completed pieces, in sending order. The bytes in `buffer` after the last `Bytes` piece form a
     /// final piece that can still grow.
-    pieces: SmallVec<[Piece; 1]>,
+    pieces: SmallVec<Piece, 1>,
     /// The position in `buffer` at which the last `Bytes` piece ends.
     closed: usize,
     /// Bytes of all file pieces.

@@ -7,5 +7,3 @@
 pub(crate) mod apis;
 #[rustfmt::skip]
 pub(crate) mod records;
-#[rustfmt::skip]
-pub(crate) mod replacements;

@@ -1,7 +1,6 @@
 //! Checks the bytes of a request before they are decoded, so that decoding cannot exhaust memory or panic.
 //!
-//! `kafka-protocol` reserves memory for as many elements as a count claims. So four bytes can ask for 150 GB,
-//! which ends the process. The guard walks through the body with the help of Kafka's schemas (`schema.rs`).
+//! The guard walks through the body with the help of Kafka's schemas (`schema.rs`).
 //! Every length and count must fit into the remaining bytes, and every element must really be there.
 //!
 //! Even a valid request can need more memory than its length. An element of two bytes may become a struct of

@@ -45,8 +45,6 @@ pub use error_code::ErrorCode;
 pub use id::{base64_id, parse_base64_id};
 pub use principal::Principal;
 
-/// The messages of `kafka-protocol` itself, including those that [`messages`] replaces.
-pub use kafka_protocol::messages as upstream;
 /// The input of [`Decodable`]: `Bytes`, `BytesMut` or a slice.
 pub use kafka_protocol::protocol::buf::ByteBuf;
 /// The traits of [`messages`], and their string type. It is UTF-8 that shares the memory of the frame.

@@ -19,7 +19,7 @@ pub(crate) mod fields;
 /// Defines plain structs, which discard unknown tagged fields.
 macro_rules! message {
     ($($(#[$meta:meta])* pub struct $name:ident $(($($versions:tt)+))? { $($fields:tt)* })+) => {$(
-        define_struct!($(#[$meta])* $name $(($($versions)+))? [] $($fields)*);
+        define_struct!($(#[$meta])* $name $(($($versions)+))? $($fields)*);
 
         $(impl $name {
             #[doc = concat!("The versions that can be read and written: `", stringify!($($versions)+), "`.")]
@@ -43,28 +43,6 @@ macro_rules! message {
     )+};
 }
 
-/// Defines structs with the interface of those in `kafka-protocol`. Each field names its builder method after
-/// `=>`.
-macro_rules! replacement {
-    ($($(#[$meta:meta])* pub struct $name:ident $(($($versions:tt)+))? { $($fields:tt)* })+) => {$(
-        define_struct!($(#[$meta])* #[non_exhaustive] $name $(($($versions)+))? [unknown_tagged_fields] $($fields)*);
-
-        impl $name {
-            #[inline]
-            pub fn with_unknown_tagged_fields(mut self, value: std::collections::BTreeMap<i32, bytes::Bytes>) -> Self {
-                self.unknown_tagged_fields = value;
-                self
-            }
-
-            #[inline]
-            pub fn with_unknown_tagged_field(mut self, key: i32, value: bytes::Bytes) -> Self {
-                self.unknown_tagged_fields.insert(key, value);
-                self
-            }
-        }
-    )+};
-}
-
 /// Expands to its first argument. An optional macro argument before a fallback thus overrides it.
 macro_rules! first {
     ($first:expr $(, $rest:expr)*) => {
@@ -77,13 +55,13 @@ macro_rules! define_struct {
     (@is_default [] $value:expr, $type:ty, $default:expr) => { false };
     (@is_default [$($condition:tt)+] $value:expr, $type:ty, $default:expr) => { <$type as PartialEq>::eq($value, &$default) };
     (
-        $(#[$meta:meta])* $name:ident $(($versions:expr $(, flexible $flexible:literal..)?))? [$($unknown:ident)?]
+        $(#[$meta:meta])* $name:ident $(($versions:expr $(, flexible $flexible:literal..)?))?
         $(
             $(#[$field_meta:meta])*
             $field:ident: $type:ty $(= $default:expr)?
                 $(, in $min:literal $(..)? $(..=$max:literal)?)?
                 $(, ignorable $ignorable_min:literal $(..)? $(..=$ignorable_max:literal)?)?
-                $(, tag $tag:literal)? $(=> $builder:ident)?;
+                $(, tag $tag:literal)?;
             $(_: $omitted:ty = $omitted_default:expr, in $omitted_min:literal..;)*
         )*
     ) => {
@@ -91,7 +69,6 @@ macro_rules! define_struct {
         #[derive(Debug, Clone, PartialEq)]
         pub struct $name {
             $($(#[$field_meta])* pub $field: $type,)*
-            $(pub $unknown: std::collections::BTreeMap<i32, bytes::Bytes>,)?
         }
 
         const _: () = {
@@ -116,14 +93,6 @@ macro_rules! define_struct {
                     first_flexible: first!($($flexible,)? i16::MAX),
                 };)?
 
-                $($(
-                    #[inline]
-                    pub fn $builder(mut self, value: $type) -> Self {
-                        self.$field = value;
-                        self
-                    }
-                )?)*
-
                 fn values(&self) -> [Value<'_>; FIELDS.len()] {
                     [$(
                         Value {
@@ -143,20 +112,19 @@ macro_rules! define_struct {
             impl Default for $name {
                 #[inline]
                 fn default() -> Self {
-                    Self { $($field: first!($($default,)? Default::default()),)* $($unknown: Default::default(),)? }
+                    Self { $($field: first!($($default,)? Default::default()),)* }
                 }
             }
 
             impl Wire for $name {
                 fn put(&self, form: Form, out: &mut bytes::BytesMut) -> Result<(), EncodeError> {
-                    fields::put(FIELDS, &self.values(), first!($(Some(&self.$unknown),)? None), form, out)
+                    fields::put(FIELDS, &self.values(), form, out)
                 }
 
                 fn take(form: Form, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
                     #[allow(unused_mut)]
                     let mut value = Self::default();
-                    let unknown = first!($(Some(&mut value.$unknown),)? None);
-                    fields::take(FIELDS, &mut [$(&mut value.$field, $(&mut <$omitted>::default(),)*)*], unknown, form, input)?;
+                    fields::take(FIELDS, &mut [$(&mut value.$field, $(&mut <$omitted>::default(),)*)*], form, input)?;
                     Ok(value)
                 }
 

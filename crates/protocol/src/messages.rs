@@ -1,7 +1,7 @@
 //! The request and response structs. There is one of each per Kafka API, for all of its versions.
 //!
-//! Most come from `kafka-protocol`. The APIs and versions that it lacks are generated from Apache Kafka's
-//! schemas.
+//! Most come from `kafka-protocol`. The others are plain structs, generated from Apache Kafka's schemas: the
+//! APIs of ZooKeeper mode, which it lacks, and some of the coordinators', which share structs with their records.
 
 #[cfg(test)]
 mod tests;
@@ -12,26 +12,15 @@ pub use self::share_groups::{
     ReadShareGroupStateSummaryResponse, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest,
     ShareFetchResponse, WriteShareGroupStateRequest, WriteShareGroupStateResponse,
 };
-pub use self::streams_groups::*;
+pub use self::streams_groups::{
+    StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, StreamsGroupHeartbeatRequest,
+    StreamsGroupHeartbeatResponse, StreamsGroupTopologyDescriptionUpdateRequest,
+    StreamsGroupTopologyDescriptionUpdateResponse, streams_group_describe, streams_group_heartbeat,
+    streams_group_topology_description_update,
+};
 pub use self::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 pub use self::write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 pub use crate::generated::apis::{control_requests, unregister_controller, write_txn_markers};
-pub use crate::generated::replacements::add_raft_voter_request::{self, AddRaftVoterRequest};
-pub use crate::generated::replacements::add_raft_voter_response::{self, AddRaftVoterResponse};
-pub use crate::generated::replacements::api_versions_request::{self, ApiVersionsRequest};
-pub use crate::generated::replacements::api_versions_response::{self, ApiVersionsResponse};
-pub use crate::generated::replacements::broker_heartbeat_request::{self, BrokerHeartbeatRequest};
-pub use crate::generated::replacements::broker_heartbeat_response::{self, BrokerHeartbeatResponse};
-pub use crate::generated::replacements::delete_groups_request::{self, DeleteGroupsRequest};
-pub use crate::generated::replacements::delete_groups_response::{self, DeleteGroupsResponse};
-pub use crate::generated::replacements::describe_log_dirs_request::{self, DescribeLogDirsRequest};
-pub use crate::generated::replacements::describe_log_dirs_response::{self, DescribeLogDirsResponse};
-pub use crate::generated::replacements::list_offsets_request::{self, ListOffsetsRequest};
-pub use crate::generated::replacements::list_offsets_response::{self, ListOffsetsResponse};
-pub use crate::generated::replacements::offset_commit_request::{self, OffsetCommitRequest};
-pub use crate::generated::replacements::offset_fetch_request::{self, OffsetFetchRequest};
-pub use crate::generated::replacements::txn_offset_commit_request::{self, TxnOffsetCommitRequest};
-pub use crate::generated::replacements::txn_offset_commit_response::{self, TxnOffsetCommitResponse};
 pub use kafka_protocol::messages::*;
 
 /// The share group APIs that gained a version in Kafka 4.2 (KIP-1206, KIP-1222 and KIP-1226).

@@ -9,8 +9,6 @@ mod writer;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{BrokerId, GroupId, ProducerId, TopicName, TransactionalId};
-use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 pub use self::writer::{FieldWriter, put_uvarint};
@@ -248,23 +246,6 @@ fn put_length(len: Option<usize>, short: bool, form: Form, out: &mut BytesMut) -
     Ok(())
 }
 
-macro_rules! newtypes {
-    ($($type:ty),+) => {$(
-        impl Wire for $type {
-            fn put(&self, form: Form, out: &mut BytesMut) -> Result<(), EncodeError> {
-                self.0.put(form, out)
-            }
-            fn take(form: Form, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-                Wire::take(form, input).map(Self)
-            }
-            fn show(&self, form: Form, out: &mut String) {
-                self.0.show(form, out);
-            }
-        }
-    )+};
-}
-newtypes!(BrokerId, GroupId, ProducerId, TopicName, TransactionalId);
-
 macro_rules! integers {
     ($($type:ty),+) => {$(
         impl Wire for $type {
@@ -362,24 +343,18 @@ macro_rules! nullable {
         }
     )+};
 }
-nullable!([] String, [] StrBytes, [] Bytes, [<T: Wire>] Vec<T>);
+nullable!([] String, [] Bytes, [<T: Wire>] Vec<T>);
 
-/// The string types: `String` in plain structs, and `StrBytes` in those that replace a struct of
-/// `kafka-protocol`.
-trait Text: std::ops::Deref<Target = str> + From<String> {}
-impl Text for String {}
-impl Text for StrBytes {}
-
-impl<T: Text> Nullable for T {
+impl Nullable for String {
     fn put_some(value: Option<&Self>, form: Form, out: &mut BytesMut) -> Result<(), EncodeError> {
-        put_length(value.map(|text| text.len()), true, form, out)?;
+        put_length(value.map(String::len), true, form, out)?;
         out.put_slice(value.map_or(&[], |text| text.as_bytes()));
         Ok(())
     }
     fn take_some(form: Form, input: &mut Reader<'_>) -> Result<Option<Self>, DecodeError> {
         let Some(len) = input.length(form, true)? else { return Ok(None) };
         let text = std::str::from_utf8(input.bytes(len)?).map_err(|_| DecodeError::NotUtf8)?;
-        Ok(Some(text.to_owned().into()))
+        Ok(Some(text.to_owned()))
     }
     fn show_some(&self, _: Form, out: &mut String) {
         show_text(self, out);

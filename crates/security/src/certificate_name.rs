@@ -105,7 +105,7 @@ fn string(value: Element<'_>) -> Option<String> {
         UTF8 => String::from_utf8(value.content.to_vec()).ok(),
         tag if LATIN.contains(&tag) => Some(value.content.iter().map(|byte| char::from(*byte)).collect()),
         UTF16 => {
-            let units = value.content.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
+            let units = value.content.as_chunks().0.iter().copied().map(u16::from_be_bytes);
             char::decode_utf16(units).collect::<Result<_, _>>().ok()
         }
         _ => None,

@@ -108,6 +108,7 @@ pub(crate) struct CachedFile {
     cache: &'static OpenFiles,
     path: FilePath,
     identity: Identity,
+    /// Writers only try the lock and never wait for it, so a reader may take it twice.
     file: RwLock<Option<File>>,
     /// Whether the file has been used since it was last considered for closing.
     is_used: AtomicBool,
@@ -118,7 +119,7 @@ impl CachedFile {
     /// for the error.
     pub(crate) fn with<T>(self: &Arc<Self>, f: impl FnOnce(&File) -> io::Result<T>) -> io::Result<T> {
         self.is_used.store(true, Ordering::Relaxed);
-        let mut open = self.file.read_recursive();
+        let mut open = self.file.read();
         loop {
             if let Some(file) = &*open {
                 return f(file);
@@ -146,7 +147,7 @@ impl CachedFile {
 
         // If another thread holds the lock or has already reopened the file, let the caller check again.
         let Some(mut slot) = self.file.try_write().filter(|slot| slot.is_none()) else {
-            return Ok(self.file.read_recursive());
+            return Ok(self.file.read());
         };
         *slot = Some(file);
         let open = RwLockWriteGuard::downgrade(slot);

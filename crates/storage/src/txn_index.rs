@@ -42,8 +42,8 @@ impl AbortedTxn {
         let mut entry = [0; TXN_ENTRY_SIZE];
         entry[..2].copy_from_slice(&VERSION.to_be_bytes());
         let fields = [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset];
-        for (slot, field) in entry[2..].chunks_exact_mut(8).zip(fields) {
-            slot.copy_from_slice(&field.to_be_bytes());
+        for (slot, field) in entry[2..].as_chunks_mut().0.iter_mut().zip(fields) {
+            *slot = field.to_be_bytes();
         }
         entry
     }

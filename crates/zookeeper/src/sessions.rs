@@ -78,9 +78,9 @@ pub(crate) fn password(session: i64) -> [u8; 16] {
     const MASK: u64 = (1 << 48) - 1;
     let mut state = (session as u64 ^ 0xB341_5C00 ^ MULTIPLIER) & MASK;
     let mut password = [0; 16];
-    for four in password.chunks_exact_mut(4) {
+    for four in password.as_chunks_mut().0 {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(0xB) & MASK;
-        four.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
+        *four = ((state >> 16) as u32).to_le_bytes();
     }
     password
 }

@@ -183,7 +183,7 @@ fn kafka_tool(args: Vec<OsString>) -> ExitCode {
 
 /// Runs `minikafka help TOOL`. It succeeds, although most of Kafka's tools exit with 1 after `--help`.
 fn help_of_tool(args: Vec<OsString>) -> ExitCode {
-    kafka_tool(args);
+    _ = kafka_tool(args);
     ExitCode::SUCCESS
 }
 

@@ -82,14 +82,12 @@ fn large_batch(random: &mut Random, codecs: &[Codec]) -> Bytes {
     let codec = codecs[random.number() as usize % codecs.len()];
     let mut value = vec![0; random.between(1 << 20, 70 << 20) as usize];
     let noise_bytes = value.len() / [1, 2, 8][random.number() as usize % 3];
-    value[..noise_bytes]
-        .chunks_exact_mut(8)
-        .for_each(|word| word.copy_from_slice(&random.number().to_le_bytes()));
+    value[..noise_bytes].as_chunks_mut().0.fill_with(|| random.number().to_le_bytes());
 
     // A raw snappy block, as librdkafka writes it, can only be decompressed as a whole.
     let is_raw = codec == Codec::Snappy && random.number().is_multiple_of(2);
     let mut builder = BatchBuilder::new(0)
-        .codec(if is_raw { Codec::None } else { codec }, Some(1).filter(|_| codec != Codec::Lz4));
+        .codec(if is_raw { Codec::None } else { codec }, (codec != Codec::Lz4).then_some(1));
     builder.push_pair(now_ms(), Some(b"small"), Some(b"value")).push_pair(
         now_ms(),
         Some(&[random.number() as u8 % 3]),

@@ -189,8 +189,8 @@ fn schema(dev: &Dev, kb: usize) -> Outcome<Vec<Wire>> {
 /// A gzip batch with a small record, and with a large one that shrinks to about a twentieth.
 fn expanding_batch(mb: usize) -> Bytes {
     let (mut value, mut random) = (vec![0; mb * MB], 1_u64);
-    for block in value.chunks_exact_mut(4000) {
-        for word in block[..160].chunks_exact_mut(4) {
+    for block in value.as_chunks_mut::<4000>().0 {
+        for word in block[..160].as_chunks_mut::<4>().0 {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             word.copy_from_slice(&random.to_be_bytes()[..4]);
         }

@@ -112,7 +112,7 @@ fn stored(data: &Path, place: &PartitionId, start: i64) -> io::Result<Content> {
     for entry in fs::read_dir(data.join(format!("{place:?}"))).into_iter().flatten() {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "txnindex") {
-            for entry in fs::read(path)?.chunks_exact(TXN_INDEX_ENTRY_BYTES) {
+            for entry in fs::read(path)?.as_chunks::<TXN_INDEX_ENTRY_BYTES>().0 {
                 let field = |index: usize| i64::from_be_bytes(entry[2..].as_chunks().0[index]);
                 let aborted = format!("producer {} from {}", field(0), field(1));
                 content.insert(format!(".txnindex entry {}", field(2)), aborted);

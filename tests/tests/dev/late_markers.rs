@@ -1,7 +1,5 @@
 //! A transaction marker is held up between two brokers, is sent again, and then arrives.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use client::Record;
 use minikafka_tests::dev::Dev;
 use serde_json::json;

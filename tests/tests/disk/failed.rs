@@ -1,7 +1,5 @@
 //! A broker restarts after one of its disks has failed.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::fs;
 use std::path::Path;
 use std::process::Command;

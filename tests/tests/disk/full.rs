@@ -1,7 +1,5 @@
 //! A broker whose disk is nearly full: `log.dir.reserved.space`, and repairs without room for a second copy.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::fs;
 use std::process::Command;
 

@@ -1,8 +1,6 @@
 //! A node that starts without its metadata log marks all its logs as stray. They are restored when the metadata is
 //! back.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,5 @@
 //! The repairs of `docs/operations.md` that need a damaged cluster: older metadata, a lost disk, a hanging transaction.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;

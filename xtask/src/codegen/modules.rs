@@ -31,7 +31,7 @@ pub(super) enum Change {
 
 use Change::{DefaultTo, Exclude, Ignorable, Omit, Rename};
 
-pub(super) const fn module<'a>(name: &'a str, schemas: &'a [&'a str]) -> Module<'a> {
+const fn module<'a>(name: &'a str, schemas: &'a [&'a str]) -> Module<'a> {
     Module {
         name,
         schemas,
@@ -41,30 +41,6 @@ pub(super) const fn module<'a>(name: &'a str, schemas: &'a [&'a str]) -> Module<
         changes: &[],
     }
 }
-
-/// Messages whose newest versions `kafka-protocol` lacks. They replace its structs, and have the same interface.
-pub(super) const REPLACEMENTS: &[&str] = &[
-    "AddRaftVoterRequest",
-    "AddRaftVoterResponse",
-    "ApiVersionsRequest",
-    "ApiVersionsResponse",
-    "BrokerHeartbeatRequest",
-    "BrokerHeartbeatResponse",
-    "DeleteGroupsRequest",
-    "DeleteGroupsResponse",
-    "DescribeLogDirsRequest",
-    "DescribeLogDirsResponse",
-    "ListOffsetsRequest",
-    "ListOffsetsResponse",
-    "OffsetCommitRequest",
-    "OffsetFetchRequest",
-    "TxnOffsetCommitRequest",
-    "TxnOffsetCommitResponse",
-];
-
-/// The fields that have another name in `kafka-protocol`.
-pub(super) const REPLACEMENT_CHANGES: &[(&str, Change)] =
-    &[("TxnOffsetCommitRequest.GenerationIdOrMemberEpoch", Rename("generation_id"))];
 
 /// Everything that is not a request or a response.
 pub(super) const RECORDS: &[Module<'_>] = &[

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::Value;
 
-use super::modules::{APIS, Change, Module, RECORDS, REPLACEMENT_CHANGES, REPLACEMENTS, module};
+use super::modules::{APIS, Change, Module, RECORDS};
 use super::schemas::{Schemas, default_of, fields_of, snake_case, struct_of, text_of, versions_of};
 
 /// The path, the purpose and the source of each file.
 pub(super) fn files(
     kraft: &Schemas,
     zookeeper: &Schemas,
-) -> Result<[(&'static str, &'static str, String); 3], String> {
+) -> Result<[(&'static str, &'static str, String); 2], String> {
     let mut generator = Generator {
         kraft,
         zookeeper,
@@ -22,27 +22,10 @@ pub(super) fn files(
     let mut records = String::from("use bytes::Bytes;\nuse uuid::Uuid;\n");
     let mut apis = format!("{records}\nuse super::records::{{offsets, share_state}};\n");
     for module in RECORDS {
-        records += &generator.module(*module, Style::Record)?;
+        records += &generator.module(*module, "pub(crate)")?;
     }
     for module in APIS {
-        apis += &generator.module(*module, Style::Plain)?;
-    }
-    let mut replacements = String::from(
-        "use uuid::Uuid;\n\nuse crate::StrBytes;\nuse crate::upstream::{BrokerId, GroupId, ProducerId, TopicName, TransactionalId};\n",
-    );
-    for schema in REPLACEMENTS {
-        let name = snake_case(schema);
-        if let Some(api) = schema.strip_suffix("Request") {
-            let response = format!("{api}Response");
-            let home = if REPLACEMENTS.contains(&&*response) {
-                snake_case(&response)
-            } else {
-                "crate::upstream".to_owned()
-            };
-            replacements += &format!("\nuse {home}::{response};");
-        }
-        let module = Module { changes: REPLACEMENT_CHANGES, ..module(&name, std::slice::from_ref(schema)) };
-        replacements += &generator.module(module, Style::Replacement)?;
+        apis += &generator.module(*module, "pub")?;
     }
     if let Some((module, item)) = generator.comments.keys().next() {
         return Err(format!("comments.txt: {module} has no item {item}"));
@@ -53,12 +36,7 @@ pub(super) fn files(
             "The records of the metadata log and the internal topics, control records and principals.",
             records,
         ),
-        ("generated/apis", "Plain structs for APIs that `kafka-protocol` lacks in whole or in part.", apis),
-        (
-            "generated/replacements",
-            "Replacements for the messages whose newest versions `kafka-protocol` lacks.",
-            replacements,
-        ),
+        ("generated/apis", "Plain structs for the APIs that do not use those of `kafka-protocol`.", apis),
     ])
 }
 
@@ -76,14 +54,6 @@ fn comments() -> BTreeMap<(String, String), &'static str> {
     comments
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Style {
-    Record,
-    Plain,
-    /// With the field types, defaults and builder methods of `kafka-protocol`.
-    Replacement,
-}
-
 struct Generator<'a> {
     kraft: &'a Schemas,
     zookeeper: &'a Schemas,
@@ -96,7 +66,7 @@ struct Generator<'a> {
 }
 
 impl Generator<'_> {
-    fn module(&mut self, module: Module<'_>, style: Style) -> Result<String, String> {
+    fn module(&mut self, module: Module<'_>, visibility: &str) -> Result<String, String> {
         let release = if module.is_from_zookeeper_release { self.zookeeper } else { self.kraft };
         let mut structs = Vec::new();
         let mut impls = String::new();
@@ -104,25 +74,19 @@ impl Generator<'_> {
             for schema in release.select(name)? {
                 if !module.changes.contains(&(text_of(schema, "name"), Change::Exclude)) {
                     let (min, max) = versions_of(schema, "validVersions")?;
-                    let message =
-                        Message { module, style, schema, versions: (min, max.min(module.max_version)) };
+                    let message = Message { module, schema, versions: (min, max.min(module.max_version)) };
                     self.message(&message, &mut structs, &mut impls)?;
                 }
             }
         }
         let structs = structs.join("\n");
         let mut text = format!("\n{}", self.comment(module, "module", 0));
-        text += &format!(
-            "{} mod {} {{\n",
-            if style == Style::Record { "pub(crate)" } else { "pub" },
-            module.name
-        );
+        text += &format!("{visibility} mod {} {{\n", module.name);
         text += "    use super::*;\n";
         for (from, names) in module.imports {
             text += &format!("    use super::{from}::{{{}}};\n", names.join(", "));
         }
-        let definition = if style == Style::Replacement { "replacement" } else { "message" };
-        Ok(format!("{text}\n    {definition}! {{\n{structs}    }}\n{impls}}}\n"))
+        Ok(format!("{text}\n    message! {{\n{structs}    }}\n{impls}}}\n"))
     }
 
     /// Adds a message and the structs in it, except those that the module already has.
@@ -190,7 +154,6 @@ fn is_nullable(field: &Value) -> bool {
 /// One schema in a module.
 struct Message<'a> {
     module: Module<'a>,
-    style: Style,
     schema: &'a Value,
     versions: (i16, i16),
 }
@@ -260,8 +223,7 @@ impl Message<'_> {
         if min > lowest || max < highest {
             let is_ignorable = field["ignorable"] == true
                 || field["ignorable"] == "true"
-                || changes.contains(&Change::Ignorable)
-                || is_tagged && self.style == Style::Replacement;
+                || changes.contains(&Change::Ignorable);
             let rule = if is_ignorable && !is_omitted { "ignorable" } else { "in" };
             line +=
                 &if max < highest { format!(", {rule} {min}..={max}") } else { format!(", {rule} {min}..") };
@@ -269,28 +231,18 @@ impl Message<'_> {
         if is_tagged {
             line += &format!(", tag {}", field["tag"].to_string().trim_matches('"'));
         }
-        if self.style == Style::Replacement {
-            line += &format!(" => with_{name}");
-        }
         Ok(Some(line))
-    }
-
-    /// The wrapper that `kafka-protocol` uses for a field, such as `TopicName`.
-    fn newtype(&self, field: &Value) -> Option<String> {
-        let entity = field["entityType"].as_str().filter(|_| self.style == Style::Replacement)?;
-        Some(entity[..1].to_ascii_uppercase() + &entity[1..])
     }
 
     fn field_type(&self, field: &Value) -> String {
         let kind = text_of(field, "type");
-        let element = self.newtype(field).unwrap_or_else(|| match kind.trim_start_matches("[]") {
-            "string" if self.style == Style::Replacement => "StrBytes".to_owned(),
+        let element = match kind.trim_start_matches("[]") {
             "string" => "String".to_owned(),
             "bytes" | "records" => "Bytes".to_owned(),
             "uuid" => "Uuid".to_owned(),
             name if name.starts_with(char::is_uppercase) => self.struct_path(name).1,
             number => number.replace("uint", "u").replace("int", "i").replace("float", "f"),
-        });
+        };
         let value = if kind.starts_with("[]") { format!("Vec<{element}>") } else { element };
         if is_nullable(field) { format!("Option<{value}>") } else { value }
     }
@@ -303,13 +255,10 @@ impl Message<'_> {
             }
         }
         Ok(match default_of(field).as_str() {
-            "" if is_nullable(field) && self.style == Style::Replacement => {
-                Some("Some(Default::default())".to_owned())
-            }
             "" => None,
             "null" => Some("None".to_owned()),
             value if field["type"] == "bool" || text_of(field, "type").contains("int") => {
-                Some(self.newtype(field).map_or_else(|| value.to_owned(), |name| format!("{name}({value})")))
+                Some(value.to_owned())
             }
             value => return Err(format!("{}: unsupported default {value}", field["name"])),
         })

@@ -8,7 +8,7 @@ use std::path::Path;
 use super::Extent;
 use super::image::IMAGE;
 use crate::setup::{go_program, pom, unless_stamped, virtual_environment};
-use crate::shell::{Failed, Shell, has};
+use crate::shell::{Failed, Shell};
 
 /// The engine runs on this machine. The library for Java would start another helper to find that out if this machine looks
 /// like a container.
@@ -32,8 +32,7 @@ pub(super) fn test(shell: &Shell, extent: Extent) -> Result<(), Failed> {
     python(shell)?;
     if extent == Extent::Full {
         JAVA.iter().try_for_each(|(version, artifact)| java(shell, version, artifact))?;
-        let program = node_program(shell)?;
-        NODE.iter().try_for_each(|version| node(shell, &program, version))?;
+        NODE.iter().try_for_each(|version| node(shell, version))?;
         go(shell)?;
     }
     Ok(())
@@ -72,28 +71,7 @@ fn java(shell: &Shell, version: &str, artifact: &str) -> Result<(), Failed> {
     shell.run_with(&ENVIRONMENT, "java", &[quiet, "-cp", &class_path, "Module", IMAGE])
 }
 
-/// Testcontainers 12 needs Node.js 22.19. If this machine has an older one, conda-forge's is installed beside it.
-fn node_program(shell: &Shell) -> Result<String, Failed> {
-    let version = shell.read("node", &["--version"])?;
-    let mut numbers =
-        version.trim().trim_start_matches('v').split('.').filter_map(|part| part.parse::<u32>().ok());
-    if (numbers.next(), numbers.next()) >= (Some(22), Some(19)) {
-        return Ok("node".to_owned());
-    }
-    if !has("micromamba") {
-        return Err(Failed(format!(
-            "Testcontainers 12 needs Node.js 22.19, or micromamba to install it: {version}"
-        )));
-    }
-    let dir = shell.setup_dir().join("node-24");
-    unless_stamped(&dir, &[], "", || {
-        let prefix = dir.display().to_string();
-        shell.run("micromamba", &["create", "-y", "-q", "-p", &prefix, "-c", "conda-forge", "nodejs=24"])
-    })?;
-    Ok(dir.join("bin/node").display().to_string())
-}
-
-fn node(shell: &Shell, program: &str, version: &str) -> Result<(), Failed> {
+fn node(shell: &Shell, version: &str) -> Result<(), Failed> {
     let dir = shell.setup_dir().join("testcontainers").join(format!("node-{version}"));
     let sources = shell.root().join("docker/tests/node");
     let files = [sources.join("package.json"), sources.join("module.js")];
@@ -105,7 +83,7 @@ fn node(shell: &Shell, program: &str, version: &str) -> Result<(), Failed> {
         let args = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts", &module];
         shell.run_in(&dir, &[], "npm", &args)
     })?;
-    shell.run_in(&dir, &ENVIRONMENT, program, &["module.js", IMAGE])
+    shell.run_in(&dir, &ENVIRONMENT, "node", &["module.js", IMAGE])
 }
 
 fn go(shell: &Shell) -> Result<(), Failed> {

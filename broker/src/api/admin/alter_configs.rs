@@ -193,7 +193,7 @@ pub(crate) fn reassemble(
     mut decided: BTreeMap<(i8, String), (i16, Option<String>)>,
 ) -> Vec<(i16, Option<String>)> {
     let result_of = |(resource, local_result): (&(i8, String), Option<(i16, String)>)| match local_result {
-        Some((code, message)) => (code, Some(message).filter(|_| code != 0)),
+        Some((code, message)) => (code, (code != 0).then_some(message)),
         None => decided.remove(resource).unwrap_or((ErrorCode::UNKNOWN_SERVER_ERROR.code(), None)),
     };
     resources.iter().zip(screened).map(result_of).collect()

@@ -28,12 +28,12 @@ pub(crate) struct ProduceRequest {
 }
 
 /// The topics of a request. Most requests have one topic with one partition, and need no allocation.
-pub(crate) type Topics = SmallVec<[TopicResult; 1]>;
+pub(crate) type Topics = SmallVec<TopicResult, 1>;
 
 /// A topic of the request.
 pub(crate) struct TopicResult {
     pub(crate) topic: ProducedTopic,
-    pub(crate) partitions: SmallVec<[PartitionResult; 1]>,
+    pub(crate) partitions: SmallVec<PartitionResult, 1>,
 }
 
 /// How the request identifies a topic: by name, or by id from version 13 on.

@@ -174,7 +174,7 @@ async fn commit(
     let commit = CommitRequest {
         member_id: &request.member_id,
         instance_id: request.group_instance_id.as_ref().map(|id| id.as_str()),
-        generation: request.generation_id,
+        generation: request.generation_id_or_member_epoch,
         unknown_group: ErrorCode::GROUP_ID_NOT_FOUND,
         retention_ms: None,
         transaction: Some(TransactionWriter {

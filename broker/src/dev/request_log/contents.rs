@@ -45,7 +45,7 @@ pub(super) struct Contents {
     client_len: usize,
     /// The items in request order. A partition belongs to the preceding topic, and a topic belongs to the
     /// preceding group and transactional id.
-    items: SmallVec<[Item; 3]>,
+    items: SmallVec<Item, 3>,
     /// The index in `items` of the topic that further partitions can be added to.
     open_topic: Option<usize>,
     /// Whether an item did not fit. All later items are then omitted too.

@@ -177,7 +177,7 @@ impl Partition {
             Some(committed) if committed.partition_epoch < state.partition_epoch => {}
             Some(committed) => {
                 leadership.clear_pending_isr();
-                state.isr = super::Brokers::from_slice(&committed.isr);
+                state.isr = super::Brokers::from(&committed.isr[..]);
                 state.partition_epoch = committed.partition_epoch;
 
                 // A smaller ISR may allow the high watermark to advance.

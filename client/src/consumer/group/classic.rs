@@ -256,8 +256,8 @@ impl Task {
                 .with_generation_id(*generation)
                 .with_member_id(text(member_id))
                 .with_group_instance_id(self.instance().filter(|_| version >= 3))
-                .with_protocol_type(Some(StrBytes::from_static_str(PROTOCOL_TYPE)).filter(|_| version >= 5))
-                .with_protocol_name(Some(text(&self.membership.protocol)).filter(|_| version >= 5))
+                .with_protocol_type((version >= 5).then(|| StrBytes::from_static_str(PROTOCOL_TYPE)))
+                .with_protocol_name((version >= 5).then(|| text(&self.membership.protocol)))
                 .with_assignments(assignments.clone())
         };
         let target = Target::Group(&self.client.config().group_id);

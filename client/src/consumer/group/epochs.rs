@@ -169,8 +169,7 @@ impl Task {
                 Subscription::Topics(topics) => (topics.iter().map(|name| topic_name(name)).collect(), ""),
                 Subscription::Pattern(pattern) => (Vec::new(), pattern.text()),
             };
-            let pattern =
-                Some(text(pattern)).filter(|_| self.has_pattern && version >= FIRST_VERSION_WITH_PATTERNS);
+            let pattern = (self.has_pattern && version >= FIRST_VERSION_WITH_PATTERNS).then(|| text(pattern));
             request = request.with_subscribed_topic_names(Some(names)).with_subscribed_topic_regex(pattern);
         }
 

@@ -125,7 +125,7 @@ impl Access {
 
     /// The client that sent the request. `None` for this node's internal requests.
     pub fn requester(&self) -> Option<&Requester> {
-        Some(&self.requester).filter(|_| !self.is_own)
+        (!self.is_own).then_some(&self.requester)
     }
 
     /// Whether there is an authorizer. Without one, everything is allowed.

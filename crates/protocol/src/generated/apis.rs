@@ -1,4 +1,4 @@
-//! Plain structs for APIs that `kafka-protocol` lacks in whole or in part.
+//! Plain structs for the APIs that do not use those of `kafka-protocol`.
 //!
 //! `cargo xtask codegen` writes this file from the schemas of Apache Kafka 4.4.0 and 3.9.2.
 

@@ -427,59 +427,6 @@ fn consumer_subscriptions_and_assignments_are_accepted_in_every_version() {
     }
 }
 
-/// Checks a replacement against the struct of `kafka-protocol`, in all versions that both have.
-fn assert_same<Own, Upstream>(message: Request)
-where
-    Own: Default + Decodable + Encodable,
-    Upstream: Default + Decodable + Encodable + crate::Message,
-{
-    /// Encoding in another version shows the defaults, and which fields may be dropped.
-    fn convert<T: Decodable + Encodable>(mut body: Bytes, from: i16, to: i16) -> Option<BytesMut> {
-        let mut out = BytesMut::new();
-        T::decode(&mut body, from).ok()?.encode(&mut out, to).ok().map(|()| out)
-    }
-    let name = std::any::type_name::<Own>();
-    let versions = Upstream::VERSIONS.min..=Upstream::VERSIONS.max;
-    for from in versions.clone() {
-        assert_eq!(default_of::<Own>(from), default_of::<Upstream>(from), "{name} {from}");
-        for seed in 1..=12_u64 {
-            let body = random_request(
-                message,
-                from,
-                seed.wrapping_mul(0x9e37_79b9_7f4a_7c15),
-                seed % 3 == 0,
-                seed % 2 == 0,
-            );
-            for to in versions.clone() {
-                let expected = convert::<Upstream>(body.clone(), from, to);
-                assert_eq!(convert::<Own>(body.clone(), from, to), expected, "{name} {from} to {to}");
-            }
-        }
-    }
-}
-
-#[test]
-fn own_message_structs_behave_like_those_of_the_kafka_protocol_crate() {
-    fn compare<Own, Upstream>()
-    where
-        Own: Default + KafkaRequest<Response: Default>,
-        Upstream: Default + KafkaRequest<Response: Default>,
-    {
-        let api = versions::api(Own::KEY).unwrap();
-        assert_same::<Own, Upstream>(Request { key: api.key, fields: api.request });
-        assert_same::<Own::Response, Upstream::Response>(Request { key: api.key, fields: api.response });
-    }
-    compare::<AddRaftVoterRequest, crate::upstream::AddRaftVoterRequest>();
-    compare::<ApiVersionsRequest, crate::upstream::ApiVersionsRequest>();
-    compare::<BrokerHeartbeatRequest, crate::upstream::BrokerHeartbeatRequest>();
-    compare::<DeleteGroupsRequest, crate::upstream::DeleteGroupsRequest>();
-    compare::<DescribeLogDirsRequest, crate::upstream::DescribeLogDirsRequest>();
-    compare::<ListOffsetsRequest, crate::upstream::ListOffsetsRequest>();
-    compare::<OffsetCommitRequest, crate::upstream::OffsetCommitRequest>();
-    compare::<OffsetFetchRequest, crate::upstream::OffsetFetchRequest>();
-    compare::<TxnOffsetCommitRequest, crate::upstream::TxnOffsetCommitRequest>();
-}
-
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 

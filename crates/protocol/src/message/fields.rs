@@ -1,9 +1,8 @@
 //! Reads, writes and prints the fields of any generated struct.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, BytesMut};
 
 use crate::wire::{DecodeError, EncodeError, Form, Reader, Wire, put_uvarint};
 
@@ -99,13 +98,10 @@ impl<T: Wire> Slot for T {
 pub(crate) fn put(
     specs: &[FieldSpec],
     values: &[Value<'_>],
-    unknown: Option<&BTreeMap<i32, Bytes>>,
     form: Form,
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
-    let unknown = unknown.into_iter().flatten();
-    let mut tagged: Vec<_> =
-        unknown.map(|(tag, bytes)| (tag.cast_unsigned(), BytesMut::from(&bytes[..]))).collect();
+    let mut tagged: Vec<(u32, BytesMut)> = Vec::new();
     for (spec, field) in specs.iter().zip(values) {
         if !spec.is_written(field, form) {
             if !spec.is_ignorable && !field.is_default {
@@ -134,7 +130,6 @@ pub(crate) fn put(
 pub(crate) fn take(
     specs: &[FieldSpec],
     slots: &mut [&mut dyn Slot],
-    mut unknown: Option<&mut BTreeMap<i32, Bytes>>,
     form: Form,
     input: &mut Reader<'_>,
 ) -> Result<(), DecodeError> {
@@ -148,16 +143,13 @@ pub(crate) fn take(
     }
     for _ in 0..input.uvarint()? {
         let (tag, bytes) = input.tagged()?;
-        match (specs.iter().position(|spec| spec.tag == Some(tag)), &mut unknown) {
-            (Some(at), _) if specs[at].is_in(form) => {
-                let mut value = Reader::new(bytes);
-                slots[at].fill(form, &mut value)?;
-                if value.left() > 0 {
-                    return Err(DecodeError::Trailing(value.left()));
-                }
-            }
-            (None, Some(unknown)) => _ = unknown.insert(tag.cast_signed(), Bytes::copy_from_slice(bytes)),
-            _ => {}
+        let Some(at) = specs.iter().position(|spec| spec.tag == Some(tag) && spec.is_in(form)) else {
+            continue;
+        };
+        let mut value = Reader::new(bytes);
+        slots[at].fill(form, &mut value)?;
+        if value.left() > 0 {
+            return Err(DecodeError::Trailing(value.left()));
         }
     }
     Ok(())

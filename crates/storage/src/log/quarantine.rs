@@ -62,7 +62,7 @@ impl Log {
         let bytes: u64 = self.segments[self.segment_index(offset)..].iter().map(Segment::size).sum();
         let limit = VolumeSpace::of(&self.dir).map_or(0, |space| space.usable / 10);
         let add = |so_far: u64| Some(so_far + bytes).filter(|total| *total <= limit);
-        match quarantined_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add) {
+        match quarantined_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add) {
             Ok(_) => self.quarantine_from(offset),
             Err(_) => Ok(()),
         }

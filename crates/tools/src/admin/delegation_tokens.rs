@@ -165,7 +165,7 @@ async fn describe(options: &Options, admin: &Admin) -> Thrown<()> {
 /// A time to the minute.
 fn date(ms: i64) -> String {
     let time = Timestamp::from_millisecond(ms).unwrap_or_default();
-    time.to_zoned(TimeZone::system()).strftime("%Y-%m-%dT%H:%M").to_string()
+    time.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%dT%H:%M").to_string()
 }
 
 fn row(cells: [&str; 8]) -> String {

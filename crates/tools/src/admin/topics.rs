@@ -347,7 +347,7 @@ async fn alter(options: &Options, admin: &Admin) -> Thrown<()> {
     let mut result: client::Result<()> = Ok(());
     for (name, topic) in admin.describe_topics(&names).await?.all()? {
         let new = assignment.get(topic.partitions.len()..).unwrap_or_default();
-        let new = Some(new).filter(|_| !assignment.is_empty());
+        let new = (!assignment.is_empty()).then_some(new);
         match admin.create_partitions(&name, count, new).await {
             Err(error @ client::Error::Refused { .. }) => result = result.and(Err(error)),
             other => other?,

@@ -5,18 +5,18 @@ use jiff::tz::TimeZone;
 
 /// The time of a log line.
 pub(crate) fn log_time(time: Timestamp) -> String {
-    time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S,%3f").to_string()
+    time.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S,%3f").to_string()
 }
 
 /// The time in a report about speed.
 pub(crate) fn perf_time(time: Timestamp) -> String {
-    time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S:%3f").to_string()
+    time.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S:%3f").to_string()
 }
 
 /// Milliseconds since 1970, as Java prints a `Date`.
 pub(crate) fn date(ms: i64) -> String {
     let time = Timestamp::from_millisecond(ms).unwrap_or_default();
-    time.to_zoned(TimeZone::system()).strftime("%a %b %d %H:%M:%S %Z %Y").to_string()
+    time.to_zoned_datetime(TimeZone::system()).strftime("%a %b %d %H:%M:%S %Z %Y").to_string()
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ pub(super) fn port(properties: &Pairs) -> Result<Option<u16>, String> {
 pub(super) async fn serve(port: Option<u16>) -> Infallible {
     if let Some(port) = port {
         match TcpListener::bind(("0.0.0.0", port)).await {
-            Ok(listener) => return http::serve_with(listener, respond).await,
+            Ok(listener) => http::serve_with(listener, respond).await,
             Err(e) => tracing::warn!("Cannot start the AdminServer on port {port}: {e}"),
         }
     }

@@ -113,7 +113,7 @@ fn transactional_offsets_by_id(session: &mut ParitySession, topic: Uuid) {
             .with_group_id(GroupId(s(label)))
             .with_producer_id(producer.producer_id)
             .with_producer_epoch(producer.producer_epoch)
-            .with_generation_id(generation)
+            .with_generation_id_or_member_epoch(generation)
             .with_topics(vec![committed]);
         session.ask_with(version, &format!("newest {label}"), &request, |r| {
             for answered in &mut r.topics {

@@ -178,7 +178,8 @@ fn life(session: &mut ParitySession, version: i16) {
         session.ask(version, &label("offsets without a group"), &producer.add_offsets(""));
         session.ask(version, &label("offsets"), &producer.commit_offsets("tg"));
         session.ask(version, &label("offsets without a group"), &producer.commit_offsets(""));
-        let member = producer.commit_offsets("tg").with_generation_id(4).with_member_id(s("m"));
+        let member =
+            producer.commit_offsets("tg").with_generation_id_or_member_epoch(4).with_member_id(s("m"));
         if version >= 3 {
             session.ask(version, &label("offsets of a member"), &member);
         }

@@ -20,7 +20,7 @@ pub(super) async fn verify(admin: &Admin, assignment: &Assignment, keeps_throttl
         assignment.replicas.iter().map(|(p, ids)| (p, ids)).collect();
     for (partition, target) in targets {
         let current = current.get(partition).map(Vec::as_slice).unwrap_or_default();
-        let settled = Some(current).filter(|_| !moving.contains_key(partition));
+        let settled = (!moving.contains_key(partition)).then_some(current);
         if settled.is_some_and(|current| current != target) {
             screen::mark_failed();
         }

@@ -308,7 +308,7 @@ impl Shown {
         (self.has_topic_line(config) || !partitions.is_empty()).then(|| {
             json!({
                 "topic": topic.name,
-                "topicId": Some(base64_id(topic.id)).filter(|_| !topic.id.is_nil()),
+                "topicId": (!topic.id.is_nil()).then_some(base64_id(topic.id)),
                 "partitionCount": topic.partitions.len(),
                 "replicationFactor": replication_factor(first, self.moved(topic, first)),
                 "configs": configs,

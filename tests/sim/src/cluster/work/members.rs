@@ -161,8 +161,7 @@ impl Consumer {
         }
 
         world.ledger.borrow_mut().abandon_transaction(transaction.id);
-        self.session =
-            Some(session).filter(|_| result.is_ok() && !transactions::needs_new_epochs(world.plan));
+        self.session = (result.is_ok() && !transactions::needs_new_epochs(world.plan)).then_some(session);
         result
     }
 }

@@ -332,7 +332,7 @@ pub(super) async fn try_commit_offset(
         .with_group_id(group)
         .with_member_id(identity.member_id.clone())
         .with_group_instance_id(identity.instance_id.clone())
-        .with_generation_id(identity.epoch)
+        .with_generation_id_or_member_epoch(identity.epoch)
         .with_producer_id(session.id.into())
         .with_producer_epoch(session.epoch)
         .with_topics(vec![topic]);
