@@ -7,6 +7,8 @@ mod heavy;
 mod neighbours;
 
 use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -72,9 +74,18 @@ fn soak(duration: Duration, random: Random) -> Outcome {
     let neighbour_count = neighbours.len();
     let clients = neighbours.into_iter().chain(heavy::start(dev.address(1), random)?);
 
+    let is_over = Arc::new(AtomicBool::new(false));
+    let spawn = |(name, round)| {
+        let is_over = Arc::clone(&is_over);
+        (name, thread::spawn(move || repeat(round, &is_over)))
+    };
+    let threads: Vec<_> = clients.map(spawn).collect();
+
     let end = Instant::now() + duration;
-    let threads: Vec<_> =
-        clients.map(|(name, round)| (name, thread::spawn(move || repeat(round, end)))).collect();
+    while Instant::now() < end && dev.child.try_wait()?.is_none() {
+        thread::sleep(Duration::from_secs(1));
+    }
+    is_over.store(true, Ordering::Relaxed);
 
     println!("| Client | Succeeded | Failed | Last error |\n|---|--:|--:|---|");
     let mut failed = Vec::new();
@@ -93,9 +104,9 @@ fn soak(duration: Duration, random: Random) -> Outcome {
     if failed.is_empty() { Ok(()) } else { Err(failed.join(", ").into()) }
 }
 
-fn repeat(mut round: Round, end: Instant) -> Tally {
+fn repeat(mut round: Round, is_over: &AtomicBool) -> Tally {
     let mut tally = Tally::default();
-    while Instant::now() < end {
+    while !is_over.load(Ordering::Relaxed) {
         match round() {
             Ok(()) => tally.succeeded += 1,
             Err(error) => (tally.failed, tally.last_error) = (tally.failed + 1, error.to_string()),
