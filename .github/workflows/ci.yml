@@ -27,7 +27,7 @@ jobs:
           sudo modprobe --all loop xfs
           docker run --rm --init --privileged --cgroupns host --ulimit nofile=65536 --env CI=true \
             --volume "$(command -v helm):/usr/local/bin/helm:ro" \
-            --volume /dev:/dev --volume /var/lib/docker --volume "$PWD:/checkout:ro" rust:1.95-bookworm bash -ec '
+            --volume /dev:/dev --volume /var/lib/docker --volume "$PWD:/checkout:ro" rust:1.100-bookworm bash -ec '
               apt-get update
               apt-get install -y --no-install-recommends python3-venv
               rustup component add clippy rustfmt

@@ -29,7 +29,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with: { persist-credentials: false }
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - if: github.ref_type == 'tag'
         run: cargo xtask version --check "$GITHUB_REF_NAME"
       - id: read
@@ -58,14 +58,14 @@ jobs:
       - uses: actions/checkout@v6
         with: { persist-credentials: false }
       - uses: actions/setup-python@v6
-        with: { python-version: "3.11" }
+        with: { python-version: "3.15" }
       - uses: actions/setup-java@v5
-        with: { distribution: temurin, java-version: "17" }
+        with: { distribution: temurin, java-version: "25" }
       - uses: actions/setup-node@v6
-        with: { node-version: "22" }
+        with: { node-version: "26" }
       - uses: actions/setup-go@v6
-        with: { go-version: "1.26", cache: false }
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+        with: { go-version: "1.27", cache: false }
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - name: Upgrade glibc to a version whose source can be downloaded
         if: matrix.system == 'linux'
         run: sudo apt-get update && sudo apt-get install -y libc6-dev

@@ -1,7 +1,5 @@
 """An order service. Each record of the topic `orders` is billed, so an order must be there exactly once."""
 
-from __future__ import annotations
-
 from confluent_kafka import KafkaError, KafkaException, Producer
 
 

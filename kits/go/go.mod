@@ -1,3 +1,3 @@
 module minikafka.invalid/minikafka.git/kits/go
 
-go 1.22
+go 1.27

@@ -65,7 +65,7 @@ func TestASnapshotFileStartsAnotherCluster(t *testing.T) {
 	first.SaveSnapshot("warm", file)
 
 	second := minikafka.Start(t, minikafka.FromSnapshot(file))
-	want := []minikafka.Record{{Place: minikafka.Place{Partition: 1}, Key: []byte{255}, Value: []byte{}, Headers: headers, Timestamp: at}}
+	want := []minikafka.Record{{Partition: 1, Key: []byte{255}, Value: []byte{}, Headers: headers, Timestamp: at}}
 	if got := second.Records("orders"); !reflect.DeepEqual(got, want) || len(second.Bootstrap) != 1 {
 		t.Fatalf("got %v at %v, want %v at one broker", got, second.Bootstrap, want)
 	}
@@ -87,9 +87,7 @@ func TestGoroutinesShareACluster(t *testing.T) {
 	kafka := minikafka.Start(t)
 	var group sync.WaitGroup
 	for i := range 4 {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			err := kafka.Try(func(k *minikafka.Cluster) {
 				client := fmt.Sprint("client-", i)
 				rule := k.Hold(minikafka.When{Client: client})
@@ -102,7 +100,7 @@ func TestGoroutinesShareACluster(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-		}()
+		})
 	}
 	group.Wait()
 	kafka.Expect(minikafka.Requests(minikafka.Filter{Client: "client-*"}, 4))

@@ -112,7 +112,7 @@ func bind(t testing.TB, h *Handle, err error) *Cluster {
 				t.Error(err)
 			}
 		}
-		h.tellExplore(t, Ptr(!panics && !t.Failed() && !t.Skipped()))
+		h.tellExplore(t, new(!panics && !t.Failed() && !t.Skipped()))
 		if panics || t.Failed() {
 			t.Log(h.Report())
 		}

@@ -19,7 +19,7 @@ setup() {
   rm -rf "${work:?}/lib" "$work/classes"
   cp "$kit/test-libraries.xml" "$work/pom.xml"
   maven -f "$work/pom.xml" dependency:copy-dependencies -DoutputDirectory="$work/lib"
-  maven -f "$work/pom.xml" dependency:copy -Dartifact=org.apache.kafka:kafka-clients:4.1.1 -DoutputDirectory="$work/lib/kafka-4"
+  maven -f "$work/pom.xml" dependency:copy -Dartifact=org.apache.kafka:kafka-clients:4.4.0 -DoutputDirectory="$work/lib/kafka-4"
   maven -f "$work/pom.xml" dependency:copy -Dartifact="$vintage" -DoutputDirectory="$work/lib/vintage"
   mv "$work/pom.xml" "$work/lib/pom.xml"
 }
@@ -32,6 +32,7 @@ compile() {
   sum=$(cat "$kit/tasks.sh" "${sources[@]}" | cksum)
   [[ -d $classes && $(cat "$classes.sum" 2>/dev/null) == "$sum" ]] && return
   rm -rf "$classes" "$classes.sum"
+  # The kit replaces the embedded broker in suites on Spring Boot 2, which cannot read newer class files.
   javac "${quick[@]/#/-J}" --release 11 -encoding UTF-8 -g -parameters -proc:none -Xlint:all -Werror \
     -cp "$work/lib/*" -d "$classes" "${sources[@]}"
   echo "$sum" >"$classes.sum"
@@ -133,7 +134,7 @@ verify() {
   # Maven would keep the packages of an earlier build of the same version.
   rm -rf "$work/m2/minikafka"
   unset MINIKAFKA_BIN MINIKAFKA_URL
-  for name in ${KIT_PROJECTS:-example boot-2.7.18 boot-3.5.6 boot-4.0.0 spring-junit4 quarkus gradle}; do
+  for name in ${KIT_PROJECTS:-example boot-2.7.18 boot-3.5.16 boot-4.2.1 spring-junit4 quarkus gradle}; do
     echo "java: $name"
     project=$projects/$name
     export XDG_CACHE_HOME=$project/cache

@@ -1,11 +1,11 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars that `tasks.sh setup` downloads. The parent pins their versions, and is that of the example. -->
+<!-- The jars that `tasks.sh setup` downloads. The parent pins their versions. It lies between the oldest and the newest Spring Boot that the kit supports. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>3.5.6</version>
+    <version>3.5.16</version>
     <relativePath/>
   </parent>
   <groupId>minikafka</groupId>

@@ -86,12 +86,12 @@ verify() {
   # Offline and with an empty cache, npm can take nothing but the two files.
   mkdir alone
   npm install --prefix alone --offline --cache alone/cache "$out/minikafka-$version.tgz" "$out/minikafka-$(node -p 'process.platform + "-" + process.arch')-$version.tgz"
-  npm install --save-dev --ignore-scripts "$out/minikafka-$version.tgz" jest@30.2.0 vitest@3.2.4 vite@6.4.1 typescript@5.9.3 @types/node@18.19.130
+  npm install --save-dev --ignore-scripts "$out/minikafka-$version.tgz" jest@30.5.2 vitest@5.1.2 vite@8.4.6 typescript@7.1.2 @types/node@26.6.13
   # As a team with several platforms does it: npm leaves out the files for the others.
   npm install --save-optional --ignore-scripts "$out"/minikafka-{linux,darwin}-*-"$version".tgz
   example
   KIT_RUNNERS='node vitest jest' node test/runners.test.mjs
-  node_modules/.bin/tsc --strict --skipLibCheck --target es2022 --module node16 --types node --allowJs --noEmit test/runners/types.mts test/runners/vitest.spec.mts
+  node_modules/.bin/tsc --strict --skipLibCheck --target es2025 --module nodenext --types node --allowJs --noEmit test/runners/types.mts test/runners/vitest.spec.mts
 }
 
 usage() {

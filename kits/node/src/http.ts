@@ -26,8 +26,7 @@ export const query = (fields: object): string =>
   Object.entries(fields).filter(([, value]) => value !== undefined).map(([key, value]) => `${key}=${encodeURIComponent(value)}`).join('&')
 
 // The global agent may use a proxy. Without keep-alive, no POST is sent into a connection of a node that has died.
-// Without autoSelectFamily, Node 18 may try only ::1 for localhost, while the brokers listen on 127.0.0.1.
-const agent = new Agent({ autoSelectFamily: true })
+const agent = new Agent()
 
 /** The routes below `/v1`, at whichever node listens. */
 export class Http {

@@ -1,14 +1,12 @@
 """The build backend. It packages the binary that MINIKAFKA_BIN names, or else lets maturin compile one."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re
 import shutil
 import subprocess
-import sys
 import sysconfig
+import tomllib
 import warnings
 from base64 import urlsafe_b64encode
 from contextlib import suppress
@@ -17,12 +15,6 @@ from pathlib import Path
 from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
 import maturin  # type: ignore[import-untyped]
-
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    # maturin depends on it.
-    import tomli as tomllib
 
 _KIT = Path(__file__).resolve().parents[1]
 _SOURCE = _KIT / "src"

@@ -65,8 +65,7 @@ def assert_part(found, wanted):
         for name, value in wanted.items():
             assert_part(getattr(found, snake(name)) if dataclasses.is_dataclass(found) else found[name], value)
     elif isinstance(wanted, list):
-        assert len(found) == len(wanted)
-        for pair in zip(found, wanted):
+        for pair in zip(found, wanted, strict=True):
             assert_part(*pair)
     else:
         assert found == wanted

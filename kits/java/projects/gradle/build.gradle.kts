@@ -1,4 +1,4 @@
-plugins { kotlin("jvm") version "2.2.21" }
+plugins { kotlin("jvm") version "2.5.0" }
 
 repositories {
     maven { url = uri("${property("minikafka.packages")}/maven") }
@@ -11,8 +11,8 @@ val arch = if (System.getProperty("os.arch") == "aarch64") "arm64" else "amd64"
 dependencies {
     testImplementation("minikafka:minikafka:0.2.0")
     testRuntimeOnly("minikafka:minikafka-program:0.2.0:$os-$arch")
-    testImplementation("org.apache.kafka:kafka-clients:4.1.1")
-    testImplementation("org.junit.jupiter:junit-jupiter:5.13.4")
+    testImplementation("org.apache.kafka:kafka-clients:4.4.0")
+    testImplementation("org.junit.jupiter:junit-jupiter:6.1.3")
     testRuntimeOnly("org.junit.platform:junit-platform-launcher")
 }
 

@@ -1,24 +1,19 @@
 """Gives a blocking method a twin for asyncio, with the same signature."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Callable
 from functools import partial, update_wrapper
-from typing import TYPE_CHECKING, Any, Callable, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Protocol
 
 if TYPE_CHECKING:
-    from typing_extensions import Concatenate, ParamSpec
 
-    P = ParamSpec("P")
-    R = TypeVar("R", covariant=True)
-
-    class Call(Protocol[P, R]):
+    class Call[**P, R](Protocol):
         def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
 
         async def aio(self, *args: P.args, **kwargs: P.kwargs) -> R:
             """Runs the call in a thread, so that it does not block the event loop."""
 
-    def with_aio(method: Callable[Concatenate[Any, P], R]) -> Call[P, R]: ...
+    def with_aio[**P, R](method: Callable[Concatenate[Any, P], R]) -> Call[P, R]: ...
 
 else:
 

@@ -1,12 +1,10 @@
 """The orders that a test gives."""
 
-from __future__ import annotations
-
 import os
 import warnings
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any, Unpack
 from urllib.parse import urlencode
 
 from ._aio import with_aio
@@ -34,9 +32,6 @@ from ._views import (
     request_view,
     view,
 )
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __tracebackhide__ = True
 

@@ -1,7 +1,5 @@
 """What the kit raises."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

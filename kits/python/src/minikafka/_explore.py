@@ -1,7 +1,5 @@
 """Tells `minikafka explore` which test is running on the clusters that belong to no test."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Calls any node that listens. `http.client` knows no proxies, and no connection is shared by threads or forks."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException

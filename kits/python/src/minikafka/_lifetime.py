@@ -1,13 +1,11 @@
 """The start and the end of a cluster. Its orders are in `_cluster`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys
 import threading
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Self, Unpack
 from urllib.parse import urlsplit
 
 from ._aio import with_aio
@@ -19,9 +17,6 @@ from ._report import report
 from ._rules import Rule, refresh
 from ._types import Options
 from ._views import Settings, view
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 __tracebackhide__ = True
 

@@ -1,7 +1,5 @@
 """The faults of one node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Finds, starts and ends the program."""
 
-from __future__ import annotations
-
 import atexit
 import json
 import os

@@ -1,7 +1,5 @@
 """The network of one rack."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from ._aio import with_aio

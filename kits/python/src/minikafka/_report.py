@@ -1,7 +1,5 @@
 """What a failed test prints."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Rules, which outlive their deletion here so that their hits can still be checked."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

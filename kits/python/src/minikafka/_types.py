@@ -1,23 +1,21 @@
 """The arguments of calls. All keys of these dictionaries may be left out."""
 
-from __future__ import annotations
-
 import math
 import os
 import re
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING, Literal, TypedDict, Union
+from typing import TYPE_CHECKING, Literal, TypedDict
 
 if TYPE_CHECKING:
     from ._rules import Rule
 
-Duration = Union[timedelta, float, str]
+Duration = timedelta | float | str
 """A `timedelta`, a number of seconds, or a string such as "250ms" or "7d"."""
 
-Configs = Mapping[str, Union[str, int, float, bool]]
+Configs = Mapping[str, str | int | float | bool]
 LinkState = Literal["up", "drop", "refuse"]
-Offset = Union[int, Literal["earliest", "latest"]]
+Offset = int | Literal["earliest", "latest"]
 
 
 class Options(TypedDict, total=False):

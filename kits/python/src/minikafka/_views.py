@@ -1,19 +1,15 @@
 """The results of calls. Times are milliseconds since 1970, as in Kafka."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field, fields
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 def camel(name: str) -> str:
     return re.sub("_(.)", lambda letter: letter[1].upper(), name)
 
 
-def view(kind: type[T], answer: dict[str, Any], **given: Any) -> T:
+def view[T](kind: type[T], answer: dict[str, Any], **given: Any) -> T:
     names = [each.name for each in fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: answer.get(camel(name)) for name in names} | given)
 

@@ -1,7 +1,5 @@
 """The fixtures. pytest finds this module by the package's entry point."""
 
-from __future__ import annotations
-
 import json
 import os
 import warnings
@@ -185,7 +183,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
     report = (yield).get_result()
     if report.when == "setup" and report.passed:
         _begin_on_shared_clusters(item)
