@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use client::{Delivery, Producer, Record};
 use futures_util::FutureExt;
 use jiff::Timestamp;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::args::argparse::Commands;
@@ -65,7 +66,8 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let task = Task::new(arguments).map_err(Exit::failing_help)?;
     let start = Instant::now();
     let (results, sent) = mpsc::channel(MAX_PENDING_RECORDS);
-    let telling = net::tasks::spawn(print_results(sent));
+    // Printing blocks while the reader is slow, which must not hold up the producer's requests.
+    let telling = tokio::task::spawn_blocking(|| Handle::current().block_on(print_results(sent)));
 
     let mut count = 0;
     let code = tokio::select! {

@@ -9,6 +9,7 @@
 use std::io::{ErrorKind, IsTerminal, Read, stdin, stdout};
 use std::mem::take;
 
+use bytes::{Bytes, BytesMut};
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use tokio::sync::mpsc;
 
@@ -20,7 +21,7 @@ const READ_SIZE: usize = 64 * 1024;
 /// What the input holds.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Piece {
-    Line(Vec<u8>),
+    Line(Bytes),
     /// A line with so many bytes, which were not kept.
     TooLong(usize),
     Warning(String),
@@ -65,7 +66,7 @@ struct Cutter {
     is_past_start: bool,
     /// For input that has the mark of UTF-16.
     decoder: Option<Decoder>,
-    line: Vec<u8>,
+    line: BytesMut,
     /// The size of the present line, also if it is not kept.
     size: usize,
     /// The number of whole lines.
@@ -132,8 +133,15 @@ impl Cutter {
     }
 
     /// As in Java, a carriage return alone ends a line too.
-    fn cut(&mut self, bytes: &[u8]) {
-        for part in bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
+    fn cut(&mut self, mut bytes: &[u8]) {
+        // The lines of one read share an allocation.
+        self.line.reserve(bytes.len());
+
+        while !bytes.is_empty() {
+            let size = memchr::memchr2(b'\n', b'\r', bytes).map_or(bytes.len(), |end| end + 1);
+            let part;
+            (part, bytes) = bytes.split_at(size);
+
             let was_after_return = std::mem::replace(&mut self.is_after_return, part.ends_with(b"\r"));
             if was_after_return && part == b"\n" {
                 continue;
@@ -151,7 +159,7 @@ impl Cutter {
     }
 
     fn end_line(&mut self) {
-        let line = take(&mut self.line);
+        let line = self.line.split().freeze();
         let size = take(&mut self.size);
         self.count += 1;
         if size > self.longest {
@@ -208,7 +216,7 @@ mod tests {
     }
 
     fn line(text: impl AsRef<[u8]>) -> Piece {
-        Piece::Line(text.as_ref().to_vec())
+        Piece::Line(Bytes::copy_from_slice(text.as_ref()))
     }
 
     fn says(piece: &Piece, expected: &str) -> bool {

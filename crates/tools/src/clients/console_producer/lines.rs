@@ -35,7 +35,7 @@ type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// What stands before and after the first separator.
 fn split_once<'a>(text: &'a [u8], separator: &str) -> Option<(&'a [u8], &'a [u8])> {
-    let at = (0..=text.len()).find(|at| text[*at..].starts_with(separator.as_bytes()))?;
+    let at = memchr::memmem::find(text, separator.as_bytes())?;
     Some((&text[..at], &text[at + separator.len()..]))
 }
 
