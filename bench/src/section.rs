@@ -92,6 +92,7 @@ pub const DISTANCE: Section = Section {
         compared("paused trips", 2),
         compared("read ms", 0),
         compared("MB/s", 1),
+        compared("backlog MB/s", 1),
     ],
     drawn: 2,
 };

@@ -32,6 +32,7 @@ const SOCKET_BUFFERS: [&str; 3] =
 const SAMPLES: usize = 9;
 const LARGE_RECORD_BYTES: usize = 1_000_000;
 const IN_FLIGHT: usize = 5;
+const BACKLOG_RECORDS: usize = 60;
 /// The longest time until a record arrives.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -89,6 +90,7 @@ fn round(distance: Distance, plan: &Plan, cluster: &Server) -> io::Result<Vec<f6
     })?;
 
     columns.push(megabytes_per_second(&mut producer, &topic, plan.time)?);
+    columns.push(backlog_megabytes_per_second(&mut producer, &topic)?);
     topics.delete(&topic)?;
     Ok(columns)
 }
@@ -158,6 +160,19 @@ fn megabytes_per_second(producer: &mut Wire, topic: &str, time: Duration) -> io:
         records += IN_FLIGHT;
     }
     Ok((records * LARGE_RECORD_BYTES) as f64 / 1e6 / began.elapsed().as_secs_f64())
+}
+
+/// The rate at which followers copy records that were written with `acks=1`. A write with `acks=all` waits for all of them.
+fn backlog_megabytes_per_second(producer: &mut Wire, topic: &str) -> io::Result<f64> {
+    let last = produce_request(topic, 0, batch(&[vec![b'x'; LARGE_RECORD_BYTES]]));
+    let earlier = last.clone().with_acks(1);
+
+    let began = Instant::now();
+    for request in std::iter::repeat_n(&earlier, BACKLOG_RECORDS - 1).chain([&last]) {
+        let id = producer.send(9, request)?;
+        acknowledged(producer.produced(id)?)?;
+    }
+    Ok((BACKLOG_RECORDS * LARGE_RECORD_BYTES) as f64 / 1e6 / began.elapsed().as_secs_f64())
 }
 
 fn acknowledged((error, offset): (ErrorCode, i64)) -> io::Result<i64> {

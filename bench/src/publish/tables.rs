@@ -189,6 +189,11 @@ pub(super) const TABLES: &[Table] = &[
             ),
             ("100 ms: replicated writes, MB/s", "distance-100ms-default-buffers", "MB/s"),
             ("100 ms: the same with larger socket buffers, MB/s", "distance-100ms-large-buffers", "MB/s"),
+            (
+                "100 ms: copying a backlog, with larger socket buffers, MB/s",
+                "distance-100ms-large-buffers",
+                "backlog MB/s",
+            ),
         ],
     },
     Table {
