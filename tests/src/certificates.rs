@@ -32,7 +32,8 @@ impl Authority {
         let authority = Authority { dir: dir.expect("a temporary directory") };
         let new =
             "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=authority";
-        authority.run(&format!("{new} -keyout ca.key -out ca.pem"));
+        // Python rejects an authority without this extension.
+        authority.run(&format!("{new} -addext keyUsage=keyCertSign,cRLSign -keyout ca.key -out ca.pem"));
         authority
     }
 

@@ -50,10 +50,8 @@ impl Tools {
 
     fn run_by(words: &[String]) -> Tools {
         let mut child = Command::new(&words[0])
-            // `Tools.java` needs this to see the shutdown hooks.
+            // `Tools.java` needs this to see the shutdown hooks, and to catch `System.exit`.
             .arg("--add-opens=java.base/java.lang=ALL-UNNAMED")
-            // It also notices calls of `System.exit`.
-            .arg("-Djava.security.manager=allow")
             .args(&words[1..])
             .arg("Tools")
             .stdin(Stdio::piped())

@@ -274,7 +274,7 @@ def handshakes(certificate: str | None) -> dict[tuple[int, int], bytes | None]:
                 with context.wrap_socket(plain) as connection:
                     connection.sendall(bytes.fromhex("0000000a 0012 0000 00000001 0000"))  # ApiVersions
                     return connection.getpeercert(binary_form=True) if connection.recv(4) else None
-            except (ssl.SSLError, ConnectionError):
+            except ssl.SSLError, ConnectionError:
                 return None
 
     return {(index, port): handshake(index, port) for index in range(3) for port in (9091, 9092, 9093)}

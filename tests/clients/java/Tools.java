@@ -3,17 +3,22 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.io.OutputStream;
 import java.io.PrintStream;
+import java.lang.classfile.ClassFile;
+import java.lang.classfile.ClassHierarchyResolver;
+import java.lang.classfile.ClassTransform;
+import java.lang.classfile.CodeTransform;
+import java.lang.classfile.instruction.InvokeInstruction;
+import java.lang.constant.ClassDesc;
 import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.nio.charset.StandardCharsets;
-import java.security.Permission;
-import java.security.Policy;
-import java.security.ProtectionDomain;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -46,7 +51,47 @@ public class Tools {
         }
     }
 
+    /** The classes that call System.exit themselves, and not through a procedure that can be replaced. */
+    private static final List<String> CALL_SYSTEM_EXIT = List.of(
+        "net.sourceforge.argparse4j.impl.action.VersionArgumentAction",
+        "net.sourceforge.argparse4j.internal.ArgumentParserImpl",
+        "org.apache.kafka.tools.VerifiableConsumer",
+        "org.apache.kafka.tools.VerifiableProducer",
+        "org.apache.kafka.tools.VerifiableShareConsumer");
+
     private static volatile Integer code;
+
+    /** Ends the tool, and keeps the JVM. */
+    public static void exit(int status) {
+        if (code == null) code = status;
+        throw new Ended();
+    }
+
+    /** Loads a class, if this version of Apache Kafka has it, with calls of Tools.exit in place of System.exit. */
+    private static void redirectExit(String name) throws IOException, ReflectiveOperationException {
+        ClassLoader loader = Tools.class.getClassLoader();
+        byte[] original;
+        try (InputStream in = loader.getResourceAsStream(name.replace('.', '/') + ".class")) {
+            if (in == null) return;
+            original = in.readAllBytes();
+        }
+
+        CodeTransform redirect = (builder, element) -> {
+            if (element instanceof InvokeInstruction call
+                && call.owner().name().equalsString("java/lang/System") && call.name().equalsString("exit")) {
+                builder.invokestatic(ClassDesc.of("Tools"), "exit", call.typeSymbol());
+            } else {
+                builder.with(element);
+            }
+        };
+        // The default resolver would load the unchanged class.
+        ClassFile files = ClassFile.of(ClassFile.ClassHierarchyResolverOption.of(ClassHierarchyResolver.ofResourceParsing(loader)));
+        byte[] changed = files.transformClass(files.parse(original), ClassTransform.transformingMethodBodies(redirect));
+
+        Method define = ClassLoader.class.getDeclaredMethod("defineClass", String.class, byte[].class, int.class, int.class);
+        define.setAccessible(true);
+        define.invoke(loader, name, changed, 0, changed.length);
+    }
 
     /** Takes the shutdown hooks that a tool has registered. Otherwise they would run only at the end of the JVM. */
     @SuppressWarnings("unchecked")
@@ -91,30 +136,11 @@ public class Tools {
         System.setOut(console);
         System.setErr(console);
         List<Runnable> hooks = Collections.synchronizedList(new ArrayList<>());
-        Consumer<Integer> end = status -> {
-            if (code == null) code = status;
-            throw new Ended();
-        };
+        Consumer<Integer> end = Tools::exit;
         setOnExit("setExitProcedure", given -> end.accept((Integer) given[0]));
         setOnExit("setHaltProcedure", given -> end.accept((Integer) given[0]));
         setOnExit("setShutdownHookAdder", given -> hooks.add((Runnable) given[1]));
-        // Some tools call System.exit.
-        Policy.setPolicy(new Policy() {
-            @Override
-            public boolean implies(ProtectionDomain domain, Permission permission) {
-                return true;
-            }
-        });
-        System.setSecurityManager(new SecurityManager() {
-            @Override
-            public void checkPermission(Permission permission) {
-            }
-
-            @Override
-            public void checkExit(int status) {
-                end.accept(status);
-            }
-        });
+        for (String name : CALL_SYSTEM_EXIT) redirectExit(name);
         try {
             // zookeeper-shell does not use Exit.
             Class<?> services = Class.forName("org.apache.zookeeper.util.ServiceUtils");
