@@ -23,10 +23,12 @@ pub const SENDFILE_MIN_BYTES: usize = 8 * 1024;
 const SENDFILE_STEP_BYTES: usize = 1024 * 1024;
 /// Bytes that a connection sends before it yields to others.
 const TURN_BYTES: usize = 4 * 1024 * 1024;
-/// A node with less memory copies large responses. Pages that `sendfile` has put into the socket of a peer on the same
+/// A node with less memory copies its responses. Pages that `sendfile` has put into the socket of a peer on the same
 /// host stay in this node's container until the peer reads them, and one socket can hold 32 MiB.
 const SENDFILE_MEMORY_BYTES: usize = 1 << 30;
-/// Bytes of a file that are copied at once. This is the size of one TLS record.
+/// Bytes of a file that are copied at once.
+const COPY_BYTES: usize = 64 * 1024;
+/// Bytes of a file that are encrypted at once. This is the size of one TLS record.
 const RECORD_BYTES: usize = 16 * 1024;
 /// A buffer larger than this is freed after use.
 const KEEP_BYTES: usize = 256 * 1024;
@@ -69,8 +71,9 @@ impl FileRange {
         bytes.resize(start + self.len, 0);
 
         while done < self.len {
-            let (rest, position) = (&mut bytes[start + done..], self.position + done as u64);
-            match self.file.with_file(&mut |file| platform::read_at(file, rest, position))? {
+            let end = self.len.min(done + memory::READ_BYTES);
+            let (piece, position) = (&mut bytes[start..][done..end], self.position + done as u64);
+            match self.file.with_file(&mut |file| platform::read_at(file, piece, position))? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 read => done += read,
             }
@@ -256,7 +259,7 @@ impl Outbox {
     fn try_send_plain(&mut self, socket: &TcpStream) -> io::Result<Sent> {
         self.close_bytes();
         let before = self.sent_bytes;
-        let copies = self.file_bytes > memory::SMALL_BYTES && memory::limit_bytes() < SENDFILE_MEMORY_BYTES;
+        let copies = memory::limit_bytes() < SENDFILE_MEMORY_BYTES;
 
         while self.next_piece < self.pieces.len() {
             if self.sent_bytes - before >= TURN_BYTES {
@@ -273,7 +276,7 @@ impl Outbox {
                     })
                 }
                 Piece::File(range) if copies => {
-                    copy_file(range, |bytes| platform::try_send(socket, bytes, false))
+                    copy_file::<COPY_BYTES>(range, |bytes| platform::try_send(socket, bytes, false))
                         .map(|n| (n, range.len == 0))
                 }
                 Piece::File(range) => try_send_file(socket, range).map(|n| (n, range.len == 0)),
@@ -307,7 +310,9 @@ impl Outbox {
                         self.sent += n;
                         (n, self.sent == *end)
                     }
-                    Piece::File(range) => (copy_file(range, |bytes| stream.encrypt(bytes))?, range.len == 0),
+                    Piece::File(range) => {
+                        (copy_file::<RECORD_BYTES>(range, |bytes| stream.encrypt(bytes))?, range.len == 0)
+                    }
                 };
                 self.sent_bytes += n;
                 self.next_piece += usize::from(is_done);
@@ -376,9 +381,12 @@ fn try_send_file(socket: &TcpStream, range: &mut FileRange) -> io::Result<usize>
 }
 
 /// Reads the next bytes of a file range, and passes them to `take`, which returns how many it has taken.
-fn copy_file(range: &mut FileRange, take: impl FnOnce(&[u8]) -> io::Result<usize>) -> io::Result<usize> {
-    let mut bytes = [0; RECORD_BYTES];
-    let read_len = range.len.min(RECORD_BYTES);
+fn copy_file<const BYTES: usize>(
+    range: &mut FileRange,
+    take: impl FnOnce(&[u8]) -> io::Result<usize>,
+) -> io::Result<usize> {
+    let mut bytes = [0; BYTES];
+    let read_len = range.len.min(BYTES);
     let read = range.file.with_file(&mut |file| {
         platform::read_at(file, &mut bytes[..read_len], range.position)
             .inspect_err(|error| range.file.failed(error))

@@ -12,12 +12,16 @@
 
 use std::cell::Cell;
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
 /// Buffers of up to this size come out of the margin. Other limits bound how many there are.
 pub const SMALL_BYTES: usize = 2 << 20;
+/// The most that one system call may read from a file. The kernel cannot reclaim the cached pages of a read until it
+/// has copied them all, so a larger read would need its size twice.
+pub const READ_BYTES: usize = 1 << 20;
 /// A claim grows by at least this much, because each measurement takes a few microseconds.
 const STEP_BYTES: usize = 1 << 20;
 /// This part of the limit is left for the program's code, the kernel and small buffers.
@@ -26,6 +30,8 @@ const MARGIN_PART: usize = 8;
 const REPLICATION_MARGIN_PART: usize = 32;
 
 static LEDGER: Mutex<Ledger> = Mutex::new(Ledger::UNLIMITED);
+/// A copy of the ledger's limit, which responses read without waiting for a measurement.
+static LIMIT_BYTES: AtomicUsize = AtomicUsize::new(usize::MAX);
 
 thread_local! {
     /// See [`essential`].
@@ -115,11 +121,12 @@ fn ledger() -> MutexGuard<'static, Ledger> {
 /// Sets the memory of the process.
 pub fn set_limit(limit: Limit) {
     ledger().limit = limit;
+    LIMIT_BYTES.store(limit.bytes, Ordering::Relaxed);
 }
 
 /// The memory of the container or the machine.
 pub fn limit_bytes() -> usize {
-    ledger().limit.bytes
+    LIMIT_BYTES.load(Ordering::Relaxed)
 }
 
 /// The most that a claim could get if nothing else were in use.

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::memory::Claim;
+use protocol::memory::{Claim, READ_BYTES};
 use rustix::io::{pread, pwrite, retry_on_intr};
 
 use crate::names::FilePath;
@@ -64,7 +64,8 @@ impl SegmentFile {
         let mut done = 0;
         while done < buffer.len() {
             let at = position + done as u64;
-            match self.with_file(|file| Ok(retry_on_intr(|| pread(file, &mut buffer[done..], at))?))? {
+            let end = buffer.len().min(done + READ_BYTES);
+            match self.with_file(|file| Ok(retry_on_intr(|| pread(file, &mut buffer[done..end], at))?))? {
                 0 => break,
                 n => done += n,
             }
