@@ -32,7 +32,8 @@ const SOCKET_BUFFERS: [&str; 3] =
 const SAMPLES: usize = 9;
 const LARGE_RECORD_BYTES: usize = 1_000_000;
 const IN_FLIGHT: usize = 5;
-const BACKLOG_RECORDS: usize = 60;
+/// The backlog is what a cluster replicates in this many seconds of `acks=all` writes, so a slow one does not time out.
+const BACKLOG_SECONDS: f64 = 4.0;
 /// The longest time until a record arrives.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -89,8 +90,10 @@ fn round(distance: Distance, plan: &Plan, cluster: &Server) -> io::Result<Vec<f6
         single_records(&mut producer, &topic, distance.round_trip, arrivals)
     })?;
 
-    columns.push(megabytes_per_second(&mut producer, &topic, plan.time)?);
-    columns.push(backlog_megabytes_per_second(&mut producer, &topic)?);
+    let rate = megabytes_per_second(&mut producer, &topic, plan.time)?;
+    let backlog_records = (rate * 1e6 * BACKLOG_SECONDS) as usize / LARGE_RECORD_BYTES + 1;
+    columns.extend([rate, backlog_megabytes_per_second(&mut producer, &topic, backlog_records)?]);
+
     topics.delete(&topic)?;
     Ok(columns)
 }
@@ -163,16 +166,16 @@ fn megabytes_per_second(producer: &mut Wire, topic: &str, time: Duration) -> io:
 }
 
 /// The rate at which followers copy records that were written with `acks=1`. A write with `acks=all` waits for all of them.
-fn backlog_megabytes_per_second(producer: &mut Wire, topic: &str) -> io::Result<f64> {
+fn backlog_megabytes_per_second(producer: &mut Wire, topic: &str, records: usize) -> io::Result<f64> {
     let last = produce_request(topic, 0, batch(&[vec![b'x'; LARGE_RECORD_BYTES]]));
     let earlier = last.clone().with_acks(1);
 
     let began = Instant::now();
-    for request in std::iter::repeat_n(&earlier, BACKLOG_RECORDS - 1).chain([&last]) {
+    for request in std::iter::repeat_n(&earlier, records - 1).chain([&last]) {
         let id = producer.send(9, request)?;
         acknowledged(producer.produced(id)?)?;
     }
-    Ok((BACKLOG_RECORDS * LARGE_RECORD_BYTES) as f64 / 1e6 / began.elapsed().as_secs_f64())
+    Ok((records * LARGE_RECORD_BYTES) as f64 / 1e6 / began.elapsed().as_secs_f64())
 }
 
 fn acknowledged((error, offset): (ErrorCode, i64)) -> io::Result<i64> {

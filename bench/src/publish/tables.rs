@@ -31,7 +31,7 @@ pub(super) const HEADLINES: &[Figure] = &[
     ("`kafka-producer-perf-test`, 1 KiB records/s", ONE_PARTITION, PRODUCED.name),
     ("`kafka-consumer-perf-test`, 1 KiB records/s", ONE_PARTITION, CONSUMED.name),
     ("CPU time to produce 256 KiB of JSON with lz4, µs", "produce-256KiB-lz4-1c-1p-5k", "cpu us/req"),
-    ("CPU time to fetch 1 MiB (the smallest lead in CPU time), µs", "fetch-1MiB-1c-1p-1k", "cpu us/req"),
+    ("CPU time to fetch 1 MiB, µs", "fetch-1MiB-1c-1p-1k", "cpu us/req"),
 ];
 
 pub(super) const TABLES: &[Table] = &[
