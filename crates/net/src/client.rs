@@ -315,7 +315,7 @@ impl Connection {
         Self { traffic: Some(traffic), ..self }
     }
 
-    /// If the connection was closed because a response did not fit in [`ClientLimits::memory`], the beginning
+    /// If the connection was closed because a response did not fit in memory, the beginning
     /// of that response, with its header.
     pub fn oversized_response(&self) -> Option<&Bytes> {
         self.closed.oversized.get()

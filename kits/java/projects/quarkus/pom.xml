@@ -13,7 +13,7 @@
   <repositories><repository><id>minikafka</id><url>file://${minikafka.packages}/maven</url></repository></repositories>
   <dependencyManagement>
     <dependencies>
-      <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-bom</artifactId><version>4.0.2.1</version><type>pom</type><scope>import</scope></dependency>
+      <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-bom</artifactId><version>3.38.1</version><type>pom</type><scope>import</scope></dependency>
     </dependencies>
   </dependencyManagement>
   <dependencies>
