@@ -6,19 +6,19 @@
   <artifactId>quarkus</artifactId>
   <version>1</version>
   <properties>
-    <maven.compiler.release>25</maven.compiler.release>
+    <maven.compiler.release>17</maven.compiler.release>
     <maven.compiler.parameters>true</maven.compiler.parameters>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <repositories><repository><id>minikafka</id><url>file://${minikafka.packages}/maven</url></repository></repositories>
   <dependencyManagement>
     <dependencies>
-      <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-bom</artifactId><version>3.38.1</version><type>pom</type><scope>import</scope></dependency>
+      <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-bom</artifactId><version>3.27.0</version><type>pom</type><scope>import</scope></dependency>
     </dependencies>
   </dependencyManagement>
   <dependencies>
     <dependency><groupId>minikafka</groupId><artifactId>minikafka</artifactId><version>0.2.0</version><scope>test</scope></dependency>
-    <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-junit</artifactId><scope>test</scope></dependency>
+    <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-junit5</artifactId><scope>test</scope></dependency>
     <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-messaging-kafka</artifactId></dependency>
   </dependencies>
   <build>
