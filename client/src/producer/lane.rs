@@ -13,7 +13,7 @@
 //!   with a new epoch, starting at sequence 0. No sequence number is reused within an epoch, so the broker
 //!   never mistakes a new batch for a duplicate.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -223,7 +223,7 @@ pub(super) struct PartitionQueue {
     /// Batches that failed and will be sent again.
     to_retry: Vec<Batch>,
     /// The result receivers of all incomplete batches.
-    outcomes: VecDeque<(SortKey, Receiver)>,
+    outcomes: BTreeMap<SortKey, Receiver>,
     next_serial: u64,
     /// A reduced batch size after a split: the size of the larger half.
     limit: Option<usize>,
@@ -287,7 +287,7 @@ impl PartitionQueue {
             let capacity =
                 self.last_batch_size.clamp(size + MIN_CAPACITY, full_size.max(size + MIN_CAPACITY));
             let batch = Batch::new((self.next_serial, 0), capacity, now);
-            self.outcomes.push_back((batch.sort_key, batch.outcome.clone()));
+            self.outcomes.insert(batch.sort_key, batch.outcome.clone());
             self.queue.push_back(batch);
             self.next_serial += 1;
         }
@@ -303,7 +303,7 @@ impl PartitionQueue {
 
     /// Returns a receiver for the result of each incomplete batch.
     pub(super) fn unfinished(&self) -> impl Iterator<Item = Receiver> {
-        self.outcomes.iter().map(|(_, outcome)| outcome.clone())
+        self.outcomes.values().cloned()
     }
 
     /// Returns the creation time of the oldest queued batch.
@@ -381,7 +381,7 @@ impl PartitionQueue {
     }
 
     fn forget(&mut self, sort_key: SortKey) {
-        self.outcomes.retain(|(open, _)| *open != sort_key);
+        self.outcomes.remove(&sort_key);
     }
 
     /// Adjusts a verdict for the state of the lane. An out-of-order error is retriable if an earlier batch is
@@ -459,9 +459,9 @@ impl PartitionQueue {
     fn replace(&mut self, halves: &[Batch; 2]) {
         let size = halves.iter().map(Batch::size).max().unwrap_or_default();
         self.limit = Some(self.limit.map_or(size, |limit| limit.min(size)));
-        let outcomes = halves.iter().map(|half| (half.sort_key, half.outcome.clone()));
-        self.outcomes.retain(|(open, _)| *open != halves[0].sort_key);
-        self.outcomes.extend(outcomes);
+
+        // The first half has the key of the whole batch.
+        self.outcomes.extend(halves.iter().map(|half| (half.sort_key, half.outcome.clone())));
     }
 
     /// Moves the failed batches to the front of the queue, and bumps the epoch if the sequence has a gap.
