@@ -22,7 +22,7 @@ use protocol::messages::{FetchRequest, FetchResponse};
 use storage::TopicPartition;
 
 use super::Key;
-use super::catch_up::CatchUp;
+use super::catch_up::{CatchUp, Received};
 use super::response::{self, FetcherStep};
 use super::session::{FetchSettings, FollowerSession, Position};
 use crate::clock::millis;
@@ -378,7 +378,8 @@ impl Fetcher {
             }
         }
 
-        let (default_bytes, mut behind) = (ctx.settings().replica_fetch_max_bytes, 0);
+        let default_bytes = ctx.settings().replica_fetch_max_bytes;
+        let mut received = Received::default();
         for topic in &response.responses {
             for data in &topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
@@ -391,11 +392,8 @@ impl Fetcher {
                     continue;
                 }
 
-                followed.is_behind = CatchUp::is_behind(
-                    data.records.as_ref().map_or(0, |records| records.len()),
-                    default_bytes,
-                );
-                behind += i32::from(followed.is_behind);
+                let bytes = data.records.as_ref().map_or(0, |records| records.len());
+                followed.is_behind = received.add(bytes, default_bytes);
                 match response::take(ctx, &followed.partition, requested, data) {
                     FetcherStep::Fetch => followed.backoff.reset(),
                     FetcherStep::WriteCheckpoints => {
@@ -413,7 +411,7 @@ impl Fetcher {
         }
 
         if let Some(sent_ms) = self.sent_ms.take() {
-            self.catch_up.on_response(behind, now_ms - sent_ms);
+            self.catch_up.on_response(&received, now_ms - sent_ms, default_bytes);
         }
         self.has_tried_trimmed = false;
         self.session.complete_request();
