@@ -15,7 +15,7 @@
 //! | Incomplete request | 30 s for the rest and its memory, renewed whenever 4 KiB arrive | `net::connection::timeouts` |
 //! | Unread responses | `connections.max.idle.ms` | `net::connection::timeouts` |
 //! | Decompressed batch | 64 times its compressed size, at least 16 MiB and at most 256 MiB | `protocol::compress` |
-//! | Decompression | A connection yields after 512 KiB, and above 1 MiB it uses other threads, up to 8 at a time; gzip, zstd, recompression and errors count for more | `decompression` |
+//! | Decompression | A connection yields after 128 KiB, and above 1 MiB it uses other threads, up to 8 at a time; gzip, zstd, recompression and errors count for more | `decompression` |
 //! | Requests of 128 KiB or more (except Produce), or with large responses | One at a time, on another thread | `heavy_requests` |
 //! | Duplicate entries in a request | Limited where each one costs a full response | `protocol::guard::repeats` |
 //! | Regular expressions | 32 KiB, 1 MiB compiled, 32 classes such as `\pL`; 2 s in ListTransactions | `coordinator::pattern` |

@@ -20,15 +20,13 @@ use crate::blocking::run_blocking;
 /// operations count as more bytes, according to the weights below.
 const INLINE_BYTES: usize = 1024 * 1024;
 /// Once a connection has done this many bytes of decompression work, it yields to other connections before
-/// its next request.
-const TURN_BYTES: usize = INLINE_BYTES / 2;
+/// its next request. This takes about as long as a few small requests.
+const TURN_BYTES: usize = 128 * 1024;
 /// Decompressing gzip or zstd takes this many times longer than decompressing lz4 or snappy.
 const SLOW_CODEC_WEIGHT: usize = 3;
 /// Each compressed byte of gzip or zstd counts as this many bytes of work. The input is counted because these
 /// codecs can be slow to decode a block even if it produces no output.
 const SLOW_INPUT_WEIGHT: usize = 16;
-/// Compressing a record takes this many times longer than checking it.
-const REWRITE_WEIGHT: usize = 8;
 
 /// Limits how many large batches are decompressed at once.
 ///
@@ -126,7 +124,9 @@ impl DecompressionBudget {
 
         // Charge the work to the connection, weighted by the cost of the codec and of recompression.
         let reported = match &validated {
-            Ok(done) if done.rewritten.is_some() => done.opened_bytes.saturating_mul(REWRITE_WEIGHT),
+            Ok(Validated { rewritten: Some(batch), opened_bytes, .. }) => {
+                opened_bytes.saturating_mul(codec_of(batch).map_or(1, rewrite_weight))
+            }
             Ok(done) if matches!(done.first.codec(), Some(Codec::Gzip | Codec::Zstd)) => {
                 done.opened_bytes.saturating_mul(SLOW_CODEC_WEIGHT)
             }
@@ -143,10 +143,23 @@ impl DecompressionBudget {
     }
 }
 
+/// Rewriting a record with this codec takes so many times longer than checking it.
+fn rewrite_weight(codec: Codec) -> usize {
+    match codec {
+        Codec::None | Codec::Lz4 | Codec::Snappy => 8,
+        Codec::Zstd => 16,
+        Codec::Gzip => 48,
+    }
+}
+
+fn codec_of(batch: &[u8]) -> Option<Codec> {
+    BatchHeader::parse(batch).ok()?.codec()
+}
+
 /// Estimates the work for a batch from its header and size. Returns 0 if it needs neither decompression nor
 /// compression.
 fn expected_work(records: &[u8], topic: CompressionType) -> usize {
-    let Some(source) = BatchHeader::parse(records).ok().and_then(|header| header.codec()) else { return 0 };
+    let Some(source) = codec_of(records) else { return 0 };
 
     let weight = match (source, topic) {
         // If the topic has a slow compression level, treat every batch as heavy. That includes a batch that
@@ -156,7 +169,7 @@ fn expected_work(records: &[u8], topic: CompressionType) -> usize {
             usize::MAX
         }
         (Codec::Gzip | Codec::Zstd, _) => SLOW_INPUT_WEIGHT,
-        (_, CompressionType::Codec { codec, .. }) if codec != source => REWRITE_WEIGHT,
+        (_, CompressionType::Codec { codec, .. }) if codec != source => rewrite_weight(codec),
         (Codec::Lz4 | Codec::Snappy, _) => 1,
         (Codec::None, _) => 0,
     };

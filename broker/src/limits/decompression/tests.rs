@@ -41,9 +41,9 @@ fn after(codec: Codec, kib: usize) -> DecompressionBudget {
 
 #[test]
 fn slow_codec_ends_the_turn_sooner() {
-    assert!(after(Codec::Gzip, 256).is_spent());
-    assert!(after(Codec::Zstd, 256).is_spent());
-    assert!(!after(Codec::Lz4, 256).is_spent());
+    assert!(after(Codec::Gzip, 64).is_spent());
+    assert!(after(Codec::Zstd, 64).is_spent());
+    assert!(!after(Codec::Lz4, 64).is_spent());
     assert!(!after(Codec::None, 2000).is_spent());
 }
 
@@ -94,9 +94,11 @@ fn large_or_slow_recompression_is_known_to_be_heavy_before_it_starts() {
             > INLINE_BYTES
     };
 
-    for (codec, default, slow) in [(Codec::Gzip, -1, 9), (Codec::Lz4, 9, 17), (Codec::Zstd, 3, 19)] {
-        assert!(!is_heavy(100, codec, default), "{codec:?}");
-        assert!(is_heavy(200, codec, default), "{codec:?}");
+    for (codec, kib, default, slow) in
+        [(Codec::Gzip, 16, -1, 9), (Codec::Lz4, 100, 9, 17), (Codec::Zstd, 50, 3, 19)]
+    {
+        assert!(!is_heavy(kib, codec, default), "{codec:?}");
+        assert!(is_heavy(2 * kib, codec, default), "{codec:?}");
         assert!(is_heavy(1, codec, slow), "{codec:?}");
     }
 }
