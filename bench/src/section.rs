@@ -114,10 +114,10 @@ pub const JOBS: Section = Section {
     drawn: 0,
 };
 
-/// The latency of a small producer during a heavy job, and the duration of that job.
+/// The latency of a small producer during a heavy job, and the thousands of records per second of that job.
 pub const BESIDE: Section = Section {
     name: "beside a job",
-    columns: &[compared("p50 us", 0), compared("p99 us", 0), column("max us", 0), column("seconds", 2)],
+    columns: &[compared("p50 us", 0), compared("p99 us", 0), column("max us", 0), compared("job krec/s", 0)],
     drawn: 1,
 };
 

@@ -85,12 +85,12 @@ pub fn delay(job: Job, plan: &Plan, sides: &[Side]) -> io::Result<Rounds> {
         let small = topics.create_on_first_node(1, &[])?;
 
         let started = Instant::now();
-        let latencies = probe::during(server.wire()?, &small, || work.run(server, topic))?;
+        let (records, latencies) = probe::during(server.wire()?, &small, || work.run(server, topic))?;
         let wall = started.elapsed();
         topics.delete(&small)?;
 
         let at = |quantile: f64| latencies.value_at_quantile(quantile) as f64;
-        Ok(vec![at(0.5), at(0.99), at(1.0), wall.as_secs_f64()])
+        Ok(vec![at(0.5), at(0.99), at(1.0), records as f64 / 1e3 / wall.as_secs_f64()])
     })
 }
 

@@ -12,13 +12,13 @@ use crate::cell::{SHAPES, now_ms};
 
 const INTERVAL: Duration = Duration::from_millis(2);
 
-/// Produces single records to `topic` while `work` runs. Returns their latencies in microseconds, each counted from the time
-/// when the record was due.
-pub(super) fn during(
+/// Produces single records to `topic` while `work` runs. Returns the work's result, and the records' latencies in
+/// microseconds, each counted from the time when the record was due.
+pub(super) fn during<T>(
     mut wire: Wire,
     topic: &str,
-    work: impl FnOnce() -> io::Result<()>,
-) -> io::Result<Histogram<u64>> {
+    work: impl FnOnce() -> io::Result<T>,
+) -> io::Result<(T, Histogram<u64>)> {
     let (batch, _) = SHAPES[0].batch(now_ms());
     let mut produce = move || match wire.produce(topic, 0, batch.clone())? {
         (ErrorCode::NONE, _) => Ok(()),
@@ -43,6 +43,8 @@ pub(super) fn during(
         let probe = scope.spawn(probe);
         let worked = work();
         is_done.store(true, Ordering::Relaxed);
-        worked.and(probe.join().map_err(|_| io::Error::other("the small producer panicked"))?)
+        let latencies: io::Result<_> =
+            probe.join().map_err(|_| io::Error::other("the small producer panicked"))?;
+        Ok((worked?, latencies?))
     })
 }

@@ -97,23 +97,25 @@ impl Work {
         server.side == Side::Floor && matches!(self.job, Job::Compaction { .. } | Job::NewReplica)
     }
 
-    /// Returns when the job is complete.
-    pub(super) fn run(&self, server: &Server, topic: &str) -> io::Result<()> {
+    /// Does the whole job, and returns the number of records that it has handled.
+    pub(super) fn run(&self, server: &Server, topic: &str) -> io::Result<u64> {
         // The floor deletes this file with its directory, unless the next round replaces it.
         let (log, output) = (log_of(server, topic), server.data()[0].join("output"));
-        match (self.job, server.side) {
+        let done = match (self.job, server.side) {
             (Job::Compaction { keys }, Side::Floor) => jobs::compact(&log, &output, keys as usize).map(drop),
             (Job::Compaction { .. }, _) => self.compact(server, topic),
             (Job::NewReplica, Side::Floor) => jobs::copy(&log, &output),
             (Job::NewReplica, _) => add_replica(server, topic),
             (Job::Backlog, _) => self.consume(server, topic),
             (Job::Producers(_, shape), _) => {
-                let (batch, _) = shape.batch(now_ms());
+                let (batch, records) = shape.batch(now_ms());
                 let limit = Limit { requests: PRODUCED_BYTES / batch.len() as u64, time: PRODUCING_TIME };
                 let frames = Frames::produce(topic, 1, &batch, -1);
-                Load::connect(&[server.address()], PRODUCERS, 5, frames, Walk::NONE)?.burst(limit).map(drop)
+                let mut load = Load::connect(&[server.address()], PRODUCERS, 5, frames, Walk::NONE)?;
+                return Ok(load.burst(limit)?.requests * u64::from(records));
             }
-        }
+        };
+        done.map(|()| self.records)
     }
 
     fn compact(&self, server: &Server, topic: &str) -> io::Result<()> {
