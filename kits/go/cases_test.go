@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,15 +23,15 @@ type object = map[string]any
 type tableCase struct {
 	Name, StartFails, EndFails string
 	Options                    struct {
-		Brokers, Controllers, Port int
-		FirstBrokerID              *int
-		Host, APIs, Snapshot       string
-		Racks                      []string
-		RackDelayMs                time.Duration
-		Properties                 map[string]string
-		SecurityProtocol           string
-		SASLMechanism              string
-		ZooKeeper, SingleNode      bool
+		Brokers, Controllers, Port  int
+		FirstBrokerID               *int
+		Host, APIs, Snapshot, Apply string
+		Racks                       []string
+		RackDelayMs                 time.Duration
+		Properties                  map[string]string
+		SecurityProtocol            string
+		SASLMechanism               string
+		ZooKeeper, SingleNode       bool
 	}
 	Steps []step
 }
@@ -121,6 +122,7 @@ func (c tableCase) options() (options []minikafka.Option) {
 	add(o.Port != 0, minikafka.Port(o.Port))
 	add(o.APIs != "", minikafka.APIs(o.APIs))
 	add(o.Snapshot != "", minikafka.FromSnapshot(o.Snapshot))
+	add(o.Apply != "", minikafka.Apply(filepath.Join("..", o.Apply)))
 	add(o.SingleNode, minikafka.SingleNode())
 	if o.FirstBrokerID != nil {
 		add(true, minikafka.FirstBrokerID(*o.FirstBrokerID))
@@ -179,6 +181,12 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 			hosts = append(hosts, strings.Split(address, ":")[0])
 		}
 		return hosts
+	case "subjects":
+		response, err := http.Get(k.SchemaRegistryURL() + "/subjects")
+		wantError(r.t, err, "")
+		defer response.Body.Close()
+		wantError(r.t, json.NewDecoder(response.Body).Decode(&result), "")
+		return result
 	case "settings":
 		return k.Client
 	case "clusterSettings":

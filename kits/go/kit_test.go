@@ -169,9 +169,13 @@ func TestNoPasswordIsPrinted(t *testing.T) {
 	}
 }
 
-func TestTheSchemaRegistryServesAtItsURL(t *testing.T) {
+func TestAnAttachedHandleReachesTheRegistryThroughItsURL(t *testing.T) {
 	t.Parallel()
-	response, err := http.Get(minikafka.Start(t).SchemaRegistryURL() + "/subjects")
+	kafka := minikafka.Attach(t, minikafka.Start(t).URL)
+	if got, want := kafka.SchemaRegistryURL(), kafka.URL+"/schema-registry"; got != want {
+		t.Fatalf("got %s, want %s", got, want)
+	}
+	response, err := http.Get(kafka.SchemaRegistryURL() + "/subjects")
 	wantError(t, err, "")
 	wantError(t, response.Body.Close(), "")
 	if response.StatusCode != http.StatusOK {

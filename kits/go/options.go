@@ -60,6 +60,9 @@ func APIs(release string) Option { return Option{"--apis", release} }
 // FromSnapshot loads the data, broker count and metadata mode from a file written by [Cluster.SaveSnapshot].
 func FromSnapshot(file string) Option { return Option{"--from", file} }
 
+// Apply applies a YAML file with topics, schemas and records before the cluster is ready. A reset returns to that state.
+func Apply(file string) Option { return Option{"--apply", file} }
+
 // defaults returns the options that apply unless these override them.
 func defaults(options []Option) []Option {
 	all, brokers, host := []Option{Port(0)}, 3, "127.0.0.1"

@@ -15,6 +15,7 @@
 package minikafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -38,15 +39,16 @@ type Handle struct {
 	// Client has the connection settings for your application, and Admin has those for the super user.
 	Client, Admin Settings
 
-	hosts   []string
-	program *program // nil if the cluster is somebody else's
-	rules   ruleBook
-	closed  sync.Once
+	hosts    []string
+	registry string   // empty if attached: only URL is known to pass a port mapping
+	program  *program // nil if the cluster is somebody else's
+	rules    ruleBook
+	closed   sync.Once
 }
 
 // SchemaRegistryURL returns the value for schema.registry.url.
 func (h *Handle) SchemaRegistryURL() string {
-	return strings.TrimRight(h.URL, "/") + "/schema-registry"
+	return cmp.Or(h.registry, strings.TrimRight(h.URL, "/")+"/schema-registry")
 }
 
 // A Cluster is a [Handle] with methods for the control API. When a method returns, its change has taken effect.
@@ -146,7 +148,7 @@ func Launch(options ...Option) (*Handle, error) {
 	if err != nil {
 		return nil, errors.Join(err, p.stop())
 	}
-	h.program = p
+	h.program, h.registry = p, ready.SchemaRegistryURL
 	return h, nil
 }
 
@@ -166,8 +168,8 @@ func Dial(address string) (*Handle, error) {
 
 // A greeting is what the ready line and GET /v1/cluster say of a cluster.
 type greeting struct {
-	Version, Bootstrap, URL string
-	Client, Admin           Settings
+	Version, Bootstrap, URL, SchemaRegistryURL string
+	Client, Admin                              Settings
 }
 
 func (g greeting) handle(source string) (*Handle, error) {

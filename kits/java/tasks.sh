@@ -7,6 +7,7 @@ example=$repo/examples/java
 version=$(sed -n 's|^  <version>\(.*\)</version>$|\1|p' "$kit/poms/minikafka.xml")
 mkdir -p "${KIT_WORK:=$repo/target/kits/java}"
 work=$(cd "$KIT_WORK" && pwd)
+case ${MINIKAFKA_BIN:-} in /*) ;; */*) MINIKAFKA_BIN=$PWD/$MINIKAFKA_BIN ;; esac
 quick=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
 path="$work/classes:$kit/src/main/resources:$kit/src/test/resources:$work/lib/*"
 
@@ -50,6 +51,8 @@ junit() {
 
 run_tests() {
   lint
+  # An annotation can only name a file of ../stacks by a relative path.
+  cd "$kit"
   junit "$example/src/main/resources" -p minikafka -p billing -n '.*Test'
   # Kafka 4's consumer rejects properties that older ones ignore.
   junit "$work/lib/kafka-4/*" -c minikafka.SpringKindsTest

@@ -24,7 +24,7 @@ stage() {
   cd "$work/$1"
   cp -R "$here" kit
   cp -R "$repo/examples/node" example
-  cp "$repo/kits/cases.json" .
+  cp -R "$repo/kits/cases.json" "$repo/kits/stacks" .
   ln -s ../kit node_modules/minikafka
 }
 

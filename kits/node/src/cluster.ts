@@ -57,7 +57,10 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** The value for `schema.registry.url`. */
-  get schemaRegistryUrl(): string { return `${this.url.replace(/\/$/, '')}/schema-registry` }
+  get schemaRegistryUrl(): string {
+    // An attached cluster may be behind a port mapping, which only its URL is known to pass.
+    return (this.#program && this.#ready.schemaRegistryUrl) ?? `${this.url.replace(/\/$/, '')}/schema-registry`
+  }
   /** The connection settings for your application's Kafka clients. */
   get client(): T.Settings { return this.#discreet(this.#ready.client) }
   /** The connection settings for the super user. */

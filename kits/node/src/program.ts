@@ -15,7 +15,7 @@ const THREE_NODES = { brokers: 3, host: '127.0.0.1', properties: {} }
 const SINGLE_NODE = { brokers: 1, host: 'localhost', properties: { 'offsets.topic.num.partitions': 1 } }
 
 /** What the ready line and `GET /v1/cluster` have in common. */
-export interface Ready { version?: string; bootstrap: string; client: Settings; admin: Settings }
+export interface Ready { version?: string; bootstrap: string; schemaRegistryUrl?: string; client: Settings; admin: Settings }
 
 /** Later releases keep the control API, so any version is accepted. */
 export function checkVersion(what: string, { version }: Ready, advice = ''): void {
@@ -34,7 +34,7 @@ function find(): string {
 function flags(options: Options): string[] {
   const {
     brokers, singleNode, host, port, firstBrokerId, controllers, racks, rackDelay, zookeeper, properties = {}, securityProtocol, saslMechanism, apis, from,
-    ...rest
+    apply, ...rest
   } = options
   if (Object.keys(rest).length > 0) throw new TypeError(`minikafka has no option ${Object.keys(rest).join(', ')}`)
   const defaults = singleNode ? SINGLE_NODE : THREE_NODES
@@ -42,7 +42,7 @@ function flags(options: Options): string[] {
     brokers: brokers ?? (from ? undefined : defaults.brokers),
     host: host ?? ('listeners' in properties ? undefined : defaults.host),
     port: port ?? 0,
-    'first-broker-id': firstBrokerId, controllers, racks: racks?.join(','), 'security-protocol': securityProtocol, apis, from,
+    'first-broker-id': firstBrokerId, controllers, racks: racks?.join(','), 'security-protocol': securityProtocol, apis, from, apply,
     'sasl-mechanism': saslMechanism, 'rack-delay': rackDelay === undefined ? undefined : span(rackDelay),
   }
   return [

@@ -39,6 +39,8 @@ export interface Options {
   apis?: string
   /** Loads the initial data from a file written by `Cluster.saveSnapshot`. */
   from?: string
+  /** Applies a YAML file with topics, schemas and records before the cluster is ready. A reset returns to that state. */
+  apply?: string
 }
 
 /** A Kafka client's connection settings. `java` and `librdkafka` contain them as properties for those clients. */

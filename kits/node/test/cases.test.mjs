@@ -5,6 +5,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { attach, MiniKafkaError, start } from 'minikafka'
 
 /** Sends a request, by default ApiVersions 0 as client `ping`, and gives the error code or 'closed'. */
@@ -48,6 +49,7 @@ function steps(own) {
   const table = {
     info: (k) => k.info(),
     hosts: (k) => k.bootstrap.split(',').map((address) => address.split(':')[0]),
+    subjects: async (k) => (await globalThis.fetch(`${k.schemaRegistryUrl}/subjects`)).json(),
     settings: (k) => k.client,
     clusterSettings: (k) => k.clusterSettings(),
     configure: (k, settings) => k.configure(settings),
@@ -136,8 +138,8 @@ const says = (part) => (error) => error.message.includes(part)
 
 for (const it of JSON.parse(readFileSync(new URL('../../cases.json', import.meta.url), 'utf8'))) {
   test(it.name, { timeout: 180_000 }, async (t) => {
-    const { snapshot: from, rackDelayMs: rackDelay, ...others } = it.options ?? {}
-    const options = { from, rackDelay, ...others }
+    const { snapshot: from, rackDelayMs: rackDelay, apply, ...others } = it.options ?? {}
+    const options = { from, rackDelay, apply: apply && fileURLToPath(new URL(`../../${apply}`, import.meta.url)), ...others }
     if (it.startFails) return assert.rejects(start(t, options), says(it.startFails))
     const kafka = await (it.endFails ? start(options) : start(t, options))
     const run = steps(kafka)

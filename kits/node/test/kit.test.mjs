@@ -183,8 +183,10 @@ test('null as an expected value causes a warning', async (t) => {
   assert.match(mock.calls[0].arguments[0], /leader: null checks nothing.*leader: -1/)
 })
 
-test('the Schema Registry serves at its URL', async (t) => {
+test('an attached handle reaches the registry through its URL', async (t) => {
   const kafka = await start(t)
-  const response = await globalThis.fetch(`${kafka.schemaRegistryUrl}/subjects`)
+  const { schemaRegistryUrl } = await attach(kafka.url)
+  assert.equal(schemaRegistryUrl, `${kafka.url}/schema-registry`)
+  const response = await globalThis.fetch(`${schemaRegistryUrl}/subjects`)
   assert.deepEqual(await response.json(), [])
 })

@@ -10,6 +10,7 @@ from contextlib import ExitStack, nullcontext, suppress
 from datetime import timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
@@ -29,7 +30,8 @@ from minikafka import (
     between,
 )
 
-CASES = json.loads((Path(__file__).parents[2] / "cases.json").read_text(encoding="utf-8"))
+KITS = Path(__file__).parents[2]
+CASES = json.loads((KITS / "cases.json").read_text(encoding="utf-8"))
 PING = struct.pack(">ihhih4s", 14, 18, 0, 1, 4, b"ping")
 RULES = {"fail", "close", "lose_response", "delay", "throttle", "hold", "remove_member", "inject"}
 OF_NODES = {"kill", "stop", "start", "freeze", "cut_off", "reconnect", "link", "disk"}
@@ -96,6 +98,10 @@ class Steps:
 
     def hosts(self):
         return [address.split(":")[0] for address in self.kafka.bootstrap.split(",")]
+
+    def subjects(self) -> object:
+        with build_opener(ProxyHandler({})).open(f"{self.kafka.schema_registry_url}/subjects", timeout=120) as response:
+            return json.load(response)
 
     def node_info(self, node):
         return self.kafka.node(node).info()
@@ -181,7 +187,10 @@ def raises(kind, says):
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
 def test_case(case):
     with ExitStack() as stack:
-        kafka = Cluster(**arguments(case.get("options", {})))
+        options = arguments(case.get("options", {}))
+        if "apply" in options:
+            options["apply"] = KITS / options["apply"]
+        kafka = Cluster(**options)
         stack.callback(kafka.close, check=False)
         with raises(Error, case.get("startFails")):
             kafka.start()
@@ -217,7 +226,7 @@ def test_every_option_has_a_case():
 
 @pytest.mark.kafka(brokers=1)
 def test_every_route_has_a_step_or_is_left_to_call(kafka):
-    routes = json.loads((Path(__file__).parents[2] / "routes.json").read_text(encoding="utf-8"))
+    routes = json.loads((KITS / "routes.json").read_text(encoding="utf-8"))
     paths = kafka.call("GET", "openapi.json")["paths"]
     assert set(routes) == {f"{method.upper()} {path}" for path in paths for method in paths[path]}
     assert set(routes.values()) <= {step["do"] for case in CASES for step in case["steps"] if "fails" not in step}

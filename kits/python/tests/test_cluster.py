@@ -70,6 +70,12 @@ def test_records_need_all_partitions(kafka):
         kafka.records("orders")
 
 
+@pytest.mark.kafka(brokers=2)
+def test_an_attached_handle_reaches_the_registry_through_its_url(kafka: Cluster) -> None:
+    with Cluster.attach(kafka.url) as attached:
+        assert attached.schema_registry_url == f"{kafka.url}/schema-registry" != kafka.schema_registry_url
+
+
 def test_a_saved_snapshot_starts_a_cluster_with_its_brokers(kafka, tmp_path):
     kafka.topic("orders")
     kafka.produce("orders", "7")

@@ -67,7 +67,9 @@ class Lifetime:
                 ready = Http(addresses).call("GET", "cluster")
                 check_version(f"The cluster at {self.url}", ready if isinstance(ready, dict) else {})
             self.bootstrap = ready["bootstrap"]
-            self.schema_registry_url = f"{self.url.rstrip('/')}/schema-registry"
+            # An attached cluster may be behind a port mapping, which only its URL is known to pass.
+            registry = ready.get("schemaRegistryUrl") if self._program else None
+            self.schema_registry_url = registry or f"{self.url.rstrip('/')}/schema-registry"
             self.client, self.admin = view(Settings, ready["client"]), view(Settings, ready["admin"])
             self._owner = os.getpid()
             self._connected = Http(list(dict.fromkeys(addresses + self.bootstrap.split(","))))

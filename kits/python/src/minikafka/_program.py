@@ -80,6 +80,7 @@ def _arguments(options: Options) -> list[str]:
         "security-protocol": options.get("security_protocol"),
         "apis": options.get("apis"),
         "from": options.get("snapshot") and os.fspath(options["snapshot"]),
+        "apply": options.get("apply") and os.fspath(options["apply"]),
     }
     return [
         *("dev", "--steer=loopback", "--metrics=off", "--ready-json", "--until-stdin-closes"),

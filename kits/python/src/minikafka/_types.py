@@ -24,6 +24,7 @@ class Options(TypedDict, total=False):
     `port` and `first_broker_id` apply to the first broker, and the other brokers use the following numbers.
     `single_node` selects the defaults of Testcontainers: one broker on `localhost`, and one partition of
     `__consumer_offsets`. Other options take precedence over it. `rack_delay` is the one-way delay between `racks`.
+    `apply` is a YAML file with topics, schemas and records. The cluster starts with them, and a reset restores them.
     """
 
     brokers: int
@@ -40,6 +41,7 @@ class Options(TypedDict, total=False):
     sasl_mechanism: Literal["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
     apis: str
     snapshot: str | os.PathLike[str]
+    apply: str | os.PathLike[str]
 
 
 class Match(TypedDict, total=False):

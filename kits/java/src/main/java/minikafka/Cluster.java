@@ -59,7 +59,11 @@ public final class Cluster implements AutoCloseable {
   /** The URL of the dashboard and control API, as accepted by {@link #attach}. */
   public String url() { return url; }
   /** The value for {@code schema.registry.url}. */
-  public String schemaRegistryUrl() { return url + "/schema-registry"; }
+  public String schemaRegistryUrl() {
+    Json reported = ready.get("schemaRegistryUrl");
+    // An attached cluster may be behind a port mapping, which only its URL is known to pass.
+    return process == null || reported.isNull() ? url + "/schema-registry" : reported.text();
+  }
   /** The connection settings for your application's Kafka clients. */
   public ClientSettings client() { return new ClientSettings(ready.get("client")); }
   /** The connection settings for the super user. */

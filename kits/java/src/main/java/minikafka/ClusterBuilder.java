@@ -51,6 +51,8 @@ public final class ClusterBuilder {
   public ClusterBuilder apis(String release) { return flag("--apis", release); }
   /** Loads the initial data from a file written by {@link Cluster#saveSnapshot}. */
   public ClusterBuilder from(Path snapshot) { return flag("--from", snapshot); }
+  /** Applies a YAML file with topics, schemas and records before the cluster is ready. A reset returns to that state. */
+  public ClusterBuilder apply(Path file) { return flag("--apply", file); }
 
   /** Sets a broker property, as in {@code server.properties}. With {@code listeners}, the cluster has one broker. */
   public ClusterBuilder property(String key, Object value) {

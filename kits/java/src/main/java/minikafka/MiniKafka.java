@@ -67,4 +67,6 @@ public @interface MiniKafka {
   String apis() default "";
   /** Loads the initial data from a file written by {@link Cluster#saveSnapshot}. */
   String from() default "";
+  /** Applies a YAML file with topics, schemas and records before the cluster is ready. A reset returns to that state. */
+  String apply() default "";
 }

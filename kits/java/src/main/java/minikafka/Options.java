@@ -58,6 +58,7 @@ final class Options {
     if (!given.saslMechanism().isEmpty()) builder.saslMechanism(given.saslMechanism());
     if (!given.apis().isEmpty()) builder.apis(given.apis());
     if (!given.from().isEmpty()) builder.from(Path.of(given.from()));
+    if (!given.apply().isEmpty()) builder.apply(Path.of(given.apply()));
     return builder;
   }
 }

@@ -70,6 +70,7 @@ class CasesTest {
         case "singleNode": if (value.isTrue()) builder.singleNode(); break;
         case "apis": builder.apis(value.text()); break;
         case "snapshot": builder.from(Path.of(value.text())); break;
+        case "apply": builder.apply(Path.of(System.getProperty("cases")).resolveSibling(value.text())); break;
         case "racks": builder.racks(value.items(Json::text).toArray(String[]::new)); break;
         case "rackDelayMs": builder.rackDelay(Duration.ofMillis(value.asLong())); break;
         case "properties": value.fields(Json::text).forEach(builder::property); break;

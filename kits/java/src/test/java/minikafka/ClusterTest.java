@@ -1,6 +1,7 @@
 package minikafka;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.io.IOException;
@@ -74,6 +75,14 @@ class ClusterTest {
       for (Api api : Api.values()) attached.when(api).optional().close().always();
     }
     assertEquals(List.of(kept.id()), kafka.call("GET", "rules", null).get("rules").items(rule -> rule.get("id").text()));
+  }
+
+  @Test @MiniKafka(brokers = 2)
+  void anAttachedHandleReachesTheRegistryThroughItsUrl(Cluster kafka) {
+    try (Cluster attached = Cluster.attach(kafka.url())) {
+      assertEquals(kafka.url() + "/schema-registry", attached.schemaRegistryUrl());
+      assertNotEquals(kafka.schemaRegistryUrl(), attached.schemaRegistryUrl());
+    }
   }
 
   @Test void noProxyIsUsed(Cluster kafka) {

@@ -75,6 +75,21 @@ class ExtensionTest {
 
   @Test void parallelTestsHaveAClusterEach() { new Support.Run(true, Parallel.class).assertPassed(2); }
 
+  /** The constructor makes the tests share one cluster. */
+  @MiniKafka(brokers = 1, apply = "../stacks/shop.yaml")
+  static class Applied {
+    private final Cluster kafka;
+
+    Applied(Cluster kafka) { this.kafka = kafka; }
+
+    @RepeatedTest(2) void seesOnlyTheSeed() {
+      assertEquals(List.of("tea"), Support.values(kafka, "orders"));
+      kafka.produce("orders", "left over");
+    }
+  }
+
+  @Test void eachTestOfASharedClusterStartsWithTheAppliedFile() { new Support.Run(false, Applied.class).assertPassed(2); }
+
   @Test void withAUrlTestsTakeTurnsAndOptionsAreRefused() {
     try (Cluster shared = Cluster.builder().brokers(1).start()) {
       Support.withProperty("minikafka.url", shared.url(), () -> new Support.Run(true, Parallel.class)).assertPassed(2);

@@ -5,7 +5,9 @@ import static org.junit.jupiter.api.Assertions.assertNotEquals;
 
 import java.io.DataInputStream;
 import java.io.IOException;
+import java.io.InputStream;
 import java.net.InetSocketAddress;
+import java.net.Proxy;
 import java.net.Socket;
 import java.net.SocketTimeoutException;
 import java.net.URI;
@@ -49,6 +51,7 @@ final class Steps implements AutoCloseable {
       case "info": return Map.of("mode", kafka.mode(), "controller", kafka.controller().map(Node::id).orElse(-1),
           "nodes", map(kafka.nodes(), one -> Map.of("id", one.id(), "state", one.state(), "rack", one.rack().orElse(""))));
       case "hosts": return map(List.of(kafka.bootstrap().split(",")), address -> URI.create("//" + address).getHost());
+      case "subjects": return subjects();
       case "settings": return object("securityProtocol", kafka.client().securityProtocol().name(),
           "saslMechanism", kafka.client().saslMechanism(), "username", kafka.client().username());
       case "clusterSettings":
@@ -165,6 +168,12 @@ final class Steps implements AutoCloseable {
     for (var config : step.get("configs").fields(Json::text).entrySet()) topic = topic.config(config.getKey(), config.getValue());
     topic.create();
     return Map.of("configs", topic.configs(), "partitions", map(topic.partitions(), one -> Map.of("partition", one.id())));
+  }
+
+  private List<String> subjects() throws IOException {
+    try (InputStream body = URI.create(kafka.schemaRegistryUrl() + "/subjects").toURL().openConnection(Proxy.NO_PROXY).getInputStream()) {
+      return Json.parse(new String(body.readAllBytes(), StandardCharsets.UTF_8)).items(Json::text);
+    }
   }
 
   private String saveSnapshot(String name) throws IOException {

@@ -1,0 +1,3 @@
+topics:
+  - name: orders
+    partitons: 3
