@@ -32,7 +32,7 @@ pub use replicas::{Election, EligibleLeaders, LogDir, Reassignment, ReplicaInDir
 pub use shares::ShareStart;
 pub use streams::{StreamsGroupDescription, StreamsGroupMember, StreamsSubtopology, StreamsTasks};
 pub use tokens::DelegationToken;
-pub use topics::NewTopic;
+pub use topics::{NewTopic, TopicPreview};
 pub use transactions::{ActiveProducer, TransactionDescription, TransactionListing};
 pub use users::{QuotaEntity, ScramCredential};
 

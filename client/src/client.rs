@@ -162,8 +162,20 @@ impl Client {
     }
 
     /// Creates a client with other settings than this one, but with the same keystores and tokens.
-    pub(crate) fn reconfigured(&self, config: Config) -> Result<Client> {
+    #[doc(hidden)]
+    pub fn reconfigured(&self, config: Config) -> Result<Client> {
         Self::with_security(config, Some(self.shared.security.clone()))
+    }
+
+    /// A client that runs in a broker's process, with the broker's credentials. It reaches the brokers in
+    /// `local_addresses` there, because an advertised address may only work from outside a container.
+    #[doc(hidden)]
+    pub fn inside_node(
+        config: Config,
+        security: ClientSecurity,
+        local_addresses: std::collections::BTreeMap<i32, (String, u16)>,
+    ) -> Result<Client> {
+        Self::with_security(Config { local_addresses, ..config }, Some(security))
     }
 
     fn with_security(config: Config, security: Option<ClientSecurity>) -> Result<Client> {

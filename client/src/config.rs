@@ -299,6 +299,8 @@ macro_rules! keys {
             pub(crate) deferred_errors: DeferredErrors,
             /// Set by [`Config::like_java`].
             pub(crate) is_like_java: bool,
+            /// The addresses to use instead of the advertised ones, by node id. See [`Client::inside_node`](crate::Client::inside_node).
+            pub(crate) local_addresses: std::collections::BTreeMap<i32, (String, u16)>,
         }
 
         impl Default for Config {
@@ -309,6 +311,7 @@ macro_rules! keys {
                     key_hash: KeyHash::default(),
                     deferred_errors: DeferredErrors::default(),
                     is_like_java: false,
+                    local_addresses: Default::default(),
                 }
             }
         }

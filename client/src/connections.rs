@@ -7,7 +7,7 @@
 pub(crate) mod health;
 pub(crate) mod mismatch;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -25,6 +25,7 @@ use crate::retry;
 #[derive(Debug)]
 pub(crate) struct Connections {
     limits: Arc<ClientLimits>,
+    local_addresses: BTreeMap<i32, (String, u16)>,
     connectors: Mutex<HashMap<(String, u16), Arc<Connector>>>,
     /// Where to report failures. `None` for connections that only probe a node.
     health: Option<Arc<Health>>,
@@ -43,7 +44,8 @@ impl Connections {
             security,
             ..ClientLimits::default()
         };
-        Self { limits: Arc::new(limits), connectors: Mutex::default(), health: None }
+        let local_addresses = config.local_addresses.clone();
+        Self { limits: Arc::new(limits), local_addresses, connectors: Mutex::default(), health: None }
     }
 
     pub(crate) fn reporting_to(self, health: Arc<Health>) -> Self {
@@ -58,7 +60,9 @@ impl Connections {
             let connector = self.connectors.lock().entry(address).or_insert_with(new).clone();
 
             let start = Instant::now();
-            let opened = connector.connection(&node.host, node.port).await;
+            let local = self.local_addresses.get(&node.id);
+            let (host, port) = local.map_or((&node.host, node.port), |(host, port)| (host, *port));
+            let opened = connector.connection(host, port).await;
             let opened = opened.map_err(|error| Error::connection(node, error));
             opened.inspect_err(|error| {
                 retry::log_failed_connection(node, error, start.elapsed());

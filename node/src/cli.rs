@@ -87,6 +87,39 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: operations::Command,
     },
+    /// Make a cluster have the topics, schemas, users, ACLs and seed records of a YAML file; never deletes
+    #[command(after_help = "Example: minikafka apply stack.yaml --dry-run")]
+    Apply {
+        /// The file
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        /// Check the file and print the plan, but change nothing
+        #[arg(long)]
+        dry_run: bool,
+        /// How to reach the cluster.
+        #[command(flatten)]
+        connection: TransferConnection,
+    },
+    /// Print a topic's records as JSON lines, with its settings and schemas
+    #[command(after_help = "Example: minikafka export --topic orders --last 5 --decode")]
+    Export {
+        /// What to read.
+        #[command(flatten)]
+        options: transfer::export::Options,
+        /// How to reach the cluster.
+        #[command(flatten)]
+        connection: TransferConnection,
+    },
+    /// Write the records of an export, or other JSON lines, to a topic
+    #[command(after_help = "Example: minikafka import orders.jsonl --topic orders-copy")]
+    Import {
+        /// What to write.
+        #[command(flatten)]
+        options: transfer::import::Options,
+        /// How to reach the cluster.
+        #[command(flatten)]
+        connection: TransferConnection,
+    },
     /// Check whether a node or a dev cluster is ready for clients; exits with 0 if it is
     #[command(after_help = "Example: minikafka health http://127.0.0.1:9644")]
     Health {
@@ -134,6 +167,23 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: ContainerCommand,
     },
+}
+
+/// How `apply`, `export` and `import` reach a cluster and its Schema Registry.
+#[derive(Debug, Args)]
+pub(crate) struct TransferConnection {
+    /// Addresses of some brokers; default: those in --command-config, or localhost:9092
+    #[arg(long, value_name = "HOST:PORT,...")]
+    pub(crate) bootstrap_server: Option<String>,
+    /// Client properties, for TLS and SASL; also schema.registry.*, basic.auth.* and bearer.auth.*
+    #[arg(long, value_name = "FILE")]
+    pub(crate) command_config: Option<String>,
+    /// Address of the Schema Registry; default: that in --command-config, or the registry of `dev`
+    #[arg(long, value_name = "URL")]
+    pub(crate) schema_registry: Option<String>,
+    /// Use no Schema Registry, and leave the schema ids in records as they are
+    #[arg(long, conflicts_with = "schema_registry")]
+    pub(crate) no_schemas: bool,
 }
 
 /// The steps of a container's start. The scripts of the image call one after the other, and `run` does all of them.
@@ -236,6 +286,9 @@ pub(crate) struct DevOptions {
     /// Start from a snapshot downloaded from /v1/snapshots/NAME.tar; also sets the broker count and mode
     #[arg(long, value_name = "FILE.tar", conflicts_with = "data")]
     pub(crate) from: Option<PathBuf>,
+    /// Apply this file before the cluster is ready, as `minikafka apply` does; default: MINIKAFKA_APPLY
+    #[arg(long, value_name = "FILE.yaml")]
+    pub(crate) apply: Option<PathBuf>,
     /// Number of brokers; default: the number found in the --data directory, or 1
     #[arg(long, value_name = "N")]
     pub(crate) brokers: Option<u32>,

@@ -17,6 +17,7 @@ pub(crate) mod schema_registry;
 pub(crate) mod start;
 pub(crate) mod stop;
 pub(crate) mod storage;
+pub(crate) mod transfer;
 pub(crate) mod zookeeper;
 
 /// The host that a server listens on if the user names none: loopback, except in our images, where a published

@@ -81,6 +81,12 @@ impl Builder {
         self
     }
 
+    /// Applies this YAML file before the cluster is ready, as `minikafka apply` does. A reset returns to that state.
+    pub fn apply(mut self, file: impl Into<PathBuf>) -> Self {
+        self.0.apply = Some(file.into());
+        self
+    }
+
     /// Secures the listener with generated users and a generated certificate.
     pub fn security_protocol(mut self, protocol: SecurityProtocol) -> Self {
         self.0.security_protocol = protocol;
@@ -159,6 +165,11 @@ impl Cluster {
     /// Returns a builder for a cluster, which has one broker by default.
     pub fn builder() -> Builder {
         Builder(Plan { metrics: Some("off".to_owned()), is_embedded: true, ..Plan::default() })
+    }
+
+    /// The value for `schema.registry.url`.
+    pub fn schema_registry_url(&self) -> String {
+        self.0.as_ref().map(|cluster| cluster.nodes().schema_registry_url()).unwrap_or_default()
     }
 
     /// The addresses of the brokers, separated by commas.

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `cli`, `commands` | the command line, and a module for each command |
 //! | `config` | certificate reloading, and warnings about misspelled ones |
+//! | `declared` | applies the file of `dev --apply` or `MINIKAFKA_APPLY` at startup |
 //! | `node` | starts and stops the broker and the controller of a node |
 //! | `log_dirs`, `listener_security` | opens a node's log directories, and reads its TLS and SASL properties |
 //! | `observe` | metrics and health over HTTP |
@@ -19,6 +20,7 @@ mod commands;
 mod config;
 #[cfg(test)]
 mod configuration_page;
+mod declared;
 mod embedded;
 mod listener_security;
 mod log_dirs;
@@ -63,6 +65,11 @@ pub fn main() -> ExitCode {
         Some(Command::SchemaRegistry(options)) => commands::schema_registry::run(&options),
         Some(Command::Dashboard(options)) => commands::dashboard::run(*options),
         Some(Command::Cluster { connection, command }) => commands::cluster::run(&connection, command),
+        Some(Command::Apply { file, dry_run, connection }) => {
+            commands::transfer::apply(&connection, &file, dry_run)
+        }
+        Some(Command::Export { options, connection }) => commands::transfer::export(&connection, &options),
+        Some(Command::Import { options, connection }) => commands::transfer::import(&connection, &options),
         Some(Command::Health { address }) => commands::health::run(address.as_deref()),
         Some(Command::Completions { shell }) => commands::completions::print_script(shell),
         Some(Command::Complete { shell, line }) => commands::completions::complete(shell, &line),

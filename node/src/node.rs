@@ -25,6 +25,7 @@ use broker::{
     BoundListeners, Broker, ControllerChannel, Front, LockedDir, MetadataSource, NodeServices, Probe,
     ZkMetadata,
 };
+use container::health::APPLY_VARIABLE;
 use controller::{ActiveController, ControllerHandle, StartArgs, ZkBroker};
 use dev::{Running, Slot};
 use metadata::config::listeners::Endpoint;
@@ -36,12 +37,14 @@ use net::{BindError, Bounds, Listener};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use transfer::apply::Declaration;
 use uuid::Uuid;
 
 use self::controller_role::{ControllerLink, ControllerService, LocalMetadata, renew_certificates};
 use self::stored_config::reachable_host;
 use self::zookeeper_mode::{Joined, Session};
 use crate::config::certificate_watcher::CertificateWatcher;
+use crate::declared;
 use crate::listener_security::NodeSecurity;
 use crate::log_dirs::OpenDirs;
 use crate::observe::{ObserveError, Observed, Observer};
@@ -78,6 +81,8 @@ pub(crate) enum NodeError {
     /// Every log directory failed.
     #[error("Shutdown broker because all log dirs have failed")]
     NoLogDir,
+    #[error("{APPLY_VARIABLE}: {0}")]
+    Apply(String),
 }
 
 /// The cluster that a node belongs to.
@@ -138,6 +143,7 @@ pub(crate) fn run(
     watcher: Option<CertificateWatcher>,
     slot: Option<&Arc<Slot>>,
     stop: Option<CancellationToken>,
+    declaration: Option<Declaration>,
 ) -> Result<Stop, NodeError> {
     let control = runtime("minikafka-control", 1)?;
     let data = runtime("minikafka-data", broker::serving_threads())?;
@@ -153,7 +159,8 @@ pub(crate) fn run(
         Some(Observer::start(&metrics, observed.with_voters(&config))?)
     };
 
-    let context = NodeContext { control: control.handle(), probe, observer, watcher, slot, stop };
+    let context =
+        NodeContext { control: control.handle(), probe, observer, watcher, slot, stop, declaration };
     let stop = net::dev::process::block_on(&data, serve(&config, dirs, cluster, context))
         .unwrap_or(Ok(Stop::Terminate));
 
@@ -175,6 +182,8 @@ struct NodeContext<'a> {
     watcher: Option<CertificateWatcher>,
     slot: Option<&'a Arc<Slot>>,
     stop: Option<CancellationToken>,
+    /// The file to apply once the broker is running.
+    declaration: Option<Declaration>,
 }
 
 /// A node's controller, and the broker's connections to the active controller and the metadata.
@@ -196,7 +205,7 @@ async fn serve(
     cluster: Cluster,
     context: NodeContext<'_>,
 ) -> Result<Stop, NodeError> {
-    let NodeContext { control, probe, observer, watcher, slot, stop } = context;
+    let NodeContext { control, probe, observer, watcher, slot, stop, declaration } = context;
     let mut stops = match stop {
         Some(stop) => StopSignal::Token(stop),
         None => StopSignal::Signals(Signals::new()?),
@@ -257,6 +266,7 @@ async fn serve(
         stop = stops.next() => Ok(stop),
         failed = ended.wait_for(Option::is_some) => Err(controller_failure(failed.ok().as_deref())),
         () = dirs_failed(broker.as_ref()) => Err(NodeError::NoLogDir),
+        Err(why) = Box::pin(apply(declaration, config, broker.as_ref(), &security)) => Err(NodeError::Apply(why)),
     };
 
     if let Some(broker) = broker {
@@ -278,6 +288,26 @@ async fn serve(
 
     drop((locked_dirs, separate_metadata_dir));
     controller_stopped.and(stop)
+}
+
+/// Applies the file of a container. A controller may have the variable too, and leaves the file to the brokers.
+async fn apply(
+    declaration: Option<Declaration>,
+    config: &NodeConfig,
+    broker: Option<&Broker>,
+    security: &NodeSecurity,
+) -> Result<(), String> {
+    let Some(file) = declaration else { return Ok(()) };
+    let listeners = broker.map(Broker::listeners).unwrap_or_default();
+    if let Some(listener) =
+        listeners.iter().find(|listener| *listener.name == config.inter_broker_listener_name)
+    {
+        let local = [(config.node_id, (listener.host.clone(), listener.port))].into();
+        let client =
+            declared::broker_client(security.to_brokers.clone(), local, listener.advertised.clone())?;
+        declared::apply(&file, &client, None, declared::CONTAINER_TIMEOUT).await?;
+    }
+    declared::finish()
 }
 
 /// Reads the TLS and SASL settings. In ZooKeeper mode, keystores and truststores that are configured

@@ -25,7 +25,7 @@ pub fn start(mut properties: BTreeMap<String, String>, stop: CancellationToken) 
     let mut config = start::configure(properties)?;
 
     let (dirs, cluster) = start::join(&mut config)?;
-    node::run(config, dirs, cluster, watcher, None, Some(stop))?;
+    node::run(config, dirs, cluster, watcher, None, Some(stop), None)?;
     Ok(())
 }
 

@@ -52,7 +52,7 @@ impl Standalone {
         command.args(["schema-registry", "--override", "listeners=http://127.0.0.1:0"]);
         command.env("SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS", bootstrap);
         for (key, value) in properties {
-            match key.starts_with("SCHEMA_REGISTRY_") {
+            match key.starts_with(char::is_uppercase) {
                 true => command.env(key, value),
                 false => command.args(["--override", &format!("{key}={value}")]),
             };

@@ -49,7 +49,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("operations", &["protocol", "client"]),
     ("registry", &["protocol", "text", "security", "net", "client"]),
-    ("dashboard", &["protocol", "metadata", "net", "client", "operations", "registry"]),
+    ("transfer", &["protocol", "text", "net", "settings", "client", "operations", "registry"]),
+    ("dashboard", &["protocol", "metadata", "net", "client", "operations", "registry", "transfer"]),
     (
         "dev",
         &[
@@ -64,6 +65,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "operations",
             "dashboard",
             "registry",
+            "transfer",
         ],
     ),
     ("settings", &["text", "security"]),
@@ -80,6 +82,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "operations",
             "zookeeper",
             "settings",
+            "transfer",
         ],
     ),
     ("explore", &["text", "dev"]),
@@ -105,6 +108,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "registry",
             "dashboard",
             "text",
+            "transfer",
         ],
     ),
     ("kit", &["node", "client"]),

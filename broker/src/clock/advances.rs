@@ -9,6 +9,8 @@
 //!   Instead, each replica records its log end offset, and the records below that offset are treated as
 //!   older. A log that is closed during the advance does this when it is next opened.
 //!
+//! The time for which a snapshot has lain in a file is subtracted in the same two ways.
+//!
 //! Invariant: a replica records its log end offset before it appends any record that was sent after the
 //! advance.
 
@@ -55,6 +57,33 @@ pub struct SavedAges {
     expired_ids: BTreeMap<String, ExpiredId>,
     /// Maps the id of a delegation token to the milliseconds by which its lifetime has been shortened so far.
     tokens: BTreeMap<String, i64>,
+    /// The times during which this data has lain in a snapshot file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pauses: Vec<Pause>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Pause {
+    from_ms: i64,
+    for_ms: i64,
+    /// The log end offsets, by topic id and partition index.
+    ends: BTreeMap<u128, BTreeMap<i32, i64>>,
+}
+
+impl SavedAges {
+    /// Keeps the data that existed at `from_ms` from aging until `until_ms`. `log_ends` says which records existed.
+    pub fn pause(&mut self, from_ms: i64, until_ms: i64, log_ends: impl Iterator<Item = ((Uuid, i32), i64)>) {
+        let mut ends: BTreeMap<u128, BTreeMap<i32, i64>> = BTreeMap::new();
+        for ((topic_id, index), end) in log_ends {
+            ends.entry(topic_id.as_u128()).or_default().insert(index, end);
+        }
+        self.pauses.push(Pause { from_ms, for_ms: until_ms.saturating_sub(from_ms).max(0), ends });
+    }
+
+    fn shared_advances(&self) -> Advances {
+        let pauses = self.pauses.iter().map(|pause| (pause.from_ms, pause.for_ms));
+        Advances { steps: self.advances[..].into(), pauses: pauses.collect() }
+    }
 }
 
 /// The log end offsets that the replicas of a partition had at clock advances.
@@ -105,17 +134,25 @@ impl Ages {
         let advances = &mut state.saved.advances;
         advances.push((advances.last().map_or(at_ms, |(last_ms, _)| at_ms.max(*last_ms)), 0));
         advances.iter_mut().for_each(|(_, sum_ms)| *sum_ms = sum_ms.saturating_add(by_ms));
-        state.advances = Advances(advances[..].into());
+        state.advances = state.saved.shared_advances();
     }
 
     /// Records a replica's last leader epoch and log end offset. `end` is `None` for an empty log. Returns
-    /// the ages of its records, or `None` if the clock has never been advanced.
+    /// the ages of its records, or `None` if their timestamps tell it.
     pub(crate) fn of_log(&self, log: (Uuid, i32), node: i32, end: Option<(i32, i64)>) -> Option<LogAges> {
         let state = &mut *self.state.lock();
-        let &(_, advanced_ms) = state.saved.advances.first()?;
+        let advanced_ms = state.advances.total_ms();
+        let pauses = state.saved.pauses.iter();
+        let pauses =
+            pauses.filter_map(|pause| Some((*pause.ends.get(&log.0.as_u128())?.get(&log.1)?, pause.for_ms)));
+        let pauses: Vec<_> = pauses.collect();
+        if state.saved.advances.is_empty() && pauses.is_empty() {
+            return None;
+        }
+
         let marks = state.saved.logs.entry(log.0.as_u128()).or_default().entry(log.1).or_default();
         marks.record_end(node, end, advanced_ms);
-        Some(LogAges { advances: state.advances.clone(), marks: marks.ages(advanced_ms) })
+        Some(LogAges { advances: state.advances.clone(), marks: marks.ages(advanced_ms), pauses })
     }
 
     pub(crate) fn expire_producers(&self, expires: bool) {
@@ -149,7 +186,7 @@ impl Ages {
     /// Restores the clock advances of a snapshot. If group sessions were being kept from expiring
     /// ([`Self::hold_sessions`]), they can expire again.
     pub(crate) fn restore(&self, saved: SavedAges) {
-        let advances = Advances(saved.advances[..].into());
+        let advances = saved.shared_advances();
         *self.state.lock() = State { saved, advances, ..State::default() };
     }
 }
@@ -190,6 +227,19 @@ impl DevClock for Ages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pause_makes_only_what_was_stored_before_it_younger() {
+        let mut saved = SavedAges::default();
+        saved.pause(100, 900, [((Uuid::nil(), 0), 5)].into_iter());
+        let ages = Ages::default();
+        ages.restore(saved);
+        ages.advance(1000, 30);
+
+        assert_eq!([100, 950, 1001].map(|at| ages.advances().older_by(at)), [-770, 30, 0]);
+        assert_eq!(ages.advances().total_ms(), 30);
+        assert_eq!(ages.of_log((Uuid::nil(), 0), 1, Some((0, 9))).unwrap().pauses, [(5, 800)]);
+    }
 
     #[test]
     fn advancing_the_clock_does_not_age_timestamps_taken_afterwards() {

@@ -75,7 +75,7 @@ impl ClusterClock {
 
     /// The number of advances, and their sum in ms.
     pub fn advanced(&self) -> (usize, i64) {
-        (self.ages.advances().0.len(), self.ages.advanced_ms())
+        (self.ages.advances().steps.len(), self.ages.advanced_ms())
     }
 
     /// Whether sessions are held, which means that members stay in their groups even after their timeouts

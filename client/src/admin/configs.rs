@@ -219,6 +219,26 @@ impl Admin {
         &self,
         changes: &[(Resource, Vec<(String, Alteration)>)],
     ) -> Result<Each<Resource, ()>> {
+        self.request_changes(changes, false).await
+    }
+
+    /// Checks whether these changes would be accepted, without making them.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Admin::alter_configs`].
+    pub async fn check_configs(
+        &self,
+        changes: &[(Resource, Vec<(String, Alteration)>)],
+    ) -> Result<Each<Resource, ()>> {
+        self.request_changes(changes, true).await
+    }
+
+    async fn request_changes(
+        &self,
+        changes: &[(Resource, Vec<(String, Alteration)>)],
+        validate_only: bool,
+    ) -> Result<Each<Resource, ()>> {
         let mut each = Vec::new();
         let to_controllers = !self.client.config().bootstrap_controllers.is_empty();
         let changes = changes.iter().map(|(resource, changes)| (resource, changes));
@@ -231,7 +251,9 @@ impl Admin {
                     .with_resource_name(text(&name))
                     .with_configs(changes.iter().map(alterable).collect())
             });
-            let request = IncrementalAlterConfigsRequest::default().with_resources(changed.collect());
+            let request = IncrementalAlterConfigsRequest::default()
+                .with_resources(changed.collect())
+                .with_validate_only(validate_only);
             let response = self.client.send(target, &request).await?;
 
             let results = response.body.responses.iter();

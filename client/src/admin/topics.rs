@@ -6,6 +6,7 @@ use protocol::messages::create_partitions_request::{CreatePartitionsAssignment, 
 use protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
+use protocol::messages::create_topics_response::CreatableTopicResult;
 use protocol::messages::delete_topics_request::DeleteTopicState;
 use protocol::messages::{BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 use uuid::Uuid;
@@ -77,6 +78,17 @@ impl NewTopic {
     }
 }
 
+/// What a new topic would be like, with the cluster's defaults. Brokers before Kafka 2.4 do not say, and neither
+/// do others to a user who may not describe the topic's configuration.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TopicPreview {
+    /// The number of partitions.
+    pub partitions: Option<i32>,
+    /// The value of each property.
+    pub configs: BTreeMap<String, String>,
+}
+
 /// Converts broker ids for a request.
 pub(super) fn ids(brokers: &[i32]) -> Vec<BrokerId> {
     brokers.iter().copied().map(BrokerId).collect()
@@ -144,13 +156,40 @@ impl Admin {
     ///
     /// The controller does not respond in time.
     pub async fn create_topics(&self, topics: &[NewTopic]) -> Result<Each<String, Uuid>> {
+        self.request_topics(topics, false, |created| created.topic_id).await
+    }
+
+    /// Checks whether these topics could be created, without creating them.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Admin::create_topics`].
+    pub async fn check_new_topics(&self, topics: &[NewTopic]) -> Result<Each<String, TopicPreview>> {
+        let preview = |checked: &CreatableTopicResult| {
+            let configs = checked.configs.iter().flatten();
+            let configs = configs.filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string())));
+            TopicPreview {
+                partitions: Some(checked.num_partitions).filter(|n| *n > 0),
+                configs: configs.collect(),
+            }
+        };
+        self.request_topics(topics, true, preview).await
+    }
+
+    async fn request_topics<T>(
+        &self,
+        topics: &[NewTopic],
+        validate_only: bool,
+        read: impl Fn(&CreatableTopicResult) -> T,
+    ) -> Result<Each<String, T>> {
         let request = CreateTopicsRequest::default()
             .with_topics(topics.iter().map(NewTopic::to_message).collect())
+            .with_validate_only(validate_only)
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout));
         let response = self.client.send(Target::Controller, &request).await?;
         let each = response.body.topics.into_iter().map(|t| {
             let result = accepted("CreateTopics", &response.node, t.error_code, t.error_message.as_deref());
-            (t.name.to_string(), result.map(|()| t.topic_id))
+            (t.name.to_string(), result.map(|()| read(&t)))
         });
         Ok(each.collect())
     }

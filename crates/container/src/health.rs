@@ -9,6 +9,7 @@
 
 use std::ffi::OsString;
 use std::fs;
+use std::io;
 use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::sync::mpsc;
@@ -35,6 +36,34 @@ const STARTERS: [&str; 9] = [
 /// The address of Docker's name server in a container, as `/proc/net/tcp` has it.
 const DOCKER_DNS: &str = "0B00007F:";
 
+/// The variable with the file that a server applies before it is healthy.
+pub const APPLY_VARIABLE: &str = "MINIKAFKA_APPLY";
+/// The server locks this file once it has applied that one. Unlike the file itself, a lock does not outlive a restart.
+const APPLIED: &str = "/tmp/minikafka-applied";
+
+/// The value of [`APPLY_VARIABLE`].
+pub fn file_to_apply() -> Option<OsString> {
+    std::env::var_os(APPLY_VARIABLE).filter(|path| !path.is_empty())
+}
+
+/// Tells the image's health check that the file has been applied.
+///
+/// # Errors
+///
+/// `/tmp` cannot be written.
+pub fn mark_applied() -> io::Result<()> {
+    if is_here() {
+        let file = fs::File::create(APPLIED)?;
+        file.lock()?;
+        std::mem::forget(file);
+    }
+    Ok(())
+}
+
+fn waits_for_file() -> bool {
+    file_to_apply().is_some() && !fs::File::open(APPLIED).is_ok_and(|file| file.try_lock_shared().is_err())
+}
+
 /// Whether this program runs in the image, with or without a shell.
 pub fn is_here() -> bool {
     Path::new("/etc/confluent/docker/run").exists()
@@ -51,6 +80,8 @@ pub struct Container {
     is_for_zookeeper: bool,
     /// Whether a TCP port accepts connections.
     listens: bool,
+    /// Whether the file in [`APPLY_VARIABLE`] has not been applied yet.
+    waits_for_file: bool,
     /// The time since its start.
     age: Duration,
 }
@@ -82,6 +113,7 @@ impl Container {
             is_for_node: std::env::vars_os().any(is_of_node),
             is_for_zookeeper: crate::zookeeper::is_requested(),
             listens: sockets.iter().flatten().any(|table| has_listener(table)),
+            waits_for_file: waits_for_file(),
             age: age().unwrap_or(Duration::MAX),
         }
     }
@@ -92,6 +124,7 @@ impl Container {
         let has_starter = self.commands.iter().any(|line| STARTERS.iter().any(|part| line.contains(part)));
         match self.commands.iter().filter_map(|line| server(line, self.is_for_zookeeper)).max() {
             Some(Server::NodeWithSocket) => None,
+            Some(Server::Node) if self.waits_for_file => None,
             Some(Server::ZooKeeper) | None if is_young && self.is_for_node => None,
             Some(Server::ZooKeeper | Server::Node) => {
                 self.listens.then_some("The server accepts connections")
@@ -162,6 +195,7 @@ mod tests {
     fn container(commands: &[&str]) -> Container {
         let commands = commands.iter().chain(&["minikafka health"]).map(|line| (*line).to_owned()).collect();
         Container {
+            waits_for_file: false,
             commands,
             is_for_node: false,
             is_for_zookeeper: false,
@@ -193,6 +227,13 @@ mod tests {
         }
         let with_zookeeper = container(&["zookeeper-server-start z"]);
         assert!(!is_healthy(Container { is_for_node: true, listens: true, ..with_zookeeper }));
+    }
+
+    #[test]
+    fn server_that_listens_is_unhealthy_until_it_has_applied_its_file() {
+        let applying = |command| Container { listens: true, waits_for_file: true, ..container(&[command]) };
+        assert!(!is_healthy(applying("minikafka dev --host 0.0.0.0")));
+        assert!(is_healthy(applying("sleep infinity")));
     }
 
     #[test]

@@ -9,30 +9,19 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::{Admin, Client, Config, ErrorCode, NewTopic, ScramCredential, ScramMechanism};
+use client::{Admin, Client, Config};
 use operations::plan::Goal;
 use operations::{Output, Pace, move_replicas};
-use serde::Deserialize;
 use settings::providers;
+use transfer::apply::set_password;
+use transfer::topics::{Topic, create_missing};
 
 use super::{ContainerError, files};
 
 /// How long the brokers may take to start, which includes pulling images and attaching volumes.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
-/// Kafka's default.
-const SCRAM_ITERATIONS: i32 = 4096;
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Topic {
-    name: String,
-    partitions: Option<i32>,
-    replicas: Option<i16>,
-    #[serde(default)]
-    config: BTreeMap<String, String>,
-}
 
 /// Creates the missing topics, and makes the SCRAM users match the files in `users`. With a `pace`, it then
 /// balances the cluster.
@@ -51,11 +40,9 @@ pub fn provision(
         if let Some(users) = users {
             set_users(admin, &users).await?;
         }
-        for (name, result) in admin.create_topics(&topics.unwrap_or_default()).await? {
-            match result {
-                Ok(_) => println!("Created topic {name}."),
-                Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {}
-                Err(error) => return Err(format!("Cannot create topic {name}: {error}").into()),
+        for (name, created) in create_missing(admin, topics.iter().flatten()).await? {
+            if created.map_err(|error| format!("Cannot create topic {name}: {error}"))? {
+                println!("Created topic {name}.");
             }
         }
 
@@ -122,13 +109,8 @@ fn with_admin(file: &Path, job: impl AsyncFnOnce(&Admin) -> Outcome) -> Result<(
     outcome.map_err(|error| ContainerError::Rejected(error.to_string()))
 }
 
-fn read_topics(file: &Path) -> Outcome<Vec<NewTopic>> {
-    let topics: Vec<Topic> = serde_json::from_slice(&fs::read(file)?)?;
-    let new = |topic: Topic| NewTopic {
-        configs: topic.config,
-        ..NewTopic::new(topic.name, topic.partitions.unwrap_or(-1), topic.replicas.unwrap_or(-1))
-    };
-    Ok(topics.into_iter().map(new).collect())
+fn read_topics(file: &Path) -> Outcome<Vec<Topic>> {
+    Ok(serde_json::from_slice(&fs::read(file)?)?)
 }
 
 /// Reads a mounted Secret, in which the names that start with `..` belong to Kubernetes.
@@ -169,10 +151,7 @@ async fn wait_for_brokers(admin: &Admin, brokers: usize) -> Outcome {
 
 async fn set_users(admin: &Admin, users: &BTreeMap<String, String>) -> Outcome {
     for (name, password) in users {
-        for mechanism in [ScramMechanism::Sha256, ScramMechanism::Sha512] {
-            let credential = ScramCredential { mechanism, iterations: SCRAM_ITERATIONS };
-            admin.set_scram_credential(name, credential, password).await?;
-        }
+        set_password(admin, name, password, &[]).await?;
         println!("Set the password of user {name}.");
     }
     for (name, credentials) in admin.describe_scram_credentials(None).await? {

@@ -2,21 +2,20 @@
 //! does.
 
 use std::error::Error;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use client::{Admin, Client, Config};
 use metadata::config::listeners::SecurityProtocol;
-use metadata::config::node::NodeConfig;
-use net::client::{ClientLimits, Connection};
-use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use protocol::messages::{CreateTopicsRequest, TopicName};
-use protocol::{ErrorCode, StrBytes};
+use metadata::config::node::{Mode, NodeConfig};
+use net::client::ClientSecurity;
+use transfer::topics::{Topic, create_missing};
 
 use super::ContainerError;
 use super::variables::Pairs;
 
 /// How long to wait for the broker if `START_TIMEOUT` says nothing, in seconds.
 const BROKER_START_TIMEOUT: u64 = 600;
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two attempts.
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
@@ -47,8 +46,9 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
     let end = Instant::now() + Duration::from_secs(timeout);
 
     let created = net::tasks::block_on(async {
+        let admin = admin(config, host, listener.port)?;
         loop {
-            match send_request(host, listener.port, &mut topics).await {
+            match create_some(&admin, &mut topics).await {
                 Err(e) if Instant::now() < end => {
                     tracing::debug!(target: "minikafka::commands::container::topics", "cannot create the topics yet: {e}")
                 }
@@ -72,11 +72,11 @@ pub fn create_in_background(config: NodeConfig, variables: Pairs) {
 
 /// The highest replication factor of the topics to create.
 pub(super) fn most_replicas(variables: &Pairs) -> Option<i32> {
-    topics(variables).0.iter().map(|topic| topic.replication_factor.into()).max()
+    topics(variables).0.iter().filter_map(|topic| topic.replicas.map(i32::from)).max()
 }
 
 /// The topics to create, and the entries that are none.
-fn topics(variables: &Pairs) -> (Vec<CreatableTopic>, Vec<String>) {
+fn topics(variables: &Pairs) -> (Vec<Topic>, Vec<String>) {
     let text = variables.get("KAFKA_CREATE_TOPICS").or_else(|| variables.get("CREATE_TOPICS"));
     let separator = variables.get("KAFKA_CREATE_TOPICS_SEPARATOR").filter(|text| !text.is_empty());
     // In a compose file, the separator for one topic a line is written as `$'\n'`.
@@ -93,45 +93,50 @@ fn topics(variables: &Pairs) -> (Vec<CreatableTopic>, Vec<String>) {
     (topics, wrong)
 }
 
-fn topic(entry: &str) -> Option<CreatableTopic> {
+fn topic(entry: &str) -> Option<Topic> {
     let mut parts = entry.split(':').map(str::trim);
     let name = parts.next()?;
     let partitions = parts.next()?;
     let replicas = parts.next()?;
-    let policy = parts.next().map(|policy| {
-        CreatableTopicConfig::default()
-            .with_name(StrBytes::from_static_str("cleanup.policy"))
-            .with_value(Some(StrBytes::from_string(policy.to_owned())))
-    });
-    Some(
-        CreatableTopic::default()
-            .with_name(TopicName(StrBytes::from_string(name.to_owned())))
-            .with_num_partitions(partitions.parse().ok()?)
-            .with_replication_factor(replicas.parse().ok()?)
-            .with_configs(policy.into_iter().collect()),
-    )
+    let policy = parts.next().map(|policy| ("cleanup.policy".to_owned(), policy.to_owned()));
+    Some(Topic {
+        name: name.to_owned(),
+        partitions: Some(partitions.parse().ok()?),
+        replicas: Some(replicas.parse().ok()?),
+        config: policy.into_iter().collect(),
+    })
 }
 
-/// Sends the request. Topics that have to wait for more brokers stay in the list.
-async fn send_request(host: &str, port: u16, topics: &mut Vec<CreatableTopic>) -> Result<(), Box<dyn Error>> {
-    let connection = Connection::open(host, port, Arc::new(ClientLimits::default())).await?;
-    let request = |_| CreateTopicsRequest::default().with_topics(topics.to_vec()).with_timeout_ms(30_000);
-    let (_, response) = connection.request(2..=6, request).await?;
-    for topic in response.topics {
-        let name = topic.name.as_str();
-        let error = ErrorCode(topic.error_code);
-        match error {
-            ErrorCode::NONE => tracing::info!(target: "minikafka", "Created topic {name}."),
-            ErrorCode::TOPIC_ALREADY_EXISTS => {}
-            ErrorCode::INVALID_REPLICATION_FACTOR => continue,
-            error => {
-                let reason = topic.error_message.as_ref().map_or(error.message(), |text| text.as_str());
-                tracing::warn!(target: "minikafka", "KAFKA_CREATE_TOPICS: {name}: {reason}");
-            }
+/// A client of this container's broker, whose advertised address may only work from outside.
+fn admin(node: &NodeConfig, host: &str, port: u16) -> client::Result<Admin> {
+    let mut config = Config::default();
+    config.bootstrap_servers =
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+    config.default_api_timeout = ATTEMPT_TIMEOUT;
+    config.retry_backoff_max = RETRY_BACKOFF;
+    let client = Client::inside_node(
+        config,
+        ClientSecurity::default(),
+        [(node.node_id, (host.to_owned(), port))].into(),
+    )?;
+
+    // In KRaft mode, every broker forwards the request to the controller.
+    let own = client.bootstrap_nodes().first().filter(|_| node.mode == Mode::KRaft);
+    Ok(own.map_or_else(|| client.admin(), |own| client.pinned_to(own.clone()).admin()))
+}
+
+/// Makes one attempt. Topics that have to wait for more brokers stay in the list.
+async fn create_some(admin: &Admin, topics: &mut Vec<Topic>) -> Result<(), Box<dyn Error>> {
+    for (name, created) in create_missing(admin, &*topics).await? {
+        match created {
+            Ok(true) => tracing::info!(target: "minikafka", "Created topic {name}."),
+            Ok(false) => {}
+            Err(error) if error.is_transient() => continue,
+            Err(error) => tracing::warn!(target: "minikafka", "KAFKA_CREATE_TOPICS: {name}: {error}"),
         }
-        topics.retain(|pending| pending.name != topic.name);
+        topics.retain(|pending| pending.name != name);
     }
-    topics.first().map_or(Ok(()), |topic| Err(format!("{} needs more brokers", topic.name.as_str()).into()))
+    topics.first().map_or(Ok(()), |topic| Err(format!("{} needs more brokers", topic.name).into()))
 }
 
 #[cfg(test)]
@@ -143,14 +148,8 @@ mod tests {
         let read = |pairs: &[(&str, &str)]| {
             let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
             let (topics, wrong) = topics(&pairs.iter().map(own).collect());
-            let shown = |t: &CreatableTopic| {
-                format!(
-                    "{}/{}/{}/{}",
-                    t.name.as_str(),
-                    t.num_partitions,
-                    t.replication_factor,
-                    t.configs.len()
-                )
+            let shown = |t: &Topic| {
+                format!("{}/{}/{}/{}", t.name, t.partitions.unwrap(), t.replicas.unwrap(), t.config.len())
             };
             (topics.iter().map(shown).collect::<Vec<_>>(), wrong)
         };

@@ -16,7 +16,7 @@ pub trait DevClock: Send + Sync {
 
     /// The total time by which the clock has been advanced.
     fn advanced_ms(&self) -> i64 {
-        self.advances().older_by(i64::MIN)
+        self.advances().total_ms()
     }
 
     /// Records the deletion of a transactional id. If the id expired only because of a clock advance, `last`

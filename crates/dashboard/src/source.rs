@@ -15,7 +15,7 @@ use registry::{Decoded, Style, Transport};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-pub use self::change::{Change, Content};
+pub use self::change::Change;
 use crate::log::Log;
 use crate::problem::Problem;
 

@@ -14,7 +14,7 @@
  * @typedef {{key: string, value: string | null, valueBase64?: string}} Header
  * @typedef {{partition: number, offset: number, timestamp: number, key: string | null, keyBase64?: string,
  *   value: string | null, valueBase64?: string, valueBytes?: number, headers: Header[], cut?: boolean,
- *   transaction?: "committed" | "aborted" | "open",
+ *   transaction?: "committed" | "aborted" | "open", line?: string,
  *   shown: {key: Datum | null, value: Datum | null, headers: [string, Datum | null][]}}} KafkaRecord
  * @typedef {{form: string, label?: string, text: string, expanded?: string, schema?: [number, string], error?: string}} Datum
  * @typedef {{records: KafkaRecord[], older: string | null, newer: string, hasNewer: boolean, stoppedEarly: boolean,

@@ -3,7 +3,7 @@
 import { read } from "./api.js";
 import { make } from "./dom.js";
 
-/** @import { KafkaRecord, Query, RecordPage, Topic } from "./api.js" */
+/** @import { Query, RecordPage, Topic } from "./api.js" */
 /** @typedef {{isStopped: boolean, onPage: (found: number, share: number) => void}} Progress */
 
 /** The most bytes of a key or value that the server gives. */
@@ -63,33 +63,6 @@ export async function fillPage(topic, filter, from, limit, progress) {
 }
 
 /**
- * A key or value that is a JSON object or array is embedded as it is written, so that large numbers keep their digits.
- * @param {string | null} text
- */
-function embedded(text) {
-  try {
-    if (text && JSON.parse(text) instanceof Object) return text.replace(/[\r\n]/g, "");
-  } catch {
-    // It is other text.
-  }
-  return JSON.stringify(text);
-}
-
-/**
- * The text of a number or a UUID, whose bytes alone would not be readable.
- * @param {import("./api.js").Datum | null} datum
- */
-const decodedText = datum => (datum && !["text", "json", "hex"].includes(datum.form) ? datum.text : undefined);
-
-/** @param {KafkaRecord} record */
-function line({ partition, offset, timestamp, key, keyBase64, value, valueBase64, headers, transaction, cut, shown }) {
-  const decoded = { keyDecoded: decodedText(shown.key), valueDecoded: decodedText(shown.value),
-    keyError: shown.key?.error, valueError: shown.value?.error };
-  const facts = { partition, offset, timestamp, transaction, truncated: cut || undefined, headers, keyBase64, valueBase64 };
-  return `${JSON.stringify({ ...facts, ...decoded }).slice(0, -1)},"key":${embedded(key)},"value":${embedded(value)}}\n`;
-}
-
-/**
  * Saves all matching records as JSON lines, up to the ends that `topic` has. An incomplete file is not saved.
  * Returns how many records it has, and how many were read but could not be decoded.
  * @param {Topic} topic
@@ -101,12 +74,12 @@ export async function download(topic, filter, from, progress) {
   let file = new Blob();
   const outcome = { found: 0, undecoded: 0, whyUndecoded: /** @type {string | null} */ (null) };
   for (let cursor = from; ;) {
-    const page = await readPage(topic.topic, { ...filter, ...cursor, limit: DOWNLOAD_PAGE, maxBytes: MOST_BYTES });
+    const page = await readPage(topic.topic, { ...filter, ...cursor, limit: DOWNLOAD_PAGE, download: "true" });
     if (progress.isStopped) return null;
     if (page.unavailable.length) throw new Error(`Cannot download, because partition ${page.unavailable[0]} is unavailable.`);
 
-    file = new Blob([file, page.records.map(line).join("")], { type: "application/jsonl" });
-    if (file.size > DOWNLOAD_MIB * 2 ** 20) throw new Error(`The file exceeds ${DOWNLOAD_MIB} MiB. Use kafka-console-consumer.`);
+    file = new Blob([file, page.records.map(record => record.line).join("")], { type: "application/jsonl" });
+    if (file.size > DOWNLOAD_MIB * 2 ** 20) throw new Error(`The file exceeds ${DOWNLOAD_MIB} MiB. Use minikafka export.`);
 
     outcome.found += page.records.length;
     outcome.undecoded += page.undecoded;

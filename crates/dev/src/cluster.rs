@@ -127,6 +127,8 @@ pub struct Cluster {
     launcher: OnceLock<Arc<Launcher>>,
     /// Set when the cluster shuts down. No node may start after that.
     is_shut_down: AtomicBool,
+    /// Set until the file of `--apply` has been applied.
+    pub(crate) is_preparing: AtomicBool,
     /// Serializes the calls that start or stop nodes, and other calls during which no node may start or stop,
     /// such as taking a snapshot.
     lifecycle_lock: Mutex<()>,
@@ -163,6 +165,7 @@ impl Cluster {
             runtime,
             launcher: OnceLock::new(),
             is_shut_down: AtomicBool::new(false),
+            is_preparing: AtomicBool::new(false),
             lifecycle_lock: Mutex::default(),
             changed: changed.clone(),
             failure: watch::Sender::default(),

@@ -209,6 +209,10 @@ async fn dispatch(
 /// does not name any node.
 fn readiness(cluster: &Cluster) -> Response<Bytes> {
     let (status, body) = match cluster.view().nodes.iter().all(|node| node.state == NodeState::Running) {
+        true if cluster.is_preparing.load(std::sync::atomic::Ordering::Relaxed) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            r#"{"status":"not ready","reasons":["a file is being applied"]}"#,
+        ),
         true => (StatusCode::OK, r#"{"status":"ready","reasons":[]}"#),
         false => {
             (StatusCode::SERVICE_UNAVAILABLE, r#"{"status":"not ready","reasons":["a node is not running"]}"#)

@@ -14,15 +14,17 @@ mod command;
 mod execute;
 pub mod health;
 pub mod plan;
+mod progress;
 mod report;
 pub mod reset;
 pub mod snapshot;
 pub mod space;
 mod survey;
-mod words;
+pub mod words;
 
 pub use self::command::{Command, Connection, parse_rate};
 pub use self::execute::{Failure, Pace, move_replicas};
+pub use self::progress::Progress;
 pub use self::report::Output;
 pub use self::snapshot::Snapshot;
 pub use self::survey::{CLIENT_DEFAULTS, quick_survey, survey};

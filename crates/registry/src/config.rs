@@ -94,6 +94,8 @@ const API_TIMEOUT_MS: &str = "5000";
 pub struct Config {
     /// The registry.
     pub server: Server,
+    /// How the registry connects to Kafka.
+    pub client: client::Config,
     /// The addresses to listen on.
     pub listeners: Vec<Listener>,
     /// What the user should be told.
@@ -184,7 +186,8 @@ impl Config {
                 .then(|| format!("Properties that have no effect here: {}", unused.join(", "))),
         );
         Ok(Self {
-            server: Server { registry: registry(&properties, client, memory)?, access },
+            server: Server { registry: registry(&properties, client.clone(), memory)?, access },
+            client,
             listeners,
             warnings,
         })

@@ -38,9 +38,10 @@ pub use self::api::{MEDIA_TYPE, Request, Response, has_path};
 pub use self::config::{Config, KEYS, Listener};
 pub use self::json::has_field;
 pub use self::limits::BODY_BYTES;
+pub use self::record::Reference;
 pub use self::remote::Remote;
 pub use self::schema::{EncodeOptions, Feature, Format, Style, fuzz};
-pub use self::schemas::{SchemaText, Schemas, Transport};
+pub use self::schemas::{SchemaText, Schemas, Transport, subject_path};
 pub use self::server::Server;
 pub use self::service::{
     Fetched, Registry, SYNC_CONFIG, Suspended, Syncs, Topic, TopicDescription, TopicError,

@@ -44,11 +44,15 @@ pub(crate) enum Key {
     Noop {},
 }
 
+/// Another schema that a schema uses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Reference {
-    pub(crate) name: String,
-    pub(crate) subject: String,
-    pub(crate) version: i32,
+pub struct Reference {
+    /// What the schema calls it: a type, an imported file or a URL.
+    pub name: String,
+    /// Its subject.
+    pub subject: String,
+    /// Its version in that subject.
+    pub version: i32,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -94,7 +94,8 @@ impl SchemaText {
     }
 }
 
-fn subject_path(subject: &str) -> String {
+/// The path of a subject in the REST API.
+pub fn subject_path(subject: &str) -> String {
     format!("/subjects/{}", utf8_percent_encode(subject, PATH_SEGMENT))
 }
 
@@ -223,6 +224,12 @@ impl Schemas {
     /// Fetches the references of a schema, and parses it.
     pub async fn parse(&self, mut text: SchemaText) -> Result<Arc<Codec>, String> {
         let imports = self.imports(text.references.take().unwrap_or_default()).await?;
+        Self::parse_with(text, imports).await
+    }
+
+    /// Parses a schema without a registry. `imports` has the names and texts of all its references, each after
+    /// those that it refers to.
+    pub async fn parse_with(text: SchemaText, imports: Vec<(String, String)>) -> Result<Arc<Codec>, String> {
         let parse = move || {
             let imports = Vec::from_iter(imports.iter().map(|(name, text)| Import { name, text }));
             let (format, budget) = (text.schema_type.unwrap_or_default(), Budget::new());
@@ -264,6 +271,24 @@ impl Schemas {
             }
         }
         Ok(imports)
+    }
+
+    /// Makes any call of the REST API. `None` means that the registry has no such subject, version or schema.
+    pub async fn call<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        target: &str,
+        body: Option<Value>,
+    ) -> Result<Option<T>, String> {
+        let body = body.map(|body| body.to_string()).unwrap_or_default();
+        let response = self.transport.send(Request::new(method, target, MEDIA_TYPE, body.into())).await?;
+
+        // Any other 404 comes from a wrong URL.
+        let code = || serde_json::from_slice::<Value>(&response.body).ok()?["error_code"].as_i64();
+        if response.status == 404 && code().is_some_and(|code| code / 100 == 404) {
+            return Ok(None);
+        }
+        parse_response(response).map(Some)
     }
 
     async fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, String> {

@@ -12,6 +12,7 @@ use crate::access::Access;
 use crate::api::{MEDIA_TYPE, Request, Response};
 use crate::http::{RequestHandler, discard, read_body};
 use crate::limits::BODY_BYTES;
+use crate::schemas::Transport;
 use crate::service::Registry;
 
 /// A registry with its rules of access.
@@ -39,6 +40,13 @@ impl RequestHandler for Server {
             response
         };
         respond.boxed()
+    }
+}
+
+/// For the server's own process, which needs no login.
+impl Transport for Server {
+    fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, String>> {
+        self.registry.respond(request).map(Ok).boxed()
     }
 }
 

@@ -185,6 +185,15 @@ impl Codec {
         self.parsed.example()
     }
 
+    /// The Protobuf message of a payload, unless it is the first one of its file, which [`Self::encode`] assumes.
+    pub fn other_message(&self, mut payload: &[u8]) -> Option<String> {
+        let Parsed::Protobuf(schema) = &self.parsed else { return None };
+        let message = schema.take_message(&mut payload).ok()?;
+        let is_first =
+            schema.message(&EncodeOptions::new(Style::Readable)).is_ok_and(|first| first == message);
+        (!is_first).then(|| message.full_name().to_owned())
+    }
+
     /// The name that a subject name strategy uses.
     pub fn record_name(&self, options: &EncodeOptions) -> Option<String> {
         self.parsed.record_name(options)

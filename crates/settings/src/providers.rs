@@ -83,9 +83,7 @@ pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), Placehol
     // The parameters of the providers have no effect. Their keys stay, so that the log says so.
     providers.keys().for_each(|name| drop(properties.remove(&format!("{KEY}.{name}.class"))));
     for (key, value) in properties {
-        let is_unresolved =
-            |inside: &str| inside.split_once(':').is_none_or(|(name, _)| !providers.contains_key(name));
-        if is_secret(key) && placeholders(value).any(is_unresolved) {
+        if is_secret(key) && has_unresolved(value, &providers) {
             let reason = format!(
                 "no provider in {KEY} resolves the ${{…}} in this secret. Add the provider, or write the \
                  secret itself. A secret that really contains ${{…}} must come from a provider"
@@ -102,6 +100,28 @@ pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), Placehol
             resolved(value, &providers).map_err(|reason| PlaceholderError { key: key.clone(), reason })?;
     }
     Ok(())
+}
+
+/// Replaces the placeholders in a secret, where the providers have the names `env`, `file` and `directory`.
+///
+/// # Errors
+///
+/// A placeholder has no value, or names another provider. The message does not show the secret.
+pub fn resolve_built_in(secret: &str) -> Result<String, String> {
+    let providers =
+        [("env", Provider::Environment), ("file", Provider::File), ("directory", Provider::Directory)];
+    let providers = BTreeMap::from(providers.map(|(name, provider)| (name, Some(provider))));
+    if has_unresolved(secret, &providers) {
+        return Err(
+            "a placeholder must be ${env:NAME}, ${file:PATH:KEY} or ${directory:PATH:FILE}".to_owned()
+        );
+    }
+    resolved(secret, &providers)
+}
+
+fn has_unresolved(value: &str, providers: &BTreeMap<&str, Option<Provider>>) -> bool {
+    placeholders(value)
+        .any(|inside| inside.split_once(':').is_none_or(|(name, _)| !providers.contains_key(name)))
 }
 
 /// Whether the value of this property is or contains a password.

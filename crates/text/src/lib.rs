@@ -51,7 +51,15 @@ impl Warning {
 ///
 /// It cannot be read, or is too long.
 pub fn read_bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    let file = File::open(path)?;
+    read_file(File::open(path)?)
+}
+
+/// Like [`read_bytes`], for a file that is open.
+///
+/// # Errors
+///
+/// It cannot be read, or is too long.
+pub fn read_file(file: File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
 
     // A pipe or a device has no size, so the reading has the limit too.

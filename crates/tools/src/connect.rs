@@ -42,13 +42,26 @@ pub fn client(
     file: Option<&str>,
     defaults: &[(&str, &str)],
 ) -> Result<Client, String> {
+    client_with(&client_properties(servers, file, defaults)?)
+}
+
+/// The properties of such a [`client()`].
+///
+/// # Errors
+///
+/// The file cannot be read.
+pub fn client_properties(
+    servers: Option<&str>,
+    file: Option<&str>,
+    defaults: &[(&str, &str)],
+) -> Result<Properties, String> {
     let mut properties = properties(file).map_err(|error| format!("--command-config: {error}"))?;
     properties.remove(CONTROLLERS);
     properties.extend(servers.map(|servers| (SERVERS.to_owned(), servers.to_owned())));
     for &(key, value) in defaults.iter().chain(&[(SERVERS, "localhost:9092")]) {
         properties.entry(key.to_owned()).or_insert_with(|| value.to_owned());
     }
-    client_with(&properties)
+    Ok(properties)
 }
 
 /// Like [`client()`], from properties that are complete.

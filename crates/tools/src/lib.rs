@@ -42,7 +42,7 @@ pub use self::admin::configs::in_zookeeper::set_scram_passwords;
 use self::args::Syntax;
 use self::args::jopt::Exit;
 pub use self::complete::Candidate;
-pub use self::connect::{client, client_with};
+pub use self::connect::{client, client_properties, client_with};
 pub use self::signals::is_signal_ignored;
 pub use self::znodes::{brokers_in_zookeeper, security as zookeeper_security};
 pub use self::zookeeper_shell::run as zookeeper_shell;

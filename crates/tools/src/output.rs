@@ -4,6 +4,5 @@ pub(crate) mod advice;
 pub(crate) mod events;
 pub(crate) mod json;
 pub(crate) mod listing;
-pub(crate) mod progress;
 pub(crate) mod screen;
 pub(crate) mod table;

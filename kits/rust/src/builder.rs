@@ -119,6 +119,11 @@ impl Builder {
         Self { has_size: true, ..self.with(|plan| plan.from_snapshot(file)) }
     }
 
+    /// Applies a YAML file with topics, schemas, users, ACLs and records before the cluster is ready. A reset returns to that state.
+    pub fn apply(self, file: impl Into<PathBuf>) -> Self {
+        self.with(|plan| plan.apply(file))
+    }
+
     /// Starts the cluster on its own threads and waits until it is ready.
     ///
     /// If `MINIKAFKA_URL` is set, it attaches to that cluster and resets it, and options are an error. Tests then share the

@@ -90,7 +90,11 @@ impl Cluster {
 
     /// The value of `schema.registry.url`.
     pub fn schema_registry_url(&self) -> String {
-        format!("{}/schema-registry", self.url())
+        // An attached cluster may be behind a port mapping, which only its URL is known to pass.
+        self.own.as_ref().map_or_else(
+            || format!("{}/schema-registry", self.url()),
+            minikafka::Cluster::schema_registry_url,
+        )
     }
 
     /// The connection settings for your application's Kafka clients.

@@ -17,8 +17,8 @@ use crate::process::logging;
 use crate::process::signals::{Signals, Stop};
 
 const SERVERS: &str = "bootstrap.servers";
-const REGISTRY_URL: &str = "schema.registry.url";
-const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+pub(super) const REGISTRY_URL: &str = "schema.registry.url";
+pub(super) const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 const NEEDS_PASSWORD: &str = "The dashboard has a login and other machines can connect, so every visitor would \
     have the rights of that login. Set --password-file, or in the image AUTH_TYPE=LOGIN_FORM and \
     SPRING_SECURITY_USER_PASSWORD. If something else keeps visitors out, set --no-password or AUTH_TYPE=DISABLED";
@@ -82,7 +82,7 @@ fn read_password(path: &Path) -> Outcome<String> {
     }
 }
 
-fn registry_of(properties: &Pairs) -> Outcome<Option<registry::Remote>> {
+pub(super) fn registry_of(properties: &Pairs) -> Outcome<Option<registry::Remote>> {
     // Hide the unprefixed `ssl.*` properties from the registry client, because they are meant for Kafka.
     let of_registry = |key: &str| properties.get(key).filter(|_| !key.starts_with("ssl.")).cloned();
     Ok(properties.contains_key(REGISTRY_URL).then(|| registry::Remote::new(&of_registry)).transpose()?)

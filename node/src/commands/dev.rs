@@ -11,6 +11,7 @@
 //! This module builds each node's configuration. The `dev` crate, which implements the control API, owns
 //! the nodes' ports and threads.
 
+mod applied;
 mod built_in_zookeeper;
 mod command;
 pub(crate) mod dir;
@@ -32,6 +33,7 @@ use metadata::config::{BrokerConfig, Layers, StaticConfig};
 use storage::dirs::{DirError, LogDir, MetaProperties};
 use tokio::runtime::{Builder, Runtime};
 
+use self::applied::Applied;
 use self::built_in_zookeeper::BuiltInZooKeeper;
 pub(crate) use self::command::run;
 use self::dir::TemporaryDir;
@@ -62,6 +64,7 @@ pub(crate) struct Plan {
     pub(crate) port: u16,
     pub(crate) data: Option<PathBuf>,
     pub(crate) from: Option<PathBuf>,
+    pub(crate) apply: Option<PathBuf>,
     pub(crate) brokers: Option<u32>,
     pub(crate) first_broker_id: Option<i32>,
     pub(crate) controllers: Option<u32>,
@@ -89,6 +92,7 @@ impl Default for Plan {
             port: 0,
             data,
             from,
+            apply: None,
             brokers,
             first_broker_id: None,
             controllers: None,
@@ -118,6 +122,8 @@ pub(crate) struct DevCluster {
     data_dir: Arc<DataDir>,
     /// The snapshot of `--from`.
     from: Option<Snapshot>,
+    /// The file of `--apply`.
+    applied: Option<Applied>,
     /// A notice to log before the bootstrap address.
     notice: Option<&'static str>,
     /// Whether the nodes shut down cleanly on drop. Otherwise they are killed, which is faster.
@@ -186,6 +192,9 @@ impl DevCluster {
         };
         let (setup, config) = setup(&plan, &data_dir, &first, access)?;
 
+        let applied = plan.apply.as_deref().map(|path| Applied::read(path, &config)).transpose();
+        let applied = applied.map_err(StartError::Unsupported)?;
+
         // These runtimes belong to no node, so the control API stays reachable while a node is frozen or
         // down.
         let runtime = own_thread("minikafka-dev")?;
@@ -207,6 +216,7 @@ impl DevCluster {
             plan: Arc::new(plan),
             data_dir: Arc::new(data_dir),
             from,
+            applied,
             notice,
             runtime,
             _ports: ports,
@@ -242,6 +252,10 @@ impl DevCluster {
             }
         }
 
+        if first.brokers > 1 {
+            self.nodes.open_registry_port(first.host.trim_matches(['[', ']'])).await?;
+        }
+
         // The control API keeps this closure, and also calls it to restart a node.
         let (plan, data_dir) = (self.plan.clone(), self.data_dir.clone());
         let launch = move |slot: &Arc<Slot>| {
@@ -252,7 +266,8 @@ impl DevCluster {
             run_node(&plan, &data_dir, &Member { number: index + 1, port, ..first.clone() }, Some(slot))
                 .map_err(|e| e.to_string())
         };
-        self.nodes.start_from(self.from.clone(), Arc::new(launch)).await
+        let prepare = self.applied.as_ref().map(|applied| Box::pin(applied.apply(&self.nodes)) as _);
+        self.nodes.start_from(self.from.clone(), Arc::new(launch), prepare).await
     }
 
     fn stop_cleanly(&mut self) {
@@ -642,7 +657,7 @@ fn run_node(
 
     let (mut dirs, cluster) = start::join(&mut config)?;
     dirs.durable = durable;
-    node::run(config, dirs, cluster, watcher, slot, slot.map(|slot| slot.stop_signal()))?;
+    node::run(config, dirs, cluster, watcher, slot, slot.map(|slot| slot.stop_signal()), None)?;
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::cli::SchemaRegistryOptions;
+use crate::declared;
 use crate::process::signals::{Signals, Stop};
 use crate::process::{limits, logging};
 
@@ -79,13 +80,15 @@ async fn until_signal(properties: Properties) -> Outcome<Stop> {
 }
 
 async fn serve(mut properties: Properties) -> Outcome<()> {
+    let declaration = declared::from_environment()?;
     find_brokers(&mut properties).await?;
 
     let java_options =
         ["KAFKA_OPTS", "SCHEMA_REGISTRY_OPTS"].map(|name| std::env::var(name).unwrap_or_default());
     let limit = StaticConfig::new(properties.remove_entry("memory.limit.bytes").into_iter().collect());
     let memory = limits::memory(limits::configured_memory(&limit.map_err(|error| error.to_string())?));
-    let Config { server, listeners, warnings } = Config::new(&properties, &java_options.join(" "), memory)?;
+    let Config { server, client, listeners, warnings } =
+        Config::new(&properties, &java_options.join(" "), memory)?;
     for warning in warnings.into_iter().chain(net::tls::java_options::warnings()) {
         tracing::warn!(target: "minikafka", "{warning}");
     }
@@ -93,7 +96,19 @@ async fn serve(mut properties: Properties) -> Outcome<()> {
     // Health checks treat an open port as readiness, so load the schemas before binding.
     wait_for_kafka(async || server.registry.load().await).await?;
 
-    let (server, mut servers) = (Arc::new(server), JoinSet::new());
+    let server = Arc::new(server);
+    if let Some(file) = declaration {
+        declared::apply(
+            &file,
+            &client::Client::new(client)?,
+            Some(server.clone()),
+            declared::CONTAINER_TIMEOUT,
+        )
+        .await?;
+        declared::finish()?;
+    }
+
+    let mut servers = JoinSet::new();
     for Listener { host, port, tls } in listeners {
         let listener =
             net::Listener::bind(&host, port).await.map_err(|error| format!("listeners: {error}"))?;

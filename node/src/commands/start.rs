@@ -98,8 +98,9 @@ pub(crate) fn run_translated(mut properties: BTreeMap<String, String>) -> ExitCo
 }
 
 fn serve(mut config: NodeConfig, watcher: Option<CertificateWatcher>) -> Result<u8, StartError> {
+    let declaration = crate::declared::from_environment().map_err(StartError::Unsupported)?;
     let (dirs, cluster) = join(&mut config)?;
-    Ok(node::run(config, dirs, cluster, watcher, None, None)?.exit_code())
+    Ok(node::run(config, dirs, cluster, watcher, None, None, declaration)?.exit_code())
 }
 
 /// Opens the log directories. In ZooKeeper mode, first connects to ZooKeeper to get the cluster id.

@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker::Stage;
+use container::health::APPLY_VARIABLE;
 use serde_json::json;
 use tokio::runtime::Handle;
 
@@ -121,6 +122,9 @@ pub(super) async fn ready(observed: &Observed) -> HealthResult {
 
     if observed.is_broker {
         reasons.extend(observed.probe.unready());
+        reasons.extend(
+            crate::declared::is_pending().then(|| format!("{APPLY_VARIABLE} has not been applied yet")),
+        );
     }
 
     // Only a node in ZooKeeper mode has a session.

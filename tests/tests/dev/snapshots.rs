@@ -428,3 +428,30 @@ fn a_snapshot_name_can_contain_special_characters() {
     assert_eq!(kafka.delete("snapshots")["snapshots"].as_array().unwrap().len(), 63);
     assert_eq!(kafka.get("snapshots"), json!({"snapshots": []}));
 }
+
+#[test]
+fn time_in_a_snapshot_file_does_not_count_toward_retention() {
+    let eight_days_ago =
+        (std::time::UNIX_EPOCH.elapsed().unwrap() - Duration::from_hours(8 * 24)).as_millis() as u64;
+    let author = Dev::start(&["--override", "log.initial.task.delay.ms=3600000"]);
+    author.put("topics/orders", json!({}));
+    author.post("topics/orders/records", json!([{"value": "old", "timestamp": eight_days_ago}]));
+    author.post("snapshots", json!({"name": "seed"}));
+
+    // Backdate the manifest, which is the first file of the archive.
+    let mut archive = download(&author, "snapshots/seed.tar");
+    let key = archive.windows(7).position(|bytes| bytes == b"\"time\":").unwrap();
+    let digits = key + archive[key..].iter().position(u8::is_ascii_digit).unwrap();
+    archive[digits..][..13].copy_from_slice(eight_days_ago.to_string().as_bytes());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, archive).unwrap();
+
+    let kafka = Dev::start(&["--from", file.path().to_str().unwrap()]);
+    let records_after = |by: &str| {
+        kafka.post("clock/advance", json!({"by": by}));
+        kafka.get("topics/orders/records")["records"].as_array().unwrap().len()
+    };
+    assert_eq!([records_after("0s"), records_after("6d"), records_after("2d")], [1, 1, 0]);
+    kafka.post("reset", json!({}));
+    assert_eq!(records_after("1d"), 1);
+}

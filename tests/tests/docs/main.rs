@@ -69,6 +69,7 @@ parts! {
     testing_your_application: "docs/testing-your-application.md" from TOP, needs Curl, prints [];
     explore: "docs/explore.md" from TOP, prints ["0 of 1 fault broke a test"];
     schema_registry: "docs/schema-registry.md" from TOP, needs Curl, prints ["{\"is_compatible\":false", "[\"orders-value\",\"pots-value\"]"];
+    apply: "docs/apply.md" from TOP, prints ["0 changes planned", "Imported 1 record", "{\"partition\":"];
     tools: "docs/tools.md" from TOP, prints ["Topic: orders"];
     operations_health: "docs/operations.md" from TOP, prints ["The cluster is healthy"];
     operations: "docs/operations.md" from "## A node to practice on", prints ["Broker 2 has no replicas. It is unregistered."];

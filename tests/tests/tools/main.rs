@@ -15,4 +15,5 @@ mod own_tools;
 mod remedies;
 mod scripts;
 mod tools_json;
+mod transfer;
 mod zookeeper_shell;

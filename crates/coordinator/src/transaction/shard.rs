@@ -179,7 +179,7 @@ impl Shard for TransactionShard {
 
             // If `minikafka dev` has advanced its clock, expire the transactions and ids that became too old.
             // The previous coordinator may have missed the advance.
-            if self.advances().older_by(i64::MIN) > 0 {
+            if self.advances().total_ms() > 0 {
                 self.end_aged(cx);
             }
         }

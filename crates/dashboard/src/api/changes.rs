@@ -12,11 +12,12 @@ use client::{NewTopic, Topic, TopicPartition};
 use protocol::batch::RecordRef;
 use registry::{EncodeOptions, SchemaId, SchemaText, Schemas, Style};
 use serde::Deserialize;
+use transfer::record::Content;
 
 use self::offsets::{Preview, Reset};
 use crate::log::{read_blocking, walk};
 use crate::problem::Problem;
-use crate::source::{Change, Content, Source};
+use crate::source::{Change, Source};
 use crate::views::topics::check_partition;
 
 #[derive(Deserialize)]
@@ -104,13 +105,16 @@ pub(super) async fn run(shared: Arc<dyn Source>, request: Request) -> Result<Opt
                 partition.unwrap_or(0),
             )?;
             let (key, value) = (encode(&schemas, "key", key).await?, encode(&schemas, "value", value).await?);
-            let headers = headers.into_iter().map(|(name, value)| (name, Some(value.into()))).collect();
-            Change::Produce { topic, partition, content: Content { key, value, headers } }
+            let headers =
+                headers.into_iter().map(|(name, value)| (name.into(), Some(value.into()))).collect();
+            Change::Produce { topic, content: Content { partition, timestamp: None, key, value, headers } }
         }
         Request::Resend { topic, partition, offset, to } => Change::Produce {
-            // Its producer may have used another partitioner.
-            partition: (to == topic).then_some(partition),
-            content: copy(source, TopicPartition::new(topic, partition), offset).await?,
+            content: Content {
+                // Its producer may have used another partitioner.
+                partition: (to == topic).then_some(partition),
+                ..copy(source, TopicPartition::new(topic, partition), offset).await?
+            },
             topic: ordinary_topic(source, &to).await?.name,
         },
         Request::SetOffsets(reset) => return offsets::reset(source, reset).await,
@@ -175,8 +179,11 @@ async fn copy(source: &dyn Source, name: TopicPartition, offset: i64) -> Result<
 }
 
 fn content(record: &RecordRef<'_>) -> Content {
-    let headers = record
-        .headers
-        .map(|header| (String::from_utf8_lossy(header.key).into(), header.value.map(Vec::from)));
-    Content { key: record.key.map(Vec::from), value: record.value.map(Vec::from), headers: headers.collect() }
+    let headers = record.headers.map(|header| (header.key.into(), header.value.map(Vec::from)));
+    Content {
+        key: record.key.map(Vec::from),
+        value: record.value.map(Vec::from),
+        headers: headers.collect(),
+        ..Content::default()
+    }
 }

@@ -7,8 +7,10 @@ use client::{
 };
 
 use super::groups::is_share_group;
+use transfer::record::Content;
+
 use crate::problem::Problem;
-use crate::source::{Change, Content};
+use crate::source::Change;
 
 /// A change may take longer than a view, but somebody is waiting for it.
 const TIMEOUTS: [(&str, &str); 4] = [
@@ -49,20 +51,17 @@ async fn send(admin: &Admin, change: Change) -> Result<()> {
             );
             admin.delete_records(ends).await.all().map(drop)
         }
-        Change::Produce { topic, partition, content } => {
-            produce(admin.client(), &topic, partition, &content).await
-        }
+        Change::Produce { topic, content } => produce(admin.client(), &topic, &content).await,
         Change::SetOffsets { group, offsets } => set_offsets(admin, &group, offsets).await,
         Change::DeleteOffsets { group, topic } => delete_offsets(admin, &group, &topic).await,
         Change::DeleteGroup(group) => admin.delete_groups(&[&group]).await.all().map(drop),
     }
 }
 
-async fn produce(client: &Client, topic: &str, partition: Option<i32>, content: &Content) -> Result<()> {
-    let headers =
-        Vec::from_iter(content.headers.iter().map(|(key, value)| (key.as_bytes(), value.as_deref())));
+async fn produce(client: &Client, topic: &str, content: &Content) -> Result<()> {
+    let headers = content.header_refs();
     let record = Record::to(topic).headers(&headers);
-    let record = partition.into_iter().fold(record, Record::partition);
+    let record = content.partition.into_iter().fold(record, Record::partition);
     let record = content.key.iter().fold(record, Record::key);
     let record = content.value.iter().fold(record, Record::value);
 

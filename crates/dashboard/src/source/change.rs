@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::{NewTopic, Topic, TopicPartition};
+use transfer::record::Content;
 
 /// A change that the dashboard has validated.
 #[expect(missing_docs, reason = "the names describe the variants")]
@@ -22,7 +23,6 @@ pub enum Change {
     EmptyTopic(Topic),
     Produce {
         topic: String,
-        partition: Option<i32>,
         content: Content,
     },
     SetOffsets {
@@ -35,12 +35,4 @@ pub enum Change {
         topic: Topic,
     },
     DeleteGroup(String),
-}
-
-/// The bytes of a record.
-#[expect(missing_docs, reason = "the names describe the fields")]
-pub struct Content {
-    pub key: Option<Vec<u8>>,
-    pub value: Option<Vec<u8>>,
-    pub headers: Vec<(String, Option<Vec<u8>>)>,
 }

@@ -33,7 +33,7 @@ struct UsedSchema {
 
 /// The values of the headers that name the schemas of the key and the value.
 pub(super) fn schema_headers<'a>(record: &RecordRef<'a>) -> [Option<&'a [u8]>; 2] {
-    ["__key_schema_id", "__value_schema_id"]
+    transfer::record::SCHEMA_HEADERS
         .map(|name| record.headers.filter(|header| header.key == name.as_bytes()).last()?.value)
 }
 

@@ -3,26 +3,14 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use protocol::batch::RecordRef;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use transfer::record::RecordHeader;
 use utoipa::ToSchema;
 
 use crate::log::RecordFate;
 
 /// The most headers of a record that are shown.
 pub(super) const HEADERS_MAX: usize = 100;
-
-/// A header of a record.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct RecordHeader {
-    /// The header key.
-    pub key: String,
-    /// The value, if it is valid UTF-8.
-    pub value: Option<String>,
-    /// The value as base64, if it is not valid UTF-8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub value_base64: Option<String>,
-}
 
 /// A record. Keys and values are returned as text if they are valid UTF-8, and as base64 otherwise. If neither field has a
 /// value, the key or value is null.
@@ -71,7 +59,14 @@ impl RecordView {
         let headers = record.headers.take(HEADERS_MAX).map(|header| {
             let (key, _) = shown(Some(String::from_utf8_lossy(header.key).as_bytes()), &mut room, &mut cut);
             let (value, value_base64) = shown(header.value, &mut room, &mut cut);
-            RecordHeader { key: key.unwrap_or_default(), value, value_base64 }
+            let key_base64 =
+                str::from_utf8(header.key).is_err().then(|| shown(Some(header.key), &mut room, &mut cut).1);
+            RecordHeader {
+                key: key.unwrap_or_default(),
+                key_base64: key_base64.flatten(),
+                value,
+                value_base64,
+            }
         });
         let (headers, value_bytes) = (headers.collect(), record.value.map_or(0, <[u8]>::len));
         Self { key, key_base64, value, value_base64, value_bytes, headers, cut, ..Self::default() }

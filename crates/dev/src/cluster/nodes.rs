@@ -45,6 +45,8 @@ pub struct ClusterView {
     pub mode: &'static str,
     /// The addresses for `bootstrap.servers`.
     pub bootstrap: String,
+    /// The value for `schema.registry.url`. It stays reachable while a broker is down.
+    pub schema_registry_url: String,
     /// The connection settings for your application's Kafka clients.
     pub client: ClientSettings,
     /// The connection settings for the super user. Without SASL, these equal `client`.
@@ -116,6 +118,7 @@ impl Cluster {
             version: protocol::VERSION,
             mode: if self.setup.has_zookeeper { "zookeeper" } else { "kraft" },
             bootstrap,
+            schema_registry_url: self.schema_registry_url(),
             client,
             admin,
             controller: self.controller().map(|slot| slot.id()),
@@ -131,6 +134,14 @@ impl Cluster {
     /// The addresses for `bootstrap.servers`, separated by commas.
     pub fn bootstrap(&self) -> String {
         self.slots.iter().flat_map(|slot| slot.life.lock().addresses.clone()).collect::<Vec<_>>().join(",")
+    }
+
+    /// The address on which each node has bound the listener with this name.
+    pub fn local_addresses(&self, listener: &str) -> Vec<(i32, std::net::SocketAddr)> {
+        let address = |slot: &Slot| {
+            slot.ports.lock().iter().find(|port| port.name() == listener).map(|port| port.address)
+        };
+        self.slots.iter().filter_map(|slot| Some((slot.id(), address(slot)?))).collect()
     }
 
     /// Returns the slot of the active controller, if it is running. If the running nodes disagree about which node that is, the one that knows the highest controller epoch decides.

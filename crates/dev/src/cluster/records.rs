@@ -4,7 +4,7 @@ mod produce;
 
 pub use dashboard::log::RecordFate;
 use dashboard::views::counts::count_all;
-pub use dashboard::views::record::{RecordHeader, RecordView};
+pub use dashboard::views::record::RecordView;
 use dashboard::views::records::read;
 pub use dashboard::views::records::{RecordPage, RecordQuery};
 use hyper::Method;
@@ -14,7 +14,7 @@ use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterIn};
 
 use self::produce::NewRecords;
-pub use self::produce::{NewRecord, Produced, RecordPlace};
+pub use self::produce::{Produced, RecordPlace};
 use super::Cluster;
 use super::route::{NoParameters, Route, parse_query};
 use super::topics::TopicInPath;
@@ -80,7 +80,7 @@ pub(super) fn routes() -> Vec<Route> {
             (Method::POST, "/v1/topics/{topic}/records"),
             "Produce records with acks=all",
             |cluster, path: TopicInPath, records: NewRecords| async move {
-                cluster.produce(&path.topic, &records.0).await
+                cluster.produce_json(&path.topic, records.0).await
             },
         ),
     ]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use dashboard::log::read_blocking;
@@ -11,10 +11,12 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use metadata::config::Overrides;
 use metadata::image::{ConfigResource, TopicImage};
+use net::{HttpConnection, HttpHandler, Listener};
 use protocol::messages::{ProduceRequest, ProduceResponse};
 use registry::{
     Fetched, Registry, Request, Response, SYNC_CONFIG, Syncs, TOPIC, Topic, TopicDescription, TopicError,
 };
+use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use super::Cluster;
@@ -34,20 +36,47 @@ pub(super) struct SchemaRegistry {
     /// The number of requests for a schema by its id. `minikafka explore` uses it to decide whether to plan a
     /// registry outage.
     pub(super) reads: AtomicU64,
+    /// The port that belongs to no node, and the task that accepts its connections.
+    port: OnceLock<(u16, AbortOnDropHandle<()>)>,
 }
 
 struct OwnTopic(Weak<Cluster>);
 
 impl SchemaRegistry {
     pub(super) fn new(cluster: Weak<Cluster>, memory: usize) -> Self {
-        Self { registry: Registry::new(OwnTopic(cluster)).within_memory(memory), reads: AtomicU64::new(0) }
+        let registry = Registry::new(OwnTopic(cluster)).within_memory(memory);
+        Self { registry, reads: AtomicU64::new(0), port: OnceLock::new() }
     }
 }
 
 impl Cluster {
     /// The value for `schema.registry.url`.
     pub fn schema_registry_url(&self) -> String {
-        format!("http://{}{REGISTRY_PATH}", self.bootstrap().split(',').next().unwrap_or_default())
+        let bootstrap = self.bootstrap();
+        let first = bootstrap.split(',').next().unwrap_or_default();
+        match self.schemas.port.get().zip(first.rsplit_once(':')) {
+            Some(((port, _), (host, _))) => format!("http://{host}:{port}{REGISTRY_PATH}"),
+            None => format!("http://{first}{REGISTRY_PATH}"),
+        }
+    }
+
+    /// Serves HTTP on a free port of `host`, which stays open whichever broker is down. A single broker needs
+    /// none, because the last port of a cluster stays open.
+    pub async fn open_registry_port(&self, host: &str) -> Result<(), String> {
+        let host = host.to_owned();
+        let bound = self.runtime.spawn(async move { Listener::bind(&host, 0).await }).await;
+        let listener = bound.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+
+        let port = listener.address().port();
+        let http_handler = self.http_handler.clone();
+        let accept = async move {
+            loop {
+                let (stream, _) = listener.accept("schema-registry").await;
+                let _ = HttpConnection::new(stream).map(|connection| http_handler.serve(connection));
+            }
+        };
+        let _ = self.schemas.port.set((port, AbortOnDropHandle::new(self.runtime.spawn(accept))));
+        Ok(())
     }
 
     /// Handles a request, and applies the rules to it. `None` means that its connection must be closed.

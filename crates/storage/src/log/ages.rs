@@ -28,6 +28,8 @@ pub struct LogAges {
     /// How much each range of records has aged, sorted by leader epoch and offset. Earlier records have been
     /// through more clock advances, so `older_by_ms` decreases along the list.
     pub marks: Vec<AgeMark>,
+    /// For each time that the log has lain in a snapshot file, its end offset and for how many milliseconds.
+    pub pauses: Vec<(i64, i64)>,
 }
 
 impl LogAges {
@@ -37,7 +39,10 @@ impl LogAges {
         let is_before = |mark: &AgeMark| {
             mark.end_offset <= offset || end_of(mark.epoch).is_some_and(|end_offset| end_offset <= offset)
         };
-        self.marks.get(self.marks.partition_point(is_before)).map_or(0, |mark| mark.older_by_ms)
+        let mark = self.marks.get(self.marks.partition_point(is_before));
+        let pauses = self.pauses.iter().filter(|(end_offset, _)| offset < *end_offset);
+        pauses
+            .fold(mark.map_or(0, |mark| mark.older_by_ms), |ms, (_, paused_ms)| ms.saturating_sub(*paused_ms))
     }
 }
 

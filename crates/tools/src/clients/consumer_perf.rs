@@ -12,8 +12,8 @@ use crate::args::topic_filter::TopicFilter;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::time;
-use crate::output::progress::Progress;
 use crate::output::screen;
+use operations::Progress;
 
 pub(crate) const USAGE: Usage = Usage {
     about: "Reads records as fast as possible, and prints the throughput as CSV. Choose the topics \

@@ -11,8 +11,8 @@ use crate::args::option::{Opt, Values};
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
 use crate::java::numbers::double;
-use crate::output::progress::Progress;
 use crate::output::screen;
+use operations::Progress;
 
 pub(crate) const USAGE: Usage = Usage {
     about: "Sends one record at a time, and measures how long it takes to reach a consumer. Positional \

@@ -16,8 +16,8 @@ use crate::clients::config_file::{ConfigFile, State};
 use crate::connect::Properties;
 use crate::files;
 use crate::java::exception::{Exception, Thrown};
-use crate::output::progress::Progress;
 use crate::output::screen;
+use operations::Progress;
 
 pub(crate) const COMMANDS: Commands = Commands {
     program: "producer-performance",

@@ -110,6 +110,7 @@ fn option(builder: Builder, (key, value): (&str, &Value)) -> Builder {
         "racks" => builder.racks(list(value).map(text)),
         "rackDelayMs" => builder.rack_delay(ms(value)),
         "zookeeper" => builder.zookeeper(),
+        "apply" => builder.apply(format!("{}/../{}", env!("CARGO_MANIFEST_DIR"), text(value))),
         "properties" => {
             fields(value).fold(builder, |builder, (key, value)| builder.property(key, text(value)))
         }
@@ -187,6 +188,7 @@ impl Run {
             "clusterSettings" => json!(kafka.cluster_settings().await?),
             "nodeInfo" => json!(kafka.node(of(&step["node"])).info().await?),
             "racks" => json!(kafka.racks().await?),
+            "subjects" => subjects(&kafka.schema_registry_url()).await,
             _ if step.get("rack").is_some() => change_rack(kafka, step).await?,
             "topic" => json!(make_topic(kafka, step).await?),
             "compact" => json!(kafka.compact(topic).await?),
@@ -415,4 +417,16 @@ async fn receive(stream: Option<impl AsyncReadExt + Unpin>) -> Value {
         Ok(_) => json!(i16::from_be_bytes([head[8], head[9]])),
         Err(_) => json!("closed"),
     }
+}
+
+/// The subjects of the registry at this URL.
+async fn subjects(url: &str) -> Value {
+    let (address, path) = url.strip_prefix("http://").unwrap().split_once('/').unwrap();
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    let request = format!("GET /{path}/subjects HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
 }

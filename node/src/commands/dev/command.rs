@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::{DevCluster, Plan};
 use crate::cli::{DevOptions, SteerOption};
 use crate::commands::start::{self, StartError};
+use crate::declared;
 use crate::node::{self, NodeError};
 use crate::process::logging;
 use crate::process::signals::Signals;
@@ -60,6 +61,9 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     // Run until a node fails, a signal arrives or standard input closes.
     let served = async {
         cluster.start().await.map_err(|why| with_port_hint(why, &cluster.plan))?;
+        if cluster.plan.apply.is_some() {
+            declared::finish()?;
+        }
         announce(&cluster, options.ready_json, has_control_api || !has_secrets);
         Err::<(), _>(cluster.nodes().failed().await)
     };
@@ -99,6 +103,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
         port: options.port,
         data: options.data.clone(),
         from: options.from.clone(),
+        apply: options.apply.clone().or_else(|| container::health::file_to_apply().map(Into::into)),
         brokers: options.brokers,
         first_broker_id: options.first_broker_id,
         controllers: options.controllers,

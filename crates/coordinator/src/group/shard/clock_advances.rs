@@ -147,7 +147,7 @@ impl Shard {
     /// call, and removes the members whose sessions have run out. Returns the time until the session of the
     /// next disconnected member expires.
     fn age_sessions(&mut self, is_cut_off: bool, cx: &mut Cx<'_>) -> Option<i64> {
-        let advanced_ms = self.advances().older_by(i64::MIN);
+        let advanced_ms = self.advances().total_ms();
         let by_ms = advanced_ms - std::mem::replace(&mut self.presence.advanced_ms, advanced_ms);
         for (timer, deadline_ms) in self.absent_sessions(is_cut_off) {
             self.timers.set(timer, deadline_ms.saturating_sub(by_ms).max(cx.now.monotonic_ms));
@@ -170,7 +170,7 @@ impl Shard {
     /// Schedules an immediate check for expired offsets if the clock was ever advanced, because the previous
     /// coordinator may not have applied the advance.
     pub(super) fn expire_aged_soon(&mut self, cx: &Cx<'_>) {
-        if self.advances().older_by(i64::MIN) > 0 {
+        if self.advances().total_ms() > 0 {
             self.timers.set(ShardTimer::Retention, cx.now.monotonic_ms);
         }
     }

@@ -12,6 +12,7 @@ use std::ops::ControlFlow;
 
 use protocol::batch::RecordRef;
 use serde::Serialize;
+use transfer::record::Place;
 
 use crate::log::{Batch, Log, RecordFate, walk};
 use crate::views::record::{RecordView, parts};
@@ -74,6 +75,16 @@ pub(super) struct Position {
 }
 
 impl Position {
+    pub(super) fn place(self) -> Place {
+        let Self { partition, offset, timestamp, transaction } = self;
+        let transaction = transaction.map(|fate| match fate {
+            RecordFate::Committed => "committed",
+            RecordFate::Aborted => "aborted",
+            RecordFate::Open => "open",
+        });
+        Place { partition, offset, timestamp, transaction }
+    }
+
     pub(super) fn of(self, content: RecordView) -> RecordView {
         let Self { partition, offset, timestamp, transaction } = self;
         RecordView { partition, offset, timestamp, transaction, ..content }

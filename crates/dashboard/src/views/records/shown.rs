@@ -4,9 +4,10 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;
 
 use protocol::batch::RecordRef;
-use registry::{Decoded, Schemas, Style};
+use registry::{Decoded, SchemaId, Schemas, Style};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
+use transfer::record;
 
 use super::datum::{Datum, Decoder, Form, Registry};
 use super::filter::{DecodedRecord, Filter};
@@ -34,12 +35,14 @@ pub(crate) struct ShownQuery {
     tombstones: bool,
     key_as: Decoder,
     value_as: Decoder,
+    /// Whether each record is returned whole, as a line of a file.
+    download: bool,
 }
 
 impl ShownQuery {
     /// The names of the parameters.
-    pub(crate) const NAMES: [&str; 8] =
-        ["search", "ignoreCase", "key", "field", "equals", "tombstones", "keyAs", "valueAs"];
+    pub(crate) const NAMES: [&str; 9] =
+        ["search", "ignoreCase", "key", "field", "equals", "tombstones", "keyAs", "valueAs", "download"];
 }
 
 /// The response to the dashboard's request for records.
@@ -49,11 +52,17 @@ pub(crate) struct ShownPage {
 }
 
 #[derive(Serialize)]
-struct ShownRecord {
-    /// For downloads. A key or value that has a schema is JSON, and others are as they are stored.
-    #[serde(flatten)]
-    stored: RecordView,
-    shown: ShownParts,
+#[serde(untagged)]
+enum ShownRecord {
+    Row {
+        /// A key or value that has a schema is JSON, and others are as they are stored.
+        #[serde(flatten)]
+        stored: Box<RecordView>,
+        shown: Box<ShownParts>,
+    },
+    Download {
+        line: String,
+    },
 }
 
 #[derive(Serialize)]
@@ -96,6 +105,7 @@ fn beginning(text: &str, max_bytes: usize) -> String {
 
 struct ShownLens {
     filter: Filter,
+    is_download: bool,
     /// For the key and the value.
     decoders: [Decoder; 2],
     /// The subjects of the key and the value. Whether they exist is looked up when it first matters.
@@ -141,6 +151,26 @@ impl ShownLens {
             headers.map(|header| (String::from_utf8_lossy(header.key), header.value.map(Datum::plain)));
         DecodedRecord { key, value, headers: headers.collect() }
     }
+
+    /// The record as `minikafka export --decode` writes it.
+    fn line(&self, position: Position, record: &RecordRef<'_>) -> String {
+        let DecodedRecord { key, value, .. } = self.decode(record);
+        let decoded = |datum: Datum<'_>, header| {
+            let (number, _) = datum.schema.filter(|_| datum.error.is_none())?;
+            let (id, payload) = SchemaId::split(datum.bytes, header)?;
+            let codec = Handle::current().block_on(self.schemas.as_ref()?.for_reading(id)).ok()?;
+            record::Datum::decode(&codec, number, &payload)
+        };
+        let [of_key, of_value] = schema_headers(record);
+        let parts = [(key, of_key, record.key), (value, of_value, record.value)];
+        let parts = parts.map(|(datum, header, bytes)| {
+            datum.and_then(|datum| decoded(datum, header)).unwrap_or_else(|| record::Datum::readable(bytes))
+        });
+
+        let mut line = Vec::new();
+        record::write(&mut line, position.place(), parts, record.headers).expect("a vector takes any bytes");
+        String::from_utf8(line).expect("JSON is UTF-8")
+    }
 }
 
 /// Returns the parts of a record for the response. The key, the value, and all headers together show about
@@ -166,7 +196,8 @@ impl Lens for ShownLens {
     fn judge(&self, record: &RecordRef<'_>, limits: PageLimits) -> Judgement {
         let decoded = self.decode(record);
         let parts = || decoded.key.iter().chain(&decoded.value);
-        self.work.update(|work| work + parts().map(|datum| datum.text.len()).sum::<usize>());
+        let text_bytes: usize = parts().map(|datum| datum.text.len()).sum();
+        self.work.update(|work| work + text_bytes);
         if self.filter.rules_out(&decoded) {
             return Judgement { bytes: None, undecoded: None };
         }
@@ -179,6 +210,9 @@ impl Lens for ShownLens {
         let undecoded =
             undecoded.or_else(|| matches.is_none().then(|| "it is invalid or too large as JSON".to_owned()));
         let bytes = (matches == Some(true)).then(|| {
+            if self.is_download {
+                return 2 * (record.size + text_bytes);
+            }
             let ShownParts { key, value, headers } = shown_parts(decoded, limits.max_bytes);
             let values = headers.iter().filter_map(|(_, value)| value.as_ref());
             let shown = key.iter().chain(&value).chain(values).map(|shown| shown.len() + RECORD_OVERHEAD);
@@ -188,6 +222,10 @@ impl Lens for ShownLens {
     }
 
     fn view(&self, position: Position, record: &RecordRef<'_>, max_bytes: usize) -> ShownRecord {
+        if self.is_download {
+            return ShownRecord::Download { line: self.line(position, record) };
+        }
+
         let decoded = self.decode(record);
         let content = [&decoded.key, &decoded.value].map(|datum| {
             let datum = datum.as_ref()?;
@@ -198,7 +236,7 @@ impl Lens for ShownLens {
             })
         });
         let stored = position.of(RecordView::with(record, content, max_bytes));
-        ShownRecord { stored, shown: shown_parts(decoded, max_bytes) }
+        ShownRecord::Row { stored: Box::new(stored), shown: Box::new(shown_parts(decoded, max_bytes)) }
     }
 
     fn take_work(&self) -> usize {
@@ -213,7 +251,8 @@ pub(crate) async fn read(
     query: RecordQuery,
     shown: ShownQuery,
 ) -> Result<ShownPage, Problem> {
-    let ShownQuery { search, ignore_case, key, field, equals, tombstones, key_as, value_as } = shown;
+    let ShownQuery { search, ignore_case, key, field, equals, tombstones, key_as, value_as, download } =
+        shown;
     for (name, text) in [("search", &search), ("key", &key), ("field", &field), ("equals", &equals)] {
         if text.len() > FILTER_BYTES {
             return Err(Problem::invalid(name, format!("{name} must not exceed {FILTER_BYTES} bytes")));
@@ -223,6 +262,7 @@ pub(crate) async fn read(
     let filter = Filter::new(&search, ignore_case).with_key(key).with_field(field, equals);
     let lens = ShownLens {
         filter: filter.with_only_tombstones(tombstones),
+        is_download: download,
         decoders: [key_as, value_as],
         subjects: ["key", "value"].map(|part| (format!("{}-{part}", query.topic), OnceCell::new())),
         schemas: has_registry.then(|| Schemas::new(source.clone())),

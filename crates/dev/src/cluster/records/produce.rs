@@ -1,22 +1,21 @@
 //! Writes records like a producer with acks=all, by sending Produce requests to the leader of each partition.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use broker::BrokerService;
 use futures_util::future::join_all;
 use metadata::image::TopicImage;
 use protocol::ErrorCode;
-use protocol::batch::{BatchBuilder, RecordData, record_size};
+use protocol::batch::BatchBuilder;
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{ProduceRequest, TopicName};
+use registry::Schemas;
 use serde::{Deserialize, Deserializer, Serialize};
+use transfer::record::{Content, Encoder, Invalid, JsonRecord, Partitioning, REJECTIONS, Texts};
 use utoipa::ToSchema;
 
-use super::RecordHeader;
 use crate::cluster::Cluster;
 use crate::cluster::route::at_most;
 use crate::cluster::topics::asking::{check_partition, topic_in};
@@ -29,42 +28,10 @@ const RECORDS_MAX: usize = 100_000;
 const TIMEOUT_MS: i32 = 5_000;
 /// How long a new leader may take to learn of its election.
 const ELECTION_NOTICE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The errors that prove that the leader has not appended the batch. Any other error, even NOT_LEADER_OR_FOLLOWER,
-/// can also be returned after the append.
-const REJECTIONS: [ErrorCode; 6] = [
-    ErrorCode::CORRUPT_MESSAGE,
-    ErrorCode::INVALID_RECORD,
-    ErrorCode::INVALID_TIMESTAMP,
-    ErrorCode::MESSAGE_TOO_LARGE,
-    ErrorCode::NOT_ENOUGH_REPLICAS,
-    ErrorCode::RECORD_LIST_TOO_LARGE,
-];
-
-/// A record to produce. Pass the key and the value either as text or as base64. An omitted key or value is null.
-#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct NewRecord {
-    /// The key, as text.
-    pub key: Option<String>,
-    /// The key, as base64.
-    pub key_base64: Option<String>,
-    /// The value, as text.
-    pub value: Option<String>,
-    /// The value, as base64.
-    pub value_base64: Option<String>,
-    /// The partition. By default, keys are partitioned as in the Java producer, and a request's keyless records are
-    /// distributed round-robin.
-    pub partition: Option<i32>,
-    /// The timestamp in milliseconds since the Unix epoch. Defaults to the current time.
-    pub timestamp: Option<i64>,
-    /// The headers, in order.
-    #[serde(default)]
-    pub headers: Vec<RecordHeader>,
-}
 
 /// The records to write, at most 100,000.
 #[derive(ToSchema)]
-pub(super) struct NewRecords(pub(super) Vec<NewRecord>);
+pub(super) struct NewRecords(pub(super) Vec<JsonRecord>);
 
 impl<'de> Deserialize<'de> for NewRecords {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -132,68 +99,28 @@ fn with_outcomes(mut problem: Problem, outcomes: &[Outcome]) -> Problem {
 /// A batch, and the positions of its records in the request.
 type Batch = (BatchBuilder, Vec<usize>);
 
-fn bytes<'a>(
-    field: &str,
-    text: Option<&'a String>,
-    base64: Option<&String>,
-) -> Result<Option<Cow<'a, [u8]>>, Problem> {
-    let invalid = |why: String| Problem::invalid(&format!("{field}Base64"), why);
-    match (text, base64) {
-        (text, None) => Ok(text.map(|text| text.as_bytes().into())),
-        (None, Some(base64)) => Ok(Some(
-            STANDARD.decode(base64).map_err(|error| invalid(format!("invalid base64: {error}")))?.into(),
-        )),
-        (Some(_), Some(_)) => Err(invalid("pass either text or base64, not both".to_owned())),
-    }
-}
-
 /// Puts records into batches of at most `batch_bytes`, by partition.
 struct Batching<'a> {
     topic: &'a TopicImage,
     batch_bytes: usize,
     now_ms: i64,
-    /// The number of records without a key so far.
-    keyless_count: i32,
+    partitioning: Partitioning,
     batches: BTreeMap<i32, Vec<Batch>>,
 }
 
 impl Batching<'_> {
-    fn add(&mut self, position: usize, record: &NewRecord) -> Result<(), Problem> {
-        let key = bytes("key", record.key.as_ref(), record.key_base64.as_ref())?;
-        let value = bytes("value", record.value.as_ref(), record.value_base64.as_ref())?;
-        let headers = record.headers.iter();
-        let values =
-            headers.clone().map(|h| bytes("headers.value", h.value.as_ref(), h.value_base64.as_ref()));
-        let values = values.collect::<Result<Vec<_>, _>>()?;
-        let headers: Vec<_> =
-            headers.zip(&values).map(|(h, value)| (h.key.as_bytes(), value.as_deref())).collect();
-
-        let timestamp = record.timestamp.unwrap_or(self.now_ms);
-        if timestamp < 0 {
-            return Err(Problem::invalid("timestamp", "a timestamp cannot be negative"));
-        }
-
-        let count = i32::try_from(self.topic.partitions.len()).unwrap_or(i32::MAX).max(1);
-        let partition = match (record.partition, &key) {
-            (Some(partition), _) => partition,
-            (None, Some(key)) => client::partition_for_key(key, count),
-            (None, None) => {
-                self.keyless_count += 1;
-                (self.keyless_count - 1) % count
-            }
-        };
+    fn add(&mut self, position: usize, record: &Content) -> Result<(), Problem> {
+        let partition = self.partitioning.of(record);
         check_partition(self.topic, partition)?;
 
         // The size is an upper bound, computed with the largest offset and timestamp deltas. A record that
         // exceeds the limit by itself gets its own batch, and the leader decides whether to accept it.
-        let data = RecordData { key: key.as_deref(), value: value.as_deref(), headers: &headers };
-        let (size, batches) =
-            (record_size(i32::MAX, i64::MAX, &data), self.batches.entry(partition).or_default());
-        if batches.last().is_none_or(|(batch, _)| batch.size() + size > self.batch_bytes) {
+        let batches = self.batches.entry(partition).or_default();
+        if batches.last().is_none_or(|(batch, _)| batch.size() + record.size() > self.batch_bytes) {
             batches.push(Batch::default());
         }
         if let Some((batch, positions)) = batches.last_mut() {
-            batch.push(timestamp, &data);
+            record.with_data(|data| _ = batch.push(record.timestamp.unwrap_or(self.now_ms), data));
             positions.push(position);
         }
         Ok(())
@@ -201,9 +128,25 @@ impl Batching<'_> {
 }
 
 impl Cluster {
+    /// Encodes records, and [writes](Self::produce) them.
+    pub(super) async fn produce_json(
+        self: &Arc<Self>,
+        topic: &str,
+        records: Vec<JsonRecord>,
+    ) -> Result<Produced, Problem> {
+        let schemas = Schemas::new(self.clone());
+        let mut encoder = Encoder::new(topic, Some(&schemas), Texts::Literal);
+        let mut contents = Vec::with_capacity(records.len());
+        for (position, record) in records.into_iter().enumerate() {
+            let invalid = |Invalid { field, why }| Problem::invalid(&format!("[{position}].{field}"), why);
+            contents.push(encoder.content(&record).await.map_err(invalid)?);
+        }
+        self.produce(topic, &contents).await
+    }
+
     /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the error's `context`
     /// has the outcome of each record. An error without a `context` means that nothing was written.
-    pub async fn produce(&self, topic: &str, records: &[NewRecord]) -> Result<Produced, Problem> {
+    pub async fn produce(&self, topic: &str, records: &[Content]) -> Result<Produced, Problem> {
         // Keep rules from moving the topic's leaders during the write. `prevent` may have to wait for a move
         // in progress, so read the metadata again after it returns.
         let topic_id = topic_in(&*self.newest_metadata()?, topic)?.id;
@@ -224,7 +167,7 @@ impl Cluster {
             topic: &topic,
             batch_bytes,
             now_ms: net::wall_ms(),
-            keyless_count: 0,
+            partitioning: Partitioning::new(topic.partitions.len().try_into().unwrap_or(i32::MAX)),
             batches: BTreeMap::new(),
         };
         for (position, record) in records.iter().enumerate() {

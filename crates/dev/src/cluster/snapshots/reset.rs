@@ -7,12 +7,13 @@ use std::collections::HashSet;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker::BrokerService;
 use broker::request_log::Query;
 use broker::selector::Selector;
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use net::dev::{Backlog, Recalled};
 use protocol::versions::ApiKey;
 use tokio::task::spawn_blocking;
@@ -53,14 +54,20 @@ impl Cluster {
         self.restore_clock(clock)
     }
 
-    /// Like [`Cluster::start`], but first loads the snapshot `from`, if there is one. Saves the initial state
-    /// for later resets.
+    /// Like [`Cluster::start`], but first loads the snapshot `from`, if there is one, and afterwards runs
+    /// `prepare`. Saves the resulting state for later resets.
     pub async fn start_from(
         self: &Arc<Self>,
         mut from: Option<Snapshot>,
         launcher: Arc<Launcher>,
+        prepare: Option<LocalBoxFuture<'_, Result<(), String>>>,
     ) -> Result<(), String> {
+        self.is_preparing.store(prepare.is_some(), Ordering::Relaxed);
         if let Some(snapshot) = &mut from {
+            snapshot
+                .resume(net::wall_ms())
+                .map_err(|error| format!("--from: cannot read its clock: {error}"))?;
+
             // Settings from the command line of `dev` override those in the snapshot.
             snapshot.manifest.settings = snapshot.manifest.settings.with(self.setup.settings);
             let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
@@ -80,6 +87,15 @@ impl Cluster {
             self.wait_until_all_serve().await.map_err(|problem| problem.detail)?;
         }
 
+        // Tests must not see the requests of the preparation.
+        if let Some(prepare) = prepare {
+            self.mute_events(true);
+            prepare.await?;
+            self.reset_request_log();
+            self.mute_events(false);
+            from = None;
+        }
+
         // Save the initial state, which a reset restores by default. The cluster is still usable if this
         // fails.
         if self.setup.is_throw_away {
@@ -92,6 +108,7 @@ impl Cluster {
                 Err(problem) => tracing::warn!("The cluster cannot be reset to its start: {problem}"),
             }
         }
+        self.is_preparing.store(false, Ordering::Relaxed);
         Box::pin(self.join_exploration()).await
     }
 

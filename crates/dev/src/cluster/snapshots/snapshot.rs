@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::{Arc, OnceLock};
 
-use broker::BrokerService;
 use broker::group::OFFSETS_TOPIC;
 use broker::reads::TRANSACTIONS_TOPIC;
+use broker::{BrokerService, SavedAges};
 use bytes::Bytes;
 use metadata::MetadataImage;
 use serde::{Deserialize, Serialize};
@@ -133,6 +133,18 @@ impl Snapshot {
     /// Whether the snapshot was taken in ZooKeeper mode.
     pub fn has_zookeeper(&self) -> bool {
         self.znodes.is_some()
+    }
+
+    /// Keeps the time since the snapshot was taken from counting toward any retention.
+    pub(super) fn resume(&mut self, now_ms: i64) -> serde_json::Result<()> {
+        let ends = self.logs.iter().filter_map(|(name, log)| {
+            Some(((self.image.topics.by_name(&name.topic)?.id, name.partition), log.end))
+        });
+
+        let mut ages: SavedAges = serde_json::from_slice(&self.clock)?;
+        ages.pause(self.manifest.time, now_ms, ends);
+        self.clock = serde_json::to_vec(&ages)?;
+        Ok(())
     }
 
     pub(super) fn bytes(&self) -> u64 {

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use client::{NewTopic, Topic};
-use dashboard::source::{Change, Content};
+use dashboard::source::Change;
 use protocol::ErrorCode;
 use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
@@ -15,7 +13,7 @@ use protocol::messages::{
 };
 
 use crate::cluster::topics::check_code;
-use crate::cluster::{Cluster, NewOffset, NewOffsets, NewRecord, RecordHeader, TargetOffset, TopicWish};
+use crate::cluster::{Cluster, NewOffset, NewOffsets, TargetOffset, TopicWish};
 use crate::problem::Problem;
 
 /// In DeleteRecords, this stands for the high watermark.
@@ -54,9 +52,7 @@ pub(super) async fn apply(cluster: &Cluster, change: Change) -> Result<(), Probl
             .await
             .map(drop),
         Change::EmptyTopic(topic) => empty(cluster, topic).await,
-        Change::Produce { topic, partition, content } => {
-            cluster.produce(&topic, &[NewRecord { partition, ..record(content) }]).await.map(drop)
-        }
+        Change::Produce { topic, content } => cluster.produce(&topic, &[content]).await.map(drop),
         Change::SetOffsets { group, offsets } => {
             let offsets = offsets.into_iter().map(|(name, offset)| NewOffset {
                 topic: name.topic,
@@ -70,21 +66,6 @@ pub(super) async fn apply(cluster: &Cluster, change: Change) -> Result<(), Probl
         }
         Change::DeleteOffsets { group, topic } => delete_offsets(cluster, &group, &topic).await,
         Change::DeleteGroup(group) => cluster.delete_group(&group).await.map(drop),
-    }
-}
-
-fn record(Content { key, value, headers }: Content) -> NewRecord {
-    let base64 = |bytes: Option<Vec<u8>>| bytes.map(|bytes| STANDARD.encode(bytes));
-    let headers = headers.into_iter().map(|(key, value)| RecordHeader {
-        key,
-        value: None,
-        value_base64: base64(value),
-    });
-    NewRecord {
-        key_base64: base64(key),
-        value_base64: base64(value),
-        headers: headers.collect(),
-        ..NewRecord::default()
     }
 }
 

@@ -44,22 +44,32 @@ impl<'a> Decoder<'a> {
                 decoder.value(item, depth + 1)
             }),
             Type::Union(branches) => {
-                let branch = branches.get(self.count()?).ok_or("the union has no such branch")?;
-                self.branch(branch, depth + 1)
+                let (earlier, rest) = branches.split_at_checked(self.count()?).unwrap_or_default();
+                self.branch(rest.first().ok_or("the union has no such branch")?, earlier, depth + 1)
             }
             Type::Named(name) => self.named(&self.schema.names[name], depth + 1),
         }
     }
 
-    fn branch(&mut self, branch: &Type, depth: usize) -> Result<(), String> {
-        if !self.style.is_console() || matches!(branch, Type::Primitive(Primitive::Null, _)) {
-            return self.value(branch, depth);
+    fn branch(&mut self, branch: &Type, earlier: &[Type], depth: usize) -> Result<(), String> {
+        let start = self.output.len();
+        self.value(branch, depth)?;
+
+        // A readable value names its branch only if it would otherwise be encoded in another one.
+        let is_named = match self.style {
+            _ if matches!(branch, Type::Primitive(Primitive::Null, _)) => false,
+            Style::Compact => false,
+            Style::Readable => self.schema.fits_any(earlier, &self.output[start..]),
+            Style::Console | Style::ConsoleWithFieldNames => true,
+        };
+        if !is_named {
+            return Ok(());
         }
 
-        self.output.push('{');
-        write_string(&mut self.output, branch.name());
-        self.output.push(':');
-        self.value(branch, depth)?;
+        let mut label = "{".to_owned();
+        write_string(&mut label, branch.name());
+        label.push(':');
+        self.output.insert_str(start, &label);
         self.output.push('}');
         Ok(())
     }

@@ -6,7 +6,7 @@ use indexmap::IndexMap;
 
 use super::logical::{self, Binary, Temporal};
 use super::{Definition, Field, Named, Primitive, Schema, Type};
-use crate::json::{Json, Object};
+use crate::json::{Dialect, Json, Object};
 use crate::limits::{Budget, TOO_LARGE_VALUE};
 use crate::schema::Mismatch;
 use crate::schema::notation::{Style, parse_decimal, parse_hexadecimal, rescaled};
@@ -41,6 +41,17 @@ impl Schema {
 
         budget.check().map_err(|_| TOO_LARGE_VALUE)?;
         encoded.map(|()| output).map_err(|mismatch| mismatch.to_string())
+    }
+
+    /// Whether a readable value that is not null could be encoded in one of these branches of a union.
+    pub(super) fn fits_any(&self, branches: &[Type], text: &str) -> bool {
+        let mut branches = branches.iter().filter(|branch| branch.name() != "null").peekable();
+        let value = branches.peek().and_then(|_| Json::parse(text, Dialect::WithComments).ok());
+        value.is_some_and(|value| {
+            let budget = Budget::for_value(text.len());
+            let encoder = Encoder { schema: self, notation: Notation::Readable, budget: &budget };
+            branches.any(|branch| encoder.value(branch, &value, &mut Vec::new()).is_ok())
+        })
     }
 }
 

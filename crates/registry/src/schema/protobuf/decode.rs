@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use prost_reflect::{DynamicMessage, SerializeOptions};
+use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::ser::Formatter;
 
 use super::{Schema, print, size};
@@ -23,15 +23,20 @@ struct Output {
 struct Depth(usize);
 
 impl Schema {
-    pub(in crate::schema) fn decode(&self, mut payload: &[u8], style: Style) -> Result<String, String> {
-        // The record starts with the indexes of its message within the file. None at all stands for the first message.
-        let count = read_zigzag(&mut payload)?;
-        let mut index = || usize::try_from(read_zigzag(&mut payload).ok()?).ok();
+    /// A record starts with the indexes of its message within the file. None at all stands for the first message.
+    pub(crate) fn take_message(&self, payload: &mut &[u8]) -> Result<MessageDescriptor, String> {
+        let count = read_zigzag(payload)?;
+        let mut index = || usize::try_from(read_zigzag(payload).ok()?).ok();
         let mut message =
             if count == 0 { Some(0) } else { index() }.and_then(|at| self.linked.messages().nth(at));
         for _ in 1..count.min(NESTING as i64) {
             message = message.and_then(|outer| outer.child_messages().nth(index()?));
         }
+        message.ok_or_else(|| "the schema does not have the record's message".to_owned())
+    }
+
+    pub(in crate::schema) fn decode(&self, mut payload: &[u8], style: Style) -> Result<String, String> {
+        let message = self.take_message(&mut payload)?;
 
         let mut parts = 0;
         if style == Style::Readable {
@@ -41,7 +46,6 @@ impl Schema {
             return Err(TOO_LARGE_VALUE.to_owned());
         }
 
-        let message = message.ok_or("the schema does not have the record's message")?;
         let value = DynamicMessage::decode(message, payload).map_err(|error| error.to_string())?;
 
         let limit = style.output_limit(payload.len());

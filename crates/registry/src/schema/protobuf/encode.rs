@@ -14,7 +14,7 @@ use crate::schema::notation::{EncodeOptions, parse_decimal, rescaled};
 use crate::schema::varint::write_zigzag;
 
 impl Schema {
-    pub(in crate::schema) fn message(&self, options: &EncodeOptions) -> Result<MessageDescriptor, String> {
+    pub(crate) fn message(&self, options: &EncodeOptions) -> Result<MessageDescriptor, String> {
         let Some(name) = &options.message else {
             return self.linked.messages().next().ok_or_else(|| "the schema has no message".to_owned());
         };

@@ -10,7 +10,7 @@ const BAR_WIDTH: u64 = 30;
 
 /// How much of the work is done.
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub struct Progress {
     total: u64,
     start: Instant,
     /// When the bar is drawn again. `None`: nobody sees it.
@@ -20,14 +20,14 @@ pub(crate) struct Progress {
 
 impl Progress {
     /// Begins now.
-    pub(crate) fn new(total: u64) -> Self {
+    pub fn new(total: u64) -> Self {
         let start = Instant::now();
         let due = (total > 0 && stderr().is_terminal()).then(|| start + REDRAW_INTERVAL);
         Self { total, start, due, is_drawn: false }
     }
 
     /// Notes how much is done.
-    pub(crate) fn at(&mut self, done: u64) {
+    pub fn at(&mut self, done: u64) {
         let Some(due) = self.due else { return };
         let now = Instant::now();
         if now >= due {
@@ -39,7 +39,7 @@ impl Progress {
     }
 
     /// Removes the bar, before a line is printed and at the end.
-    pub(crate) fn clear(&mut self) {
+    pub fn clear(&mut self) {
         if std::mem::take(&mut self.is_drawn) {
             let _ = write!(stderr(), "\r\x1b[K");
         }
