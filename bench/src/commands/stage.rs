@@ -31,7 +31,7 @@ pub(super) struct Stage {
 }
 
 const GROUP_RESOURCE: i8 = 32;
-const SCHEMA: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"note","type":"string"}]}"#;
+pub(super) const SCHEMA: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"note","type":"string"}]}"#;
 
 /// Creates `size.topics` topics with four partitions, and a group for each.
 pub(super) fn add_topics_and_groups(dev: &Dev, size: Size) {
@@ -82,7 +82,11 @@ impl Stage {
         self.folder.path().join("input")
     }
 
-    /// Splits a command line into words, and replaces its upper-case placeholders. `GROUP` is a new group each time.
+    pub(super) fn export(&self) -> PathBuf {
+        self.folder.path().join("export")
+    }
+
+    /// Splits a command line into words, and replaces its upper-case placeholders. `GROUP` is a new name each time.
     pub(super) fn words(&self, line: &str) -> io::Result<Vec<String>> {
         let group = format!("run-{}", self.runs.replace(self.runs.get() + 1));
         if line.contains("GROUP") {
@@ -97,6 +101,7 @@ impl Stage {
             ("REGISTRY", self.dev.schema_registry_url()),
             ("RECORDS", &self.size.records.to_string()),
             ("SEGMENT", &segment.map(|file| file.display().to_string()).unwrap_or_default()),
+            ("EXPORT", &self.export().display().to_string()),
             ("GROUP", &group),
             ("SCHEMA", SCHEMA),
         ];

@@ -92,6 +92,13 @@ pub(super) const TOOLS: &[Tool] = &[
         class: Some("LogDirsCommand"),
         line: "kafka-log-dirs --bootstrap-server SERVER --describe",
     },
+    Tool { name: "export", class: None, line: "export --bootstrap-server SERVER --topic wide" },
+    Tool {
+        name: "export with schemas",
+        class: None,
+        line: "export --bootstrap-server SERVER --topic avro --decode",
+    },
+    Tool { name: "import", class: None, line: "import --bootstrap-server SERVER --topic GROUP EXPORT" },
     Tool { name: "cluster health", class: None, line: "cluster health --bootstrap-server SERVER" },
     Tool {
         name: "Avro console producer",
@@ -125,7 +132,7 @@ impl Tool {
     }
 }
 
-/// Runs the producers once for the topics that the other tools read.
+/// Runs the producers once for the topics and the export that the other tools read.
 pub(super) fn fill(stage: &Stage) -> io::Result<()> {
     for tool in TOOLS.iter().filter(|tool| tool.name.contains("console producer")) {
         time(
@@ -133,7 +140,12 @@ pub(super) fn fill(stage: &Stage) -> io::Result<()> {
             stage,
         )?;
     }
-    Ok(())
+
+    let mut export = dying_with_the_test(setup::minikafka());
+    export
+        .args(stage.words("export --bootstrap-server SERVER --topic wide")?)
+        .stdout(File::create(stage.export())?);
+    export.status()?.success().then_some(()).ok_or_else(|| io::Error::other("the export has failed"))
 }
 
 fn time(command: &mut Command, stage: &Stage) -> io::Result<Duration> {

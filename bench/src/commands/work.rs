@@ -12,7 +12,7 @@ use protocol::batch::BatchBuilder;
 use protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId, ShareGroupHeartbeatRequest};
 use serde_json::json;
 
-use super::stage::{Size, add_topics_and_groups};
+use super::stage::{SCHEMA, Size, add_topics_and_groups};
 use crate::usage;
 
 type Work = fn(Size) -> io::Result<Duration>;
@@ -25,6 +25,7 @@ pub(super) const WORK: &[(&str, Work)] = &[
     ("first screen of the dashboard", dashboard),
     ("write through the control API", write),
     ("reset to a snapshot", reset),
+    ("start with a declared file", declared),
 ];
 
 const TOPIC: &str = "work";
@@ -141,4 +142,27 @@ fn reset(size: Size) -> io::Result<Duration> {
     add_topics_and_groups(&dev, size);
     dev.post("snapshots", json!({"name": "filled"}));
     Ok(timed(|| drop(dev.post("reset", json!({"to": "filled"})))))
+}
+
+/// A fifth of `size.topics`, with 100 seed records each. Every fifth of those topics has a schema.
+fn declared(size: Size) -> io::Result<Duration> {
+    let folder = tempfile::tempdir()?;
+    let names = || (0..size.topics / 5).map(|number| format!("topic-{number}"));
+    let topics = names().map(|name| json!({"name": name, "partitions": 3, "records": "seeds.jsonl"}));
+    let schemas =
+        names().step_by(5).map(|name| json!({"subject": format!("{name}-value"), "file": "order.avsc"}));
+    let seeds = (0..100)
+        .map(|id| format!("{}\n", json!({"key": id.to_string(), "value": {"id": id, "note": "tea"}})));
+
+    let file = folder.path().join("stack.json");
+    std::fs::write(
+        &file,
+        json!({"topics": Vec::from_iter(topics), "schemas": Vec::from_iter(schemas)}).to_string(),
+    )?;
+    std::fs::write(folder.path().join("seeds.jsonl"), String::from_iter(seeds))?;
+    std::fs::write(folder.path().join("order.avsc"), SCHEMA)?;
+
+    let began = Instant::now();
+    let _dev = Dev::start(&["--apply", &file.display().to_string()]);
+    Ok(began.elapsed())
 }
