@@ -13,6 +13,7 @@ mod modules;
 mod outage;
 mod persistence;
 mod promises;
+mod recipe;
 mod tags;
 
 use std::time::Instant;
@@ -84,6 +85,7 @@ fn test(docker: &Docker<'_>, program: &str, extent: Extent) -> Result<(), Failed
         containers::test_bare(docker)?;
     }
     compose::test(docker, extent)?;
+    recipe::test(docker)?;
     persistence::test(docker, extent)?;
     if extent == Extent::Full {
         outage::test(docker)?;

@@ -104,14 +104,23 @@ pub(super) fn test(docker: &Docker<'_>, extent: Extent) -> Result<(), Failed> {
         docker.shell.run("sh", &["docker/tests/secrets.sh", &docker.secrets()])?;
     }
     for file in FILES.iter().filter(|file| file.extent <= extent) {
-        let tested = test_file(docker, file);
-        if tested.is_err() {
-            docker.compose(file.path, &["logs", "--tail", "50"])?;
-        }
-        docker.compose(file.path, &["down", "-v", "-t", "3"])?;
-        tested.map_err(|Failed(why)| Failed(format!("{}: {why}", file.path)))?;
+        with_cleanup(docker, file.path, || test_file(docker, file))?;
     }
     Ok(())
+}
+
+/// Runs the test of a compose file, prints the logs if it fails, and removes the containers.
+pub(super) fn with_cleanup(
+    docker: &Docker<'_>,
+    path: &str,
+    test: impl FnOnce() -> Result<(), Failed>,
+) -> Result<(), Failed> {
+    let tested = test();
+    if tested.is_err() {
+        docker.compose(path, &["logs", "--tail", "50"])?;
+    }
+    docker.compose(path, &["down", "-v", "-t", "3"])?;
+    tested.map_err(|Failed(why)| Failed(format!("{path}: {why}")))
 }
 
 fn test_file(docker: &Docker<'_>, file: &File) -> Result<(), Failed> {
