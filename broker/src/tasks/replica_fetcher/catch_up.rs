@@ -15,10 +15,12 @@ const MEMORY: u32 = 32;
 /// What one response held.
 #[derive(Debug, Default)]
 pub(super) struct Received {
+    /// What a partition that is behind was allowed to get.
+    share: i32,
     /// The number of partitions that are behind, and their bytes.
     behind: i32,
     behind_bytes: usize,
-    /// Whether a partition that is not behind got records.
+    /// Whether a partition got records, but has no use for a larger response.
     has_others: bool,
 }
 
@@ -30,7 +32,7 @@ impl Received {
             self.behind += 1;
             self.behind_bytes += bytes;
         }
-        self.has_others |= !is_behind && bytes > 0;
+        self.has_others |= bytes > 0 && !is_most_of(bytes, self.share);
         is_behind
     }
 }
@@ -54,6 +56,11 @@ pub(super) struct CatchUp {
 }
 
 impl CatchUp {
+    /// Begins the account of a response.
+    pub(super) fn receive(&self, default_bytes: i32) -> Received {
+        Received { share: self.share(default_bytes), ..Received::default() }
+    }
+
     /// Notes a response, and how long it took.
     pub(super) fn on_response(&mut self, received: &Received, took_ms: i64, default_bytes: i32) {
         self.partitions = received.behind;
@@ -85,6 +92,10 @@ impl CatchUp {
     /// The bytes to request of a partition that is behind. A quarter of the response stays for the others.
     pub(super) fn partition_bytes(&mut self, default_bytes: i32, response_bytes: i32) -> i32 {
         self.allowance = self.allowance.min(response_bytes / 4 * 3).max(default_bytes);
+        self.share(default_bytes)
+    }
+
+    fn share(&self, default_bytes: i32) -> i32 {
         (self.allowance / self.partitions.max(1)).max(default_bytes)
     }
 }
@@ -100,9 +111,9 @@ mod tests {
         let mut catch_up = CatchUp::default();
         let fetch = |_| {
             let bytes = catch_up.partition_bytes(MIB, 10 * MIB);
-            let mut received = Received::default();
+            let mut received = catch_up.receive(MIB);
             (0..partitions).for_each(|_| assert!(received.add(bytes as usize, MIB)));
-            assert!(!received.add(other_bytes, MIB));
+            received.add(other_bytes, MIB);
 
             catch_up.on_response(&received, took_ms((bytes / MIB * partitions).into()), MIB);
             bytes / MIB
@@ -125,6 +136,12 @@ mod tests {
     fn response_takes_several_round_trips_only_while_the_other_partitions_are_idle() {
         assert_eq!(requested(1, 0, with_send_buffer), [1, 2, 4, 7, 7, 7, 7, 7, 7, 7]);
         assert_eq!(requested(1, 100, with_send_buffer), [1, 2, 4, 2, 2, 2, 2, 2, 2, 2]);
+    }
+
+    #[test]
+    fn partition_with_large_batches_counts_as_busy_too() {
+        let with_600_kb = |mib| with_send_buffer(mib + 1);
+        assert_eq!(requested(1, 600_000, with_600_kb), [1, 1, 2, 3, 1, 1, 1, 1, 1, 1]);
     }
 
     #[test]

@@ -22,7 +22,7 @@ use protocol::messages::{FetchRequest, FetchResponse};
 use storage::TopicPartition;
 
 use super::Key;
-use super::catch_up::{CatchUp, Received};
+use super::catch_up::CatchUp;
 use super::response::{self, FetcherStep};
 use super::session::{FetchSettings, FollowerSession, Position};
 use crate::clock::millis;
@@ -379,7 +379,7 @@ impl Fetcher {
         }
 
         let default_bytes = ctx.settings().replica_fetch_max_bytes;
-        let mut received = Received::default();
+        let mut received = self.catch_up.receive(default_bytes);
         for topic in &response.responses {
             for data in &topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
