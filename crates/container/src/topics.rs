@@ -2,6 +2,7 @@
 //! does.
 
 use std::error::Error;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use client::{Admin, Client, Config};
@@ -45,6 +46,11 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
         .unwrap_or(BROKER_START_TIMEOUT);
     let end = Instant::now() + Duration::from_secs(timeout);
 
+    // The client would warn of a broker that is only starting.
+    while TcpStream::connect((host, listener.port)).is_err() && Instant::now() < end {
+        std::thread::sleep(RETRY_BACKOFF);
+    }
+
     let created = net::tasks::block_on(async {
         let admin = admin(config, host, listener.port)?;
         loop {
@@ -82,10 +88,12 @@ fn topics(variables: &Pairs) -> (Vec<Topic>, Vec<String>) {
     // In a compose file, the separator for one topic a line is written as `$'\n'`.
     let separator = separator.map_or(",", |text| if text == "$'\\n'" { "\n" } else { text });
     let entries = text.map(String::as_str).unwrap_or_default().split(separator).map(str::trim);
-    let mut topics = Vec::new();
+    let mut topics: Vec<Topic> = Vec::new();
     let mut wrong = Vec::new();
     for entry in entries.filter(|entry| !entry.is_empty()) {
         match topic(entry) {
+            // A request with a name twice creates neither.
+            Some(topic) if topics.iter().any(|earlier| earlier.name == topic.name) => {}
             Some(topic) => topics.push(topic),
             None => wrong.push(entry.to_owned()),
         }
@@ -154,7 +162,7 @@ mod tests {
             (topics.iter().map(shown).collect::<Vec<_>>(), wrong)
         };
         assert_eq!(read(&[]), (Vec::new(), Vec::new()));
-        let (topics, wrong) = read(&[("KAFKA_CREATE_TOPICS", "test:1:1, log:3:2:compact,demo,")]);
+        let (topics, wrong) = read(&[("KAFKA_CREATE_TOPICS", "test:1:1, log:3:2:compact,demo,test:2:1,")]);
         assert_eq!(topics, ["test/1/1/0", "log/3/2/1"]);
         assert_eq!(wrong, ["demo"]);
         let lines = [("KAFKA_CREATE_TOPICS", "a:1:1\nb:1:1\n"), ("KAFKA_CREATE_TOPICS_SEPARATOR", "$'\\n'")];
