@@ -10,7 +10,7 @@ use client::{Client, Config};
 use container::health::{self, APPLY_VARIABLE};
 use net::client::ClientSecurity;
 use registry::{Schemas, Transport};
-use transfer::apply::Declaration;
+use transfer::apply::{Declaration, Mode};
 use transfer::{Cluster, RegistryAccess};
 
 /// How long a container waits for the other brokers, which includes pulling their images.
@@ -77,8 +77,13 @@ pub(crate) async fn apply(
 
     loop {
         let report = &mut |line: &str| tracing::info!(target: "minikafka", "{}", printable(line));
-        match Box::pin(transfer::apply::run(&cluster, file, false, report)).await {
-            Ok(()) => return Ok(()),
+        match Box::pin(transfer::apply::run(&cluster, file, Mode::Start, report)).await {
+            Ok(warnings) => {
+                warnings.iter().for_each(
+                    |warning| tracing::warn!(target: "minikafka", "Not applied: {}", printable(warning)),
+                );
+                return Ok(());
+            }
             Err(error) if !error.is_transient() || Instant::now() >= deadline => {
                 return Err(printable(&error.to_string()));
             }

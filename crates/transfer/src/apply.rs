@@ -4,6 +4,7 @@
 
 mod access;
 mod declaration;
+mod placement;
 mod seeds;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -14,7 +15,7 @@ pub use self::access::set_password;
 pub use self::declaration::Declaration;
 use self::declaration::DeclaredSchema;
 use self::seeds::Seeds;
-use crate::schemas::{Registration, Schema};
+use crate::schemas::{Origin, Registration, Schema};
 use crate::topics::{self, Step};
 use crate::{Cluster, Error, Report, Result};
 
@@ -23,24 +24,60 @@ const CONCURRENT_TOPICS: usize = 16;
 /// The versions of declared schemas count from here, so that they sort after those that a registry has.
 const FIRST_DECLARED_VERSION: i32 = 1 << 30;
 
-/// Checks the file against the cluster, reports the plan, and carries it out unless `is_dry_run`.
+/// Who applies a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// A user who only wants the plan.
+    DryRun,
+    /// A user who wants the file applied as a whole.
+    Command,
+    /// A server that starts. What has become of a topic since its creation must not stop it.
+    Start,
+}
+
+/// Checks the file against the cluster, reports the plan, and carries it out. Returns a warning for each difference
+/// that remains.
 ///
 /// # Errors
 ///
 /// The file cannot be applied, and nothing has changed. Or the cluster has failed, and the message says in which step.
-pub async fn run(cluster: &Cluster, file: &Declaration, is_dry_run: bool, report: Report<'_>) -> Result<()> {
+pub async fn run(
+    cluster: &Cluster,
+    file: &Declaration,
+    mode: Mode,
+    report: Report<'_>,
+) -> Result<Vec<String>> {
     let admin = cluster.client.admin();
 
     // Plan everything.
-    let mut schemas = plan_schemas(cluster, file).await?;
     let plans =
         topics::plan(&admin, &Vec::from_iter(file.topics.iter().map(|declared| &declared.topic))).await?;
+    let mut schemas = plan_schemas(cluster, file).await?;
     let mut steps = Vec::new();
     let mut seeds = Vec::new();
+    let mut warnings = Vec::from_iter(schemas.warnings());
     for (declared, plan) in file.topics.iter().zip(plans) {
-        let plan = plan.map_err(|error| error.at(file.place(declared.line)))?;
-        if let Some(path) = &declared.records {
-            seeds.push(Seeds::plan(cluster, &declared.topic.name, path, &plan, &schemas).await?);
+        let name = &declared.topic.name;
+        let at_line = |error: Error| error.at(file.place(declared.line));
+        let mut plan = plan.map_err(at_line)?;
+        match &declared.records {
+            Some(_) if mode == Mode::Start && plan.is_offline => {
+                warnings
+                    .push(format!("topic {name} has an offline partition, so its records are not checked"));
+            }
+            Some(path) => {
+                let planned = Seeds::plan(cluster, name, path, &plan, &schemas).await?;
+                plan.conflicts.extend(planned.conflict());
+                warnings.extend(planned.warning());
+                seeds.push(planned);
+            }
+            None => {}
+        }
+
+        let mut conflicts = plan.conflicts.into_iter().map(at_line);
+        match mode {
+            Mode::Start => warnings.extend(conflicts.map(|conflict| conflict.to_string())),
+            Mode::DryRun | Mode::Command => conflicts.next().map_or(Ok(()), Err)?,
         }
         steps.extend(plan.steps);
     }
@@ -51,11 +88,10 @@ pub async fn run(cluster: &Cluster, file: &Declaration, is_dry_run: bool, report
     let changes =
         changes.chain(steps.iter().map(Step::to_string)).chain(seeds.iter().filter_map(Seeds::step));
     let changes = Vec::from_iter(changes.chain(access.steps()));
-    let notes = seeds.iter().filter_map(Seeds::note).chain(access.note());
-    changes.iter().cloned().chain(notes).for_each(|line| report(&line));
-    if is_dry_run {
+    changes.iter().cloned().chain(access.note()).for_each(|line| report(&line));
+    if mode == Mode::DryRun {
         report(&format!("{} planned, none made", count(changes.len(), "change")));
-        return Ok(());
+        return Ok(warnings);
     }
 
     // ACLs come last, because they can take away what was allowed to everyone.
@@ -76,7 +112,7 @@ pub async fn run(cluster: &Cluster, file: &Declaration, is_dry_run: bool, report
         0 => "Nothing to change".to_owned(),
         changes => format!("{} made", count(changes, "change")),
     });
-    Ok(())
+    Ok(warnings)
 }
 
 async fn plan_schemas(cluster: &Cluster, file: &Declaration) -> Result<Registration> {
@@ -120,7 +156,7 @@ async fn plan_schemas(cluster: &Cluster, file: &Declaration) -> Result<Registrat
         lines.resize(schemas.len(), *line);
     }
 
-    Registration::plan(registry, schemas)
+    Registration::plan(registry, schemas, Origin::Declaration)
         .await
         .map_err(|(index, why)| Error::from(why).at(file.place(lines[index])))
 }

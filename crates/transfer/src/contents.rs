@@ -1,5 +1,6 @@
 //! The first pass over a file of records. It checks each line, and keeps what the plan must know.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::Codec;
@@ -26,6 +27,8 @@ pub(crate) struct Contents {
     oldest: Found<i64>,
     newest: Found<i64>,
     keyless_line: Option<u64>,
+    /// About how many bytes each partition gets, or all together for the records that name none.
+    bytes: BTreeMap<Option<i32>, i64>,
     /// The size of the largest record in a batch of its own.
     pub(crate) largest: usize,
 }
@@ -73,8 +76,10 @@ impl Contents {
         keep(&mut self.newest, timestamp, line, i64::gt);
         keep(&mut self.highest_partition, record.partition, line, i32::gt);
 
+        let size = record.size();
         self.records += 1;
-        self.largest = self.largest.max(HEADER_SIZE + record.size());
+        self.largest = self.largest.max(HEADER_SIZE + size);
+        *self.bytes.entry(record.partition).or_default() += size as i64;
         self.keyless_line = self.keyless_line.or(record.key.is_none().then_some(line));
     }
 
@@ -90,7 +95,7 @@ impl Contents {
             Description::Topic(topic) => self.topic = Some(topic),
             Description::Group(group) => self.groups.push(group),
             Description::Schema(schema) => {
-                encoder.ids.as_mut().zip(schema.id).map(|(ids, id)| ids.insert(id, id));
+                encoder.ids.iter_mut().for_each(|ids| ids.extend(schema.names().map(|id| (id, id))));
                 self.schemas.push(schema);
             }
             Description::End { records } if records != self.records => {
@@ -122,6 +127,7 @@ impl Contents {
         if let Some((line, why)) = self.objection(topic, net::wall_ms()) {
             return Err(Error::from(why).at(lines.place(line)));
         }
+        self.check_size(topic).map_err(|error| error.at(lines.name()))?;
 
         let Some(limit) = topic.max_batch_bytes().filter(|limit| self.largest > *limit) else {
             return Ok(Codec::None);
@@ -138,6 +144,21 @@ impl Contents {
             }
         }
         Ok(Codec::Zstd)
+    }
+
+    /// The producers of the source may have compressed what is written here uncompressed.
+    fn check_size(&self, topic: &Outline) -> Result<()> {
+        let limit = topic.number("retention.bytes").filter(|limit| *limit >= 0 && topic.has_policy("delete"));
+        let spread = self.bytes.get(&None).unwrap_or(&0) / i64::from(topic.partitions.unwrap_or(1));
+        let largest = self.bytes.range(Some(0)..).map(|(_, bytes)| *bytes).max().unwrap_or(0) + spread;
+        match limit.filter(|limit| largest > *limit) {
+            Some(limit) => Err(format!(
+                "a partition gets {largest} bytes, so the topic would delete some. {}",
+                remedy("retention.bytes", limit)
+            )
+            .into()),
+            None => Ok(()),
+        }
     }
 
     /// The line of a record that the topic would reject or delete, and the reason.
@@ -167,9 +188,14 @@ impl Contents {
             let limit = topic.number(key).filter(|limit| *limit >= 0)?;
             let (age_ms, line) = age.filter(|(age_ms, _)| *age_ms > limit)?;
             let age = humantime::format_duration(Duration::from_secs(age_ms.unsigned_abs() / 1000));
-            Some((line, format!("the record is {age} {consequence}. Raise its {key} from {limit}, with `config` in a declaration or --config for an import")))
+            let unit = if age_ms > now_ms / 100 * 99 { "Timestamps are in milliseconds. " } else { "" };
+            Some((line, format!("the record is {age} {consequence}. {unit}{}", remedy(key, limit))))
         })
     }
+}
+
+fn remedy(key: &str, limit: i64) -> String {
+    format!("Raise its {key} from {limit}, with `config` in a declaration or --config for an import")
 }
 
 /// A record that its producer had compressed can be larger than its topic's limit.

@@ -114,8 +114,9 @@ pub async fn run(
         }
     }
 
-    let Output { records, out, .. } = output;
+    let Output { records, out, framing } = output;
     if is_whole {
+        framing.check_registry()?;
         Description::End { records }.write(out)?;
     }
     out.flush()?;

@@ -19,7 +19,7 @@ use self::target::Target;
 use crate::contents::Contents;
 use crate::lines::{Group, Lines};
 use crate::record::{Encoder, PARTS, Texts};
-use crate::schemas::Registration;
+use crate::schemas::{Origin, Registration};
 use crate::topics::{self, Step};
 use crate::{Cluster, Error, Report, Result};
 
@@ -38,6 +38,9 @@ pub struct Options {
     /// Write to the topic even if it already has records
     #[arg(long)]
     append: bool,
+    /// Leave out the offsets of groups that the file has
+    #[arg(long)]
+    no_groups: bool,
     /// Check the file and print the plan, but change nothing
     #[arg(long)]
     dry_run: bool,
@@ -71,6 +74,7 @@ pub async fn run(
     if contents.records == 0 && contents.topic.is_none() {
         return Err(Error::from("it has no records").at(lines.name()));
     }
+    contents.groups.retain(|_| !options.no_groups);
     let target = Target::plan(cluster, options, &topic, &contents).await?;
     let codec = contents.check(&mut lines, &mut encoder, &target.outline).await?;
     let mut schemas = plan_schemas(cluster, &mut contents, &topic, &lines).await?;
@@ -143,7 +147,7 @@ pub(crate) async fn plan_schemas(
         rename(&mut schema.subject);
         schema.references.iter_mut().for_each(|reference| rename(&mut reference.subject));
     }
-    Registration::plan(cluster.schemas()?, schemas)
+    Registration::plan(cluster.schemas()?, schemas, Origin::Export)
         .await
         .map_err(|(_, why)| Error::from(why).at(lines.name()))
 }
@@ -151,8 +155,7 @@ pub(crate) async fn plan_schemas(
 async fn check_groups(admin: &Admin, groups: &[Group], target: &Target) -> Result<()> {
     if !groups.is_empty() && target.has_records {
         return Err(
-            "the file's group offsets would skip the records that the topic has. Export without groups"
-                .into(),
+            "the file's group offsets would skip the records that the topic has. Pass --no-groups".into()
         );
     }
 
@@ -172,9 +175,10 @@ async fn check_groups(admin: &Admin, groups: &[Group], target: &Target) -> Resul
         match described {
             Ok(group) if group.members.is_empty() => {}
             Ok(_) => {
-                return Err(
-                    format!("group {name} has members. Stop them, so that its offsets can be set").into()
-                );
+                return Err(format!(
+                    "group {name} has members. Stop them so that its offsets can be set, or pass --no-groups"
+                )
+                .into());
             }
             Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {}
             Err(error) => return Err(Error::from(error).at(format_args!("group {name}"))),

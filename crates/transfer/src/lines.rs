@@ -12,6 +12,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::path::Path;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::record::JsonRecord;
@@ -137,7 +138,7 @@ impl Lines {
     }
 }
 
-const NOT_UTF_8: &str = "it is not UTF-8. Save the file as UTF-8";
+const NOT_UTF_8: &str = "it is not UTF-8. Save the file as UTF-8, or decompress it if it is compressed";
 
 fn parse(text: &str, is_terminated: bool) -> std::result::Result<Line, String> {
     const ONE_EACH: &str = "Each line must be one JSON object, such as {\"key\":\"ada\",\"value\":\"hello\"}";
@@ -152,20 +153,29 @@ fn parse(text: &str, is_terminated: bool) -> std::result::Result<Line, String> {
     let parsed = match start {
         _ if text.contains('\0') => return Err(NOT_UTF_8.to_owned()),
         None => return Err(ONE_EACH.to_owned()),
-        Some(start) if is_description(start) => serde_json::from_str(text).map(Line::Description),
-        Some(_) => serde_json::from_str(text).map(Line::Record),
+        Some(start) if is_description(start) => from_json(text).map(Line::Description),
+        Some(_) => from_json(text).map(Line::Record),
     };
 
-    parsed.map_err(|error| {
+    parsed.map_err(|(field, error)| {
         let why = error.to_string().replace(" at line 1 column ", " at column ");
         match error.classify() {
             serde_json::error::Category::Eof if !is_terminated => {
                 "the file was cut off within this line".to_owned()
             }
-            serde_json::error::Category::Data => why,
+            serde_json::error::Category::Data if field == "." || why.contains(" field `") => why,
+            serde_json::error::Category::Data => format!("{field}: {why}"),
             _ if text.contains(text::CURLY_QUOTES) => format!("{why}. JSON needs straight quotes"),
             _ => format!("{why}. {ONE_EACH}"),
         }
+    })
+}
+
+/// Tracking the field takes time, so it is looked for only after an error.
+fn from_json<T: DeserializeOwned>(text: &str) -> std::result::Result<T, (String, serde_json::Error)> {
+    serde_json::from_str(text).map_err(|error| {
+        let tracked = serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_str(text));
+        (tracked.err().map_or_else(|| ".".to_owned(), |tracked| tracked.path().to_string()), error)
     })
 }
 

@@ -5,11 +5,11 @@ mod registration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use registry::{Codec, Format, Reference, SchemaText, Schemas, subject_path};
+use registry::{Codec, Format, Reference, SchemaId, SchemaText, Schemas, subject_path};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub(crate) use self::registration::Registration;
+pub(crate) use self::registration::{Origin, Registration};
 
 /// One version of a subject, with the fields of the registry's API. Its references name other schemas of the same
 /// list, which come before it.
@@ -19,6 +19,9 @@ pub(crate) struct Schema {
     /// The id by which the records of the same file name it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) id: Option<i32>,
+    /// The GUID by which they name it. It depends on the versions of its references, so it can differ between registries too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) guid: Option<String>,
     #[serde(default)]
     pub(crate) subject: String,
     /// Its version in the source, or 0 if it has none. The target gives it its own.
@@ -43,7 +46,7 @@ impl Schema {
     pub(crate) async fn fetch(registry: &Schemas, subject: &str, version: &str) -> Result<Self, String> {
         let deleted = if version == "latest" { "" } else { "?deleted=true" };
         let target = format!("{}/versions/{version}{deleted}", subject_path(subject));
-        let schema = registry.call("GET", &target, None).await?;
+        let schema = registry.call("GET", &target, None).await?.map(|schema| Self { guid: None, ..schema });
         schema.ok_or_else(|| format!("the registry has no version {version} of subject {subject}"))
     }
 
@@ -62,6 +65,12 @@ impl Schema {
         }
         all.push(self);
         Ok(all)
+    }
+
+    /// How the records of the same file may name it.
+    pub(crate) fn names(&self) -> impl Iterator<Item = SchemaId> {
+        let guid = self.guid.as_ref().and_then(|guid| guid.parse().ok());
+        self.id.map(SchemaId::Number).into_iter().chain(guid.map(SchemaId::Guid))
     }
 
     fn is(&self, reference: &Reference) -> bool {

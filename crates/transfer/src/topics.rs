@@ -95,28 +95,35 @@ impl fmt::Display for Step {
 }
 
 /// What one topic needs.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
     /// The partitions that it has now, or 0 if it is new.
     pub(crate) existing_partitions: i32,
     pub(crate) outline: Outline,
+    /// The differences that no step can remove.
+    pub(crate) conflicts: Vec<Error>,
+    /// Whether a partition has no leader because a broker is down.
+    pub(crate) is_offline: bool,
 }
 
 /// Plans the changes of a topic that exists.
-fn update(declared: &Topic, found: &client::Topic, entries: &[ConfigEntry]) -> Result<Plan> {
+fn update(declared: &Topic, found: &client::Topic, entries: &[ConfigEntry]) -> Plan {
     let topic = &declared.name;
     let from = i32::try_from(found.partitions.len()).unwrap_or(i32::MAX);
     let to = declared.partitions.unwrap_or(from);
+    let mut conflicts = Vec::new();
     if to < from {
-        return Err(format!("it has {from} partitions, and Kafka cannot reduce them to {to}").into());
+        conflicts
+            .push(about(topic, format!("it has {from} partitions, and Kafka cannot reduce them to {to}")));
     }
 
     // A partition that is being moved has additional replicas.
     let replicas = found.partitions.iter().map(|partition| partition.replicas.len()).min().unwrap_or(0);
     if let Some(wanted) = declared.replicas.filter(|wanted| usize::try_from(*wanted) != Ok(replicas)) {
         let remedy = format!("minikafka cluster balance --topic {topic} --replicas {wanted}");
-        return Err(format!("it has {}. To change that, run `{remedy}`", count(replicas, "replica")).into());
+        let replicas = count(replicas, "replica");
+        conflicts.push(about(topic, format!("it has {replicas}. To change that, run `{remedy}`")));
     }
 
     let mut steps = Vec::from_iter((to > from).then(|| Step::Grow { topic: topic.clone(), from, to }));
@@ -129,8 +136,11 @@ fn update(declared: &Topic, found: &client::Topic, entries: &[ConfigEntry]) -> R
     }
 
     let known = entries.iter().filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?)));
-    let outline = Outline { partitions: Some(to), config: known.chain(declared.config.clone()).collect() };
-    Ok(Plan { steps, existing_partitions: from, outline })
+    let outline =
+        Outline { partitions: Some(to.max(from)), config: known.chain(declared.config.clone()).collect() };
+    let is_offline =
+        found.partitions.iter().any(|partition| partition.leader.is_none() && !partition.offline.is_empty());
+    Plan { steps, existing_partitions: from, outline, conflicts, is_offline }
 }
 
 /// Brokers report a value in their own spelling, such as `0.5` for `0.50`.
@@ -168,7 +178,7 @@ pub(crate) async fn plan(admin: &Admin, topics: &[&Topic]) -> Result<Vec<Result<
             let plan = preview.map(|preview| {
                 let config = preview.configs.into_iter().chain(topic.config.clone()).collect();
                 let outline = Outline { partitions: preview.partitions.or(topic.partitions), config };
-                Plan { steps: vec![Step::Create(topic.clone())], existing_partitions: 0, outline }
+                Plan { steps: vec![Step::Create(topic.clone())], outline, ..Plan::default() }
             });
             plans.insert(name, plan.map_err(unless_created_meanwhile));
         }
@@ -186,7 +196,7 @@ pub(crate) async fn plan(admin: &Admin, topics: &[&Topic]) -> Result<Vec<Result<
             }
             entries => entries.map_err(Error::from),
         };
-        plans.insert(found.name.clone(), entries.and_then(|entries| update(topic, found, &entries)));
+        plans.insert(found.name.clone(), entries.map(|entries| update(topic, found, &entries)));
     }
 
     let changes = alterations(plans.values().flatten().flat_map(|plan| &plan.steps));

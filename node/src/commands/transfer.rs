@@ -10,7 +10,7 @@ use std::sync::Arc;
 use registry::{Request, Response, Schemas, Transport};
 use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
-use transfer::apply::Declaration;
+use transfer::apply::{Declaration, Mode};
 use transfer::{Cluster, RegistryAccess};
 
 use super::dashboard::{REGISTRY_PREFIXES, REGISTRY_URL, registry_of};
@@ -27,7 +27,11 @@ type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 pub(crate) fn apply(connection: &TransferConnection, file: &Path, is_dry_run: bool) -> ExitCode {
     run("apply", async {
         let file = Declaration::read(file)?;
-        Ok(transfer::apply::run(&connect(connection)?, &file, is_dry_run, &mut print).await?)
+        let mode = if is_dry_run { Mode::DryRun } else { Mode::Command };
+        for warning in transfer::apply::run(&connect(connection)?, &file, mode, &mut print).await? {
+            print(&format!("Not applied: {warning}"));
+        }
+        Ok(())
     })
 }
 

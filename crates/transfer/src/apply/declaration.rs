@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use client::{Acl, Operation, PatternType, Principal, ResourceType};
 use registry::Format;
 use serde::Deserialize;
-use serde_saphyr::{Spanned, UserMessageFormatter};
+use serde_saphyr::{Spanned, TagPolicy, UserMessageFormatter};
 
 use crate::schemas::Schema;
 use crate::topics::Topic;
@@ -126,7 +126,7 @@ impl Declaration {
         // A snippet could show a password.
         let file = serde_saphyr::from_str_with_options::<Option<File>>(
             text,
-            serde_saphyr::options! { with_snippet: false },
+            serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true, tag_policy: TagPolicy::RejectUnsupported },
         );
         let file = file.map_err(|error| {
             Error::from(error.render_with_formatter(&UserMessageFormatter)).at(path.display())
@@ -208,7 +208,12 @@ impl Declaration {
         let (_, schema_type) =
             *format.ok_or("a schema's file must end in .avsc, .proto or, for JSON Schema, .json")?;
         let schema = text::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+        if schema.trim().is_empty() {
+            return Err(format!("{} is empty", path.display()));
+        }
 
+        // For Protobuf, a carriage return does not end a comment.
+        let schema = schema.replace("\r\n", "\n").replace('\r', "\n");
         let schema = Schema { subject: plain(entry.subject)?, schema_type, schema, ..Schema::default() };
         Ok(DeclaredSchema { line, schema, references: entry.references.unwrap_or_default() })
     }
@@ -231,6 +236,11 @@ fn plain(name: String) -> std::result::Result<String, String> {
 fn user(UserEntry { name, password }: UserEntry, line: u64) -> std::result::Result<User, String> {
     if password.starts_with(text::CURLY_QUOTES) && password.ends_with(text::CURLY_QUOTES) {
         return Err("the password has curly quotes, but YAML needs straight ones".to_owned());
+    }
+    let is_variable =
+        |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_');
+    if password.strip_prefix('$').is_some_and(is_variable) {
+        return Err("the password looks like a variable. Write that as ${env:NAME}".to_owned());
     }
     let password =
         settings::providers::resolve_built_in(&password).map_err(|why| format!("password: {why}"))?;
@@ -313,6 +323,8 @@ mod tests {
             ("\nschemas:\n- {subject: a, file: a.txt}\n", ".avsc"),
             ("\nusers:\n- {name: a, password: '${env:NOT_SET_BY_ANY_TEST}'}\n", "not set"),
             ("\nusers:\n- {name: a, password: '${PASSWORD}'}\n", "${env:"),
+            ("\nusers:\n- {name: a, password: $PASSWORD}\n", "${env:"),
+            ("\nusers:\n- {name: a, password: !vault abc}\n", "tag"),
             ("\nacls:\n- {principal: a, topic: t, operations: [read]}\n", "User:billing"),
             ("\nacls:\n- {principal: 'User:a', topic: t, group: g, operations: [read]}\n", "exactly one"),
             ("\nacls:\n- {principal: 'User:a', topic: t*, operations: [read]}\n", "prefix"),

@@ -8,15 +8,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::{Codec, ErrorCode, OffsetAt, Received, Target};
+use client::{Codec, ErrorCode, OffsetAt, Target};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use operations::words::count;
 use protocol::batch::BatchBuilder;
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{ProduceRequest, TopicName};
 
+use super::placement::{Comparison, Placement, Records};
 use crate::contents::Contents;
-use crate::export::scan::Scan;
+use crate::export::scan::{Ranges, Scan};
 use crate::lines::{Line, Lines};
 use crate::record::{Content, Encoder, PARTS, Partitioning, Texts};
 use crate::schemas::Registration;
@@ -30,9 +31,6 @@ const FILE_BYTES: u64 = 256 << 20;
 /// The most partitions of a topic that are written at the same time.
 const CONCURRENT_PARTITIONS: usize = 16;
 
-/// The records of each partition.
-type Records = BTreeMap<i32, Vec<Content>>;
-
 /// The seed records of one topic.
 pub(super) struct Seeds<'a> {
     topic: &'a str,
@@ -43,9 +41,10 @@ pub(super) struct Seeds<'a> {
     pub(super) schemas: Registration,
     /// The end offsets of the partitions that exist.
     ends: BTreeMap<i32, i64>,
+    total: usize,
     missing: usize,
-    /// Whether the topic has other records where seeds belong. It then gets none, because they would follow newer ones.
-    has_others: bool,
+    /// A topic with other records where seeds belong gets no more, because they would follow newer ones.
+    placement: Placement,
     is_encoded: bool,
 }
 
@@ -72,8 +71,9 @@ impl<'a> Seeds<'a> {
             codec: Codec::None,
             schemas: crate::import::plan_schemas(cluster, &mut contents, topic, &lines).await?,
             ends: BTreeMap::new(),
+            total: contents.records as usize,
             missing: contents.records as usize,
-            has_others: false,
+            placement: Placement::Seeds,
             is_encoded: encoder.has_encoded.contains(&true),
         };
 
@@ -82,7 +82,7 @@ impl<'a> Seeds<'a> {
             let records = seeds.read(cluster, declared).await?;
             seeds.missing =
                 records.iter().map(|(index, all)| all.len().saturating_sub(seeds.written(*index))).sum();
-            seeds.has_others = seeds.missing > 0 && !seeds.begins_with_seeds(cluster, &records).await?;
+            seeds.placement = seeds.compare(cluster, &records).await?;
         }
 
         // Records that were written long ago may have expired since.
@@ -99,13 +99,26 @@ impl<'a> Seeds<'a> {
     pub(super) fn step(&self) -> Option<String> {
         let how = if self.is_encoded { ", encoded with its schemas" } else { "" };
         let step = || format!("Write {} to topic {}{how}", count(self.missing, "record"), self.topic);
-        (self.missing > 0 && !self.has_others).then(step)
+        (self.missing > 0 && self.placement == Placement::Seeds).then(step)
     }
 
-    pub(super) fn note(&self) -> Option<String> {
-        self.has_others.then(|| {
-            format!("Topic {} has other records, so it gets none from {}", self.topic, self.path.display())
-        })
+    /// Says why the topic gets none of its seeds.
+    pub(super) fn warning(&self) -> Option<String> {
+        let (topic, path) = (self.topic, self.path.display());
+        (self.placement == Placement::Others)
+            .then(|| format!("topic {topic} has other records where those of {path} belong, so it gets none"))
+    }
+
+    /// Says why the topic can never have all of its seeds.
+    pub(super) fn conflict(&self) -> Option<Error> {
+        let Placement::Interrupted(found) = self.placement else { return None };
+        Some(Error::from(format!(
+            "topic {}: it has {found} of the {} in {}, and other records where the rest belong. \
+             Delete the topic, or write the rest with `minikafka import --append` and remove `records`",
+            self.topic,
+            count(self.total, "record"),
+            self.path.display()
+        )))
     }
 
     /// Reads the records with the schema ids that the target has by now.
@@ -128,38 +141,33 @@ impl<'a> Seeds<'a> {
         Ok(records)
     }
 
-    /// Whether each partition begins with its seeds, as far as it goes, and they are not followed by further ones.
-    /// Those would be from a time when the topic had fewer partitions.
-    async fn begins_with_seeds(&self, cluster: &Cluster, records: &Records) -> Result<bool> {
+    /// Compares the first records of each partition with its seeds.
+    async fn compare(&self, cluster: &Cluster, records: &Records) -> Result<Placement> {
+        // Once retention or compaction has removed records, only the end offsets are left to go by.
+        let by_ends = if self.missing == 0 { Placement::Seeds } else { Placement::Others };
         let starts = cluster.offsets(self.topic, self.ends.keys().copied(), OffsetAt::Earliest).await?;
         if starts.values().any(|start| *start > 0) {
-            return Ok(false);
+            return Ok(by_ends);
         }
 
-        let seeds_of = |partition: &i32| records.get(partition).map_or(&[][..], Vec::as_slice);
-        let ranges =
-            self.ends.iter().map(|(index, end)| (*index, 0..(*end).min(seeds_of(index).len() as i64 + 1)));
-        let mut scan = Scan::new(cluster, self.topic, ranges.collect())?;
-        let is_in_place = |record: &Received| {
-            let is_same = |seed: &Content| {
-                seed.key.as_deref() == record.key.as_deref()
-                    && seed.value.as_deref() == record.value.as_deref()
-            };
-            match seeds_of(&record.partition).get(record.offset as usize) {
-                Some(seed) => is_same(seed),
-                None => !seeds_of(&record.partition).is_empty() && !records.values().flatten().any(is_same),
-            }
-        };
+        // An open transaction can only be another producer's, and would hold up the scan.
+        let ends = cluster.stable_ends(self.topic, self.ends.keys().copied()).await?;
+        let seeds_of = |partition: &i32| records.get(partition).map_or(0, Vec::len) as i64;
+        let ranges = self.ends.iter().map(|(index, end)| (*index, 0..(*end).min(seeds_of(index) + 1)));
+        let ranges = Ranges::from_iter(ranges);
+        let offsets: i64 = ranges.values().map(|range| range.end).sum();
+        let stable = ranges
+            .into_iter()
+            .map(|(index, range)| (index, 0..range.end.min(ends.get(&index).copied().unwrap_or(0))));
 
-        // An offset without a record, as after a compaction, shows nothing.
+        let mut scan = Scan::new(cluster, self.topic, stable.collect())?;
+        let mut comparison = Comparison::new(records, self.is_encoded);
         let mut seen = 0;
         while let Some(found) = scan.next().await? {
-            if !found.iter().all(is_in_place) {
-                return Ok(false);
-            }
-            seen += found.len() as u64;
+            found.iter().for_each(|record| comparison.add(record));
+            seen += found.len() as i64;
         }
-        Ok(seen == scan.total())
+        Ok(if seen == offsets { comparison.placement() } else { by_ends })
     }
 
     pub(super) async fn write(&self, cluster: &Cluster, declared: &Registration) -> Result<()> {

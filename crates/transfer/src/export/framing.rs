@@ -2,7 +2,7 @@
 //!
 //! Any bytes that start with a zero look as if they did, such as a small number. Translating their "id" would
 //! corrupt them. So the registry must have the schema under the topic's own subject, or else the bytes must fit it
-//! and not have the size of a long.
+//! and not stand among longs.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -33,6 +33,17 @@ struct Known {
     schema: Option<Schema>,
 }
 
+/// What the keys or the values so far were like.
+#[derive(Clone, Copy, Default)]
+struct Seen {
+    /// Whether any did not have the size of a long.
+    has_other_sizes: bool,
+    /// Whether any did not look as if it named a schema.
+    has_unframed: bool,
+    /// Whether any was taken for plain bytes.
+    has_plain: bool,
+}
+
 pub(super) struct Framing<'a> {
     cluster: &'a Cluster,
     topic: &'a str,
@@ -40,6 +51,7 @@ pub(super) struct Framing<'a> {
     has_registry: bool,
     /// For the key and the value. `None` for an id that the registry does not have.
     known: [HashMap<SchemaId, Option<Known>>; 2],
+    seen: [Seen; 2],
     /// The subjects and versions that have a line.
     described: BTreeSet<(String, i32)>,
     new_schemas: Vec<Schema>,
@@ -54,6 +66,7 @@ impl<'a> Framing<'a> {
             decodes,
             has_registry,
             known: Default::default(),
+            seen: Default::default(),
             described: BTreeSet::new(),
             new_schemas: Vec::new(),
         })
@@ -69,15 +82,46 @@ impl<'a> Framing<'a> {
         let Some(bytes) = [&record.key, &record.value][part].as_deref() else {
             return Ok(Datum::Plain(None));
         };
-        let plain = Ok(if self.decodes { Datum::readable(Some(bytes)) } else { Datum::Plain(Some(bytes)) });
         let header = record.headers().filter(|header| header.key == SCHEMA_HEADERS[part].as_bytes()).last();
         let header = header.and_then(|header| header.value);
-        let Some((id, payload)) =
-            SchemaId::split(bytes, header).filter(|(id, _)| self.may_be_schema(*id, part, header))
-        else {
-            return plain;
+        let named = SchemaId::split(bytes, header).filter(|(id, _)| self.may_be_schema(*id, part, header));
+
+        let seen = &mut self.seen[part];
+        seen.has_other_sizes |= bytes.len() != size_of::<i64>();
+        seen.has_unframed |= named.is_none();
+        let framed = match named {
+            Some((id, payload)) => self.framed(part, bytes, id, &payload, header.is_some()).await?,
+            None => None,
         };
 
+        self.seen[part].has_plain |= framed.is_none();
+        Ok(framed.unwrap_or_else(|| {
+            if self.decodes { Datum::readable(Some(bytes)) } else { Datum::Plain(Some(bytes)) }
+        }))
+    }
+
+    /// Fails if all values look as if they named schemas, and the registry has none of them.
+    pub(super) fn check_registry(&self) -> Result<()> {
+        let Seen { has_other_sizes, has_unframed, .. } = self.seen[1];
+        let is_unknown = has_other_sizes && !has_unframed && self.known[1].values().all(Option::is_none);
+        match self.known[1].keys().next().filter(|_| is_unknown) {
+            Some(id) => Err(unreadable(
+                *id,
+                "this Schema Registry does not have it, nor that of any other record".into(),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns `None` if the bytes do not really use the schema that they seem to name.
+    async fn framed<'r>(
+        &mut self,
+        part: usize,
+        bytes: &'r [u8],
+        id: SchemaId,
+        payload: &[u8],
+        has_header: bool,
+    ) -> Result<Option<Datum<'r>>> {
         if !self.known[part].contains_key(&id) {
             let known = Box::pin(self.look_up(id, part)).await.map_err(|error| unreadable(id, error))?;
             if self.known[part].len() >= UNKNOWN_IDS {
@@ -85,25 +129,26 @@ impl<'a> Framing<'a> {
             }
             self.known[part].insert(id, known);
         }
-        let Some(Some(known)) = self.known[part].get_mut(&id) else { return plain };
+        let Some(Some(known)) = self.known[part].get_mut(&id) else { return Ok(None) };
 
-        let fits =
-            || known.codec.as_ref().is_some_and(|codec| codec.decode(&payload, Style::Console).is_ok());
-        if !known.is_of_topic && header.is_none() && (bytes.len() == size_of::<i64>() || !fits()) {
-            return plain;
+        let is_among_longs = self.seen[part].has_plain && !self.seen[part].has_other_sizes;
+        let fits = || known.codec.as_ref().is_some_and(|codec| codec.decode(payload, Style::Console).is_ok());
+        if !known.is_of_topic && !has_header && (is_among_longs || !fits()) {
+            return Ok(None);
         }
         let number = if let SchemaId::Number(number) = id { Some(number) } else { None };
         if self.decodes {
-            let decoded =
-                known.codec.as_ref().and_then(|codec| Datum::decode(codec, number.unwrap_or(0), &payload));
-            return decoded.map_or(plain, Ok);
+            return Ok(known
+                .codec
+                .as_ref()
+                .and_then(|codec| Datum::decode(codec, number.unwrap_or(0), payload)));
         }
 
         if let Some(schema) = known.schema.take() {
             Box::pin(self.describe(schema)).await.map_err(|error| unreadable(id, error))?;
         }
-        // A GUID is derived from its schema, so it is the same in every registry.
-        Ok(number.map_or(Datum::Plain(Some(bytes)), |number| Datum::Framed(bytes, number)))
+        // A GUID needs no mark, because no bytes equal one by chance.
+        Ok(Some(number.map_or(Datum::Plain(Some(bytes)), |number| Datum::Framed(bytes, number))))
     }
 
     /// Without a sign of a registry, a key that starts with a zero is more likely a number.
@@ -135,8 +180,12 @@ impl<'a> Framing<'a> {
         let used = uses.iter().find(|used| used.subject == own).or_else(|| uses.iter().find(is_shared));
         let (subject, version) = used.map_or((own, 0), |used| (used.subject.clone(), used.version));
 
-        let number = if let SchemaId::Number(number) = id { Some(number) } else { None };
-        let schema = Schema { id: number, subject, version, ..schema };
+        let schema = match id {
+            SchemaId::Number(id) => Schema { id: Some(id), guid: None, subject, version, ..schema },
+            SchemaId::Guid(guid) => {
+                Schema { id: None, guid: Some(guid.to_string()), subject, version, ..schema }
+            }
+        };
         let codec = if self.decodes || !is_of_topic { registry.for_reading(id).await.ok() } else { None };
         Ok(Some(Known { codec, is_of_topic, schema: Some(schema) }))
     }
@@ -159,5 +208,5 @@ async fn uses(registry: &Schemas, id: SchemaId) -> Result<Vec<Use>> {
 }
 
 fn unreadable(id: SchemaId, error: Error) -> Error {
-    format!("the record seems to use schema {id}: {error}. To copy only the bytes, pass --no-schemas").into()
+    format!("a record seems to use schema {id}: {error}. To copy only the bytes, pass --no-schemas").into()
 }

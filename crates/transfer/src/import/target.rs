@@ -69,7 +69,10 @@ impl Target {
         }
 
         // Validate the final settings, too.
-        let plan = async |topic: &Topic| topics::plan(&admin, &[topic]).await?.remove(0);
+        let plan = async |topic: &Topic| {
+            let mut plan = topics::plan(&admin, &[topic]).await?.remove(0)?;
+            plan.conflicts.pop().map_or(Ok(plan), Err)
+        };
         let mut planned = plan(&topic).await?;
         let after =
             if existing.is_none() { defer(&mut topic, &planned.outline, contents) } else { Vec::new() };

@@ -63,7 +63,7 @@ pub struct Encoder<'a> {
     /// For the key and the value. The outer `None` means that the subject was not looked up yet.
     pub(crate) writers: [Option<Option<Writer>>; 2],
     /// The target's id for each of the source's. `None` leaves all ids as they are.
-    pub(crate) ids: Option<HashMap<i32, i32>>,
+    pub(crate) ids: Option<HashMap<SchemaId, SchemaId>>,
     /// Whether a key, and whether a value, was encoded with the topic's subject.
     pub(crate) has_encoded: [bool; 2],
 }
@@ -123,13 +123,17 @@ impl<'a> Encoder<'a> {
         content: &mut Content,
     ) -> Result<Option<Vec<u8>>, Invalid> {
         let name = PARTS[index];
+        let header = content.headers.iter_mut().rfind(|(key, _)| key == SCHEMA_HEADERS[index].as_bytes());
+        let mut header = header.and_then(|(_, value)| value.as_mut());
+        if let Some(header) = &mut header {
+            self.translate_guid(header);
+        }
+
         if let Some(base64) = part.base64 {
             let mut bytes = from_base64(name, base64, part.json.is_some())?;
             if let Some(id) = part.schema {
-                let mut headers = content.headers.iter_mut();
-                let header = headers.rfind(|(key, _)| key == SCHEMA_HEADERS[index].as_bytes());
-                let framed = header.and_then(|(_, value)| value.as_mut()).unwrap_or(&mut bytes);
-                self.translate(framed, id).map_err(|why| invalid(format!("{name}Schema"), why))?;
+                let translated = self.translate(header.unwrap_or(&mut bytes), id, name).await;
+                translated.map_err(|why| invalid(format!("{name}Schema"), why))?;
             }
             return Ok(Some(bytes));
         }
@@ -175,15 +179,38 @@ impl<'a> Encoder<'a> {
     }
 
     /// Replaces the schema id at the start of `framed`.
-    fn translate(&self, framed: &mut [u8], id: i32) -> Result<(), String> {
+    async fn translate(&mut self, framed: &mut [u8], id: i32, part: &str) -> Result<(), String> {
         let prefix = framed.get_mut(..5).filter(|prefix| *prefix == SchemaId::join(id, &[]));
         let prefix = prefix.ok_or_else(|| format!("the bytes do not start with schema id {id}"))?;
-        let Some(ids) = &self.ids else { return Ok(()) };
+        let Some(ids) = &mut self.ids else { return Ok(()) };
+        if let Some(SchemaId::Number(target)) = ids.get(&SchemaId::Number(id)) {
+            prefix.copy_from_slice(&SchemaId::join(*target, &[]));
+            return Ok(());
+        }
 
-        let unknown =
-            || format!("no earlier line has schema {id}. Remove this field to write the bytes as they are");
-        prefix.copy_from_slice(&SchemaId::join(*ids.get(&id).ok_or_else(unknown)?, &[]));
+        // Without a line for its schema, the record must be from this registry.
+        let subject = format!("{}-{part}", self.topic);
+        let subjects: Option<Vec<String>> = match self.registry {
+            Some(registry) => {
+                Box::pin(registry.call("GET", &format!("/schemas/ids/{id}/subjects"), None)).await?
+            }
+            None => None,
+        };
+        if !subjects.is_some_and(|subjects| subjects.contains(&subject)) {
+            return Err(format!(
+                "no earlier line has schema {id}, nor has subject {subject}. Remove this field to write the bytes as they are"
+            ));
+        }
+        ids.insert(SchemaId::Number(id), SchemaId::Number(id));
         Ok(())
+    }
+
+    /// Replaces the GUID in the header that names a schema, if the file has that schema.
+    fn translate_guid(&self, header: &mut [u8]) {
+        let source = SchemaId::split(header, None).map(|(id, _)| id);
+        if let Some(SchemaId::Guid(target)) = source.and_then(|source| self.ids.as_ref()?.get(&source)) {
+            header[1..][..target.as_bytes().len()].copy_from_slice(target.as_bytes());
+        }
     }
 
     /// The latest schema of the topic's subject.

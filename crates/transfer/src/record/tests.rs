@@ -5,12 +5,14 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use protocol::batch::HeaderRef;
+use registry::SchemaId;
 
 use super::*;
 
 fn read(line: &str, ids: &[(i32, i32)]) -> Result<Content, String> {
     let mut encoder = Encoder::new("t", None, Texts::Encoded);
-    encoder.ids = Some(ids.iter().copied().collect());
+    encoder.ids =
+        Some(ids.iter().map(|(from, to)| (SchemaId::Number(*from), SchemaId::Number(*to))).collect());
     let record = serde_json::from_str(line).map_err(|error| error.to_string())?;
     encoder.content(&record).now_or_never().unwrap().map_err(|invalid| invalid.to_string())
 }

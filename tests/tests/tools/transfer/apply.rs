@@ -122,8 +122,37 @@ fn seeds_are_completed_after_a_partial_run_but_never_follow_other_records() {
 
     kafka.post("topics/orders/records", json!([{"partition": 1, "value": {"total": 9}}]));
     files.write("orders.jsonl", &SEEDS.repeat(3));
-    assert!(apply().unwrap().contains("Topic orders has other records"));
+    assert!(apply().unwrap_err().contains("it has 3 of the 9 records"));
     assert_eq!(totals(kafka.bootstrap()), [1, 3, 2, 9]);
+
+    files.write("orders.jsonl", "{\"value\":{\"total\":7}}");
+    assert!(apply().unwrap().contains("Not applied: topic orders has other records"));
+}
+
+#[test]
+fn seeds_are_continued_after_a_new_version_of_their_schema_and_going_back_to_the_old_one_is_reported() {
+    let (kafka, files) = (Dev::start(&[]), stack());
+    let apply = || run(kafka.bootstrap(), &["apply", &files.stack()]).unwrap();
+    apply();
+
+    files.write("order.avsc", &ORDER.replace("}]", r#"},{"name":"note","type":"string","default":""}]"#));
+    files.write("orders.jsonl", &format!("{SEEDS}{{\"value\":{{\"total\":4}}}}"));
+    assert!(apply().contains("Write 1 record to topic orders"));
+    assert_eq!(totals(kafka.bootstrap()), [1, 3, 2, 4]);
+
+    files.write("order.avsc", ORDER);
+    assert!(apply().contains("orders-value has the schema as version 1, and its latest stays 2"));
+}
+
+#[test]
+fn server_starts_although_a_topic_has_outgrown_its_file() {
+    let files = Files::new(&[("stack.yaml", "topics: [{name: t, partitions: 3}]")]);
+    let data = files.path("data").display().to_string();
+    let start = || Dev::start(&["--data", &data, "--apply", &files.stack()]);
+    drop(start());
+
+    files.write("stack.yaml", "topics: [{name: t, partitions: 1, replicas: 2}, {name: u}]");
+    assert_eq!(topics(&start()).split_whitespace().collect::<Vec<_>>(), ["t", "u"]);
 }
 
 #[test]

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use client::{Client, IsolationLevel, OffsetAt, Record, TopicPartition};
 use minikafka_tests::dev::Dev;
 use minikafka_tests::random::Random;
@@ -14,6 +16,10 @@ type Bytes = Option<Vec<u8>>;
 /// The timestamp, the key, the value and the headers.
 type Stored = (i64, Bytes, Bytes, Vec<(Vec<u8>, Bytes)>);
 
+fn framed(bytes: &[u8]) -> Value {
+    json!({"valueBase64": BASE64_STANDARD.encode(bytes)})
+}
+
 fn block_on<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Runtime::new().unwrap().block_on(work)
 }
@@ -24,8 +30,8 @@ fn bytes(random: &mut Random) -> Bytes {
         0 => None,
         1 => Some(Vec::new()),
         2 => Some("ü\n\"\\{}\0".chars().cycle().skip(length).take(length).collect::<String>().into()),
-        // A long that fits schema 1, and other bytes that do not.
-        3 => Some([&[0, 0, 0, 0, 1, 128, 128, 1][..], &[0][..length % 2]].concat()),
+        // These start like schema 1, but do not fit it.
+        3 => Some([&[0, 0, 0, 0, 1, 2][..], &vec![0; length]].concat()),
         _ => Some((0..length).map(|_| random.number() as u8).collect()),
     }
 }
@@ -253,9 +259,7 @@ fn record_above_the_topics_limit_is_compressed_if_that_makes_it_fit() {
 fn schemas_are_registered_in_the_order_of_their_versions_and_their_ids_are_translated() {
     let (source, target) = (Dev::start(&[]), Dev::start(&[]));
     (0..3).for_each(|number| _ = register(target.schema_registry_url(), "earlier", number).unwrap());
-    let add = |subject: &str, body: Value| {
-        call(source.schema_registry_url(), &format!("POST /subjects/{subject}/versions"), &body).unwrap().1["id"].as_u64().unwrap() as u8
-    };
+    let add = |subject, body| add(&source, subject, body);
     add("order", json!({"schema": ORDER}));
     call(source.schema_registry_url(), "PUT /config/t-value", &json!({"compatibility": "NONE"})).unwrap();
     let old = add("t-value", json!({"schema": "\"string\""}));
@@ -264,7 +268,6 @@ fn schemas_are_registered_in_the_order_of_their_versions_and_their_ids_are_trans
         json!({"schema": "[\"null\",\"Order\"]", "references": [{"name": "Order", "subject": "order", "version": 1}]}),
     );
 
-    let framed = |bytes: &[u8]| json!({"valueBase64": base64::Engine::encode(&base64::prelude::BASE64_STANDARD, bytes)});
     source.put("topics/t", json!({}));
     source.post(
         "topics/t/records",
@@ -328,6 +331,8 @@ fn group_resumes_at_the_first_record_that_it_had_not_consumed() {
     source.put("groups/billing/offsets", json!({"offsets": offsets}));
     let export =
         run(source.bootstrap(), &["export", "--topic", "t", "--from-offset", "2", "--all-groups"]).unwrap();
+    let without = run_with(target.bootstrap(), &["import", "-", "--topic", "plain", "--no-groups"], &export);
+    assert!(!without.unwrap().contains("billing"));
     run_with(target.bootstrap(), &["import", "-"], export).unwrap();
 
     let consume = "kafka-console-consumer --topic t --group billing --max-messages 2 --timeout-ms 60000";
@@ -336,4 +341,92 @@ fn group_resumes_at_the_first_record_that_it_had_not_consumed() {
         "expect",
         json!({"that": [{"group": "billing", "topic": "t", "partition": 1, "committed": 3}]}),
     );
+}
+
+/// Registers a schema, and returns its id.
+fn add(kafka: &Dev, subject: &str, body: Value) -> u8 {
+    let line = format!("POST /subjects/{subject}/versions");
+    call(kafka.schema_registry_url(), &line, &body).unwrap().1["id"].as_u64().unwrap() as u8
+}
+
+/// Copies a new topic with these records, and returns the record lines of the copy.
+fn copy(source: &Dev, target: &Dev, topic: &str, written: Value) -> Vec<Value> {
+    source.put(&format!("topics/{topic}"), json!({}));
+    source.post(&format!("topics/{topic}/records"), written);
+    let export = run(source.bootstrap(), &["export", "--topic", topic]).unwrap();
+    run_with(target.bootstrap(), &["import", "-"], export).unwrap();
+    records(&run(target.bootstrap(), &["export", "--topic", topic]).unwrap())
+}
+
+#[test]
+fn eight_bytes_that_fit_a_schema_of_another_topic_are_translated_unless_they_stand_among_longs() {
+    let (source, target) = (Dev::start(&[]), Dev::start(&[]));
+    add(&source, "Order", json!({"schema": ORDER}));
+    add(&target, "other", json!({"schema": "\"int\""}));
+    let with_id = |id| framed(&[0, 0, 0, 0, id, 128, 128, 1]);
+
+    assert_eq!(
+        copy(&source, &target, "orders", json!([with_id(1)]))[0]["valueBase64"],
+        with_id(2)["valueBase64"]
+    );
+    let counts = json!([framed(&7_i64.to_be_bytes()), with_id(1)]);
+    assert_eq!(copy(&source, &target, "counts", counts)[1]["valueBase64"], with_id(1)["valueBase64"]);
+}
+
+#[test]
+fn guid_in_a_header_is_translated() {
+    let (source, target) = (Dev::start(&[]), Dev::start(&[]));
+    add(&source, "order", json!({"schema": ORDER.replace("long", "int")}));
+    add(&source, "order", json!({"schema": ORDER}));
+    let references = json!([{"name": "Order", "subject": "order", "version": 2}]);
+    let id = add(&source, "t-value", json!({"schema": "[\"null\",\"Order\"]", "references": references}));
+    let guid = get(source.schema_registry_url(), &format!("/schemas/ids/{id}"))["guid"].take();
+
+    let header = BASE64_STANDARD
+        .encode([&[1], &hex::decode(guid.as_str().unwrap().replace('-', "")).unwrap()[..]].concat());
+    let record =
+        json!({"value": "\u{2}\u{18}", "headers": [{"key": "__value_schema_id", "valueBase64": header}]});
+    copy(&source, &target, "t", json!([record]));
+    assert_eq!(values(target.bootstrap(), "t"), [json!({"total": 12})]);
+}
+
+#[test]
+fn import_leaves_the_latest_version_of_an_existing_subject_alone() {
+    let (source, target) = (Dev::start(&[]), Dev::start(&[]));
+    add(&source, "t-value", json!({"schema": "\"string\""}));
+    add(&target, "t-value", json!({"schema": ORDER}));
+    copy(&source, &target, "t", json!([framed(&[0, 0, 0, 0, 1, 2, b'a'])]));
+
+    assert_eq!(values(target.bootstrap(), "t"), ["a"]);
+    assert_eq!(get(target.schema_registry_url(), "/subjects/t-value/versions"), json!([1]));
+}
+
+#[test]
+fn export_fails_if_the_registry_has_the_schema_of_no_record() {
+    let (source, other) = (Dev::start(&[]), Dev::start(&[]));
+    add(&source, "t-value", json!({"schema": ORDER}));
+    source.put("topics/t", json!({}));
+    source.post("topics/t/records", json!([{"value": {"total": 1}}]));
+    let error = run(
+        source.bootstrap(),
+        &["export", "--topic", "t", "--schema-registry", other.schema_registry_url()],
+    );
+    assert!(error.unwrap_err().contains("schema 1: this Schema Registry does not have it"));
+
+    // The control API takes a record's line in the cluster that has its schema.
+    let lines = Value::from(records(&run(source.bootstrap(), &["export", "--topic", "t"]).unwrap()));
+    other.put("topics/t", json!({}));
+    assert_eq!([&source, &other].map(|kafka| kafka.call("POST", "topics/t/records", &lines).0), [200, 400]);
+}
+
+#[test]
+fn import_refuses_more_bytes_than_the_topic_retains() {
+    let kafka = Dev::start(&[]);
+    let input = format!("{}\n", json!({"value": "a".repeat(100)})).repeat(100);
+    let error = run_with(
+        kafka.bootstrap(),
+        &["import", "-", "--topic", "t", "--config", "retention.bytes=5000"],
+        input,
+    );
+    assert!(error.unwrap_err().contains("Raise its retention.bytes from 5000"));
 }
