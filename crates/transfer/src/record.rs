@@ -11,7 +11,7 @@
 //! | `"value":{…},"valueSchema":7` | the JSON, encoded with the latest schema of the topic's subject |
 //! | `"value":{…}` | the same if the topic has a subject and the line has no `offset`, and otherwise the JSON as text |
 //!
-//! [`write`] writes a line. [`JsonRecord`] reads one, and an [`Encoder`] turns it into bytes.
+//! [`write()`] writes a line. [`JsonRecord`] reads one, and an [`Encoder`] turns it into bytes.
 
 mod encode;
 mod write;

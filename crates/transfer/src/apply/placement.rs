@@ -25,7 +25,7 @@ pub(super) enum Placement {
 pub(super) struct Comparison<'a> {
     seeds: &'a Records,
     /// The key and the value of each seed.
-    contents: HashSet<(Option<&'a [u8]>, Option<&'a [u8]>)>,
+    contents: HashSet<[Option<&'a [u8]>; 2]>,
     /// Whether the values were encoded with the schema that is the latest now.
     is_encoded: bool,
     seen: usize,
@@ -36,7 +36,7 @@ pub(super) struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     pub(super) fn new(seeds: &'a Records, is_encoded: bool) -> Self {
-        let contents = seeds.values().flatten().map(|seed| (seed.key.as_deref(), seed.value.as_deref()));
+        let contents = seeds.values().flatten().map(|seed| [seed.key.as_deref(), seed.value.as_deref()]);
         Self {
             seeds,
             contents: contents.collect(),
@@ -55,7 +55,7 @@ impl<'a> Comparison<'a> {
 
         if seed.is_some_and(|seed| self.is_same(seed, record)) {
             self.in_place += 1;
-        } else if self.contents.contains(&(record.key.as_deref(), record.value.as_deref())) {
+        } else if self.contents.contains(&[record.key.as_deref(), record.value.as_deref()]) {
             self.is_moved = true;
         } else {
             self.is_displaced |= seed.is_some();
