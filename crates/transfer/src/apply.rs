@@ -75,9 +75,11 @@ pub async fn run(
         }
 
         let mut conflicts = plan.conflicts.into_iter().map(at_line);
-        match mode {
-            Mode::Start => warnings.extend(conflicts.map(|conflict| conflict.to_string())),
-            Mode::DryRun | Mode::Command => conflicts.next().map_or(Ok(()), Err)?,
+        if mode == Mode::Start {
+            warnings.extend(conflicts.map(|conflict| conflict.to_string()));
+            warnings.extend(withhold_deletions(&mut plan.steps));
+        } else if let Some(conflict) = conflicts.next() {
+            return Err(conflict);
         }
         steps.extend(plan.steps);
     }
@@ -113,6 +115,13 @@ pub async fn run(
         changes => format!("{} made", count(changes, "change")),
     });
     Ok(warnings)
+}
+
+/// Takes out the steps that can delete records, because an operator may have changed the topic to keep them. Returns a
+/// warning for each.
+fn withhold_deletions(steps: &mut Vec<Step>) -> impl Iterator<Item = String> {
+    let withheld = steps.extract_if(.., |step| step.can_delete_records());
+    withheld.map(|step| format!("{step}. This can delete records, so it needs `minikafka apply`"))
 }
 
 async fn plan_schemas(cluster: &Cluster, file: &Declaration) -> Result<Registration> {

@@ -72,6 +72,19 @@ pub(crate) enum Step {
     Configure { topic: String, key: String, old: Option<String>, new: String },
 }
 
+impl Step {
+    /// Whether the topic may lose records that it keeps now.
+    pub(crate) fn can_delete_records(&self) -> bool {
+        let Self::Configure { key, old: Some(old), new, .. } = self else { return false };
+        let limit = |value: &str| value.trim().parse::<u64>().unwrap_or(u64::MAX);
+        match key.as_str() {
+            "retention.ms" | "retention.bytes" => limit(new) < limit(old),
+            "cleanup.policy" => new.split(',').any(|policy| !old.contains(policy.trim())),
+            _ => false,
+        }
+    }
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -145,7 +145,7 @@ fn seeds_are_continued_after_a_new_version_of_their_schema_and_going_back_to_the
 }
 
 #[test]
-fn server_starts_although_a_topic_has_outgrown_its_file() {
+fn server_starts_although_a_topic_has_outgrown_its_file_and_never_shortens_its_retention() {
     let files = Files::new(&[("stack.yaml", "topics: [{name: t, partitions: 3}]")]);
     let data = files.path("data").display().to_string();
     let start = || Dev::start(&["--data", &data, "--apply", &files.stack()]);
@@ -153,6 +153,14 @@ fn server_starts_although_a_topic_has_outgrown_its_file() {
 
     files.write("stack.yaml", "topics: [{name: t, partitions: 1, replicas: 2}, {name: u}]");
     assert_eq!(topics(&start()).split_whitespace().collect::<Vec<_>>(), ["t", "u"]);
+
+    files.write("stack.yaml", "topics: [{name: t, config: {retention.ms: 9, segment.ms: 99999}}]");
+    let kafka = start();
+    let plan = run(kafka.bootstrap(), &["apply", &files.stack(), "--dry-run"]).unwrap();
+    assert!(
+        plan.starts_with("Set retention.ms=9 for topic t") && plan.contains("1 change planned"),
+        "{plan}"
+    );
 }
 
 #[test]
