@@ -14,6 +14,7 @@ pub(crate) mod admin;
 pub(crate) mod api_versions;
 pub(crate) mod authorize;
 mod call;
+mod change_log;
 mod control_requests;
 pub(crate) mod fetch;
 mod fill;
@@ -125,6 +126,9 @@ enum Handler {
 ///    - `control` (ZooKeeper mode) passes the components that apply control requests.
 ///    - `controller_here` (ZooKeeper mode) forwards the frame to the controller in this process.
 ///    - `raw` and `in_place` bypass [`Call`]. See [`Handler`].
+///
+///    It is followed by `logs`, with a function of [`change_log`], if the request is an administrative change
+///    that the controller does not see.
 /// 5. A closure that lists the error codes of the response, for the metrics. It lists the same codes that
 ///    Apache Kafka counts.
 ///
@@ -133,14 +137,14 @@ enum Handler {
 macro_rules! apis {
     ($(#[$doc:meta])* $table:ident: $(
         $key:ident, $work:ident, [$($needs:tt)+],
-        $how:ident($($handler:tt)+) $(, |$response:ident| $codes:expr)?;
+        $how:ident($($handler:tt)+) $(logs($log:path))? $(, |$response:ident| $codes:expr)?;
     )+) => {
         $(#[$doc])*
         pub(crate) static $table: &[Api] = &[$(Api {
             key: ApiKey::$key,
             work: Work::$work,
             inject_error: injected_errors::$key,
-            handler: apis!(@$how [$($needs)+] ($($handler)+) $(, |$response| $codes)?),
+            handler: apis!(@$how [$($needs)+] ($($handler)+) $(logs($log))? $(, |$response| $codes)?),
         },)+];
     };
     (@in_place [handler] ($handler:expr)) => {
@@ -168,29 +172,23 @@ macro_rules! apis {
             call.controller_here::<$response_type>(error_response, |$response, found| $codes.for_each(found), out)
         })
     };
-    (@$how:ident [by_name: $check:expr $(, $inject:expr)?] ($handler:expr), |$response:ident| $codes:expr) => {
+    (@checked $call:ident [by_name: $check:expr $(, $inject:expr)?]) => {
+        $call.with_names(|decoded| decoded.check($check)$(.without($inject))?)
+    };
+    (@checked $call:ident [handler $(, $inject:expr)?]) => {
+        $call.check(|_, _, _| Checked::Allowed)$(.without($inject))?
+    };
+    (@checked $call:ident [controller]) => {
+        $call.check(|_, _, _| Checked::Allowed)
+    };
+    (@checked $call:ident [$check:expr $(, $inject:expr)?]) => {
+        $call.check($check)$(.without($inject))?
+    };
+    (@$how:ident [$($needs:tt)+] ($handler:expr) $(logs($log:path))?, |$response:ident| $codes:expr) => {
         Handler::Decoded(|call, out| {
-            call.with_names(|decoded| decoded.check($check)$(.without($inject))?)
+            apis!(@checked call [$($needs)+])
+                $(.logged($log))?
                 .$how($handler, |$response, found| $codes.for_each(found), out)
-        })
-    };
-    (@$how:ident [handler] ($handler:expr), |$response:ident| $codes:expr) => {
-        apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$response| $codes)
-    };
-    (@$how:ident [handler, $inject:expr] ($handler:expr), |$response:ident| $codes:expr) => {
-        apis!(@$how [|_, _, _| Checked::Allowed, $inject] ($handler), |$response| $codes)
-    };
-    (@$how:ident [controller] ($handler:expr), |$response:ident| $codes:expr) => {
-        apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$response| $codes)
-    };
-    (@$how:ident [$check:expr, $inject:expr] ($handler:expr), |$response:ident| $codes:expr) => {
-        Handler::Decoded(|call, out| {
-            call.check($check).without($inject).$how($handler, |$response, found| $codes.for_each(found), out)
-        })
-    };
-    (@$how:ident [$check:expr] ($handler:expr), |$response:ident| $codes:expr) => {
-        Handler::Decoded(|call, out| {
-            call.check($check).$how($handler, |$response, found| $codes.for_each(found), out)
         })
     };
 }
@@ -209,7 +207,7 @@ apis! {
         }),
         |a| a.topics.iter().flat_map(|t| once(t.error_code).chain(t.partitions.iter().map(|p| p.error_code)));
     OFFSET_COMMIT, BySize, [by_name: authorize::groups::offset_commit, injected_errors::offset_commit],
-        group(groups::offset_commit::handle),
+        group(groups::offset_commit::handle) logs(change_log::groups::offset_commit),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     OFFSET_FETCH, BySize, [by_name: authorize::offsets::offset_fetch],
         group(groups::offset_fetch::handle), |a| groups::offset_fetch::error_codes(a);
@@ -220,7 +218,8 @@ apis! {
         |a| find_coordinator::error_codes(a);
     JOIN_GROUP, BySize, [authorize::groups::join_group], group(groups::join_group::handle), |a| once(a.error_code);
     HEARTBEAT, BySize, [authorize::groups::heartbeat], group(groups::heartbeat::handle), |a| once(a.error_code);
-    LEAVE_GROUP, BySize, [authorize::groups::leave_group], group(groups::leave_group::handle),
+    LEAVE_GROUP, BySize, [authorize::groups::leave_group],
+        group(groups::leave_group::handle) logs(change_log::groups::leave_group),
         |a| once(a.error_code).chain(a.members.iter().map(|m| m.error_code));
     SYNC_GROUP, BySize, [authorize::groups::sync_group], group(groups::sync_group::handle), |a| once(a.error_code);
     DESCRIBE_GROUPS, Heavy, [authorize::groups::describe_groups],
@@ -233,7 +232,8 @@ apis! {
     DELETE_TOPICS, BySize, [controller],
         screened(admin::topics::screen_deletion), |a| a.responses.iter().map(|t| t.error_code);
     DELETE_RECORDS, BySize, [authorize::topics::delete_records],
-        deferred(|b, _, request| admin::delete_records::handle(b.replicas.clone(), b.metadata.clone(), request)),
+        deferred(|b, _, request| admin::delete_records::handle(b.replicas.clone(), b.metadata.clone(), request))
+        logs(change_log::partitions::delete_records),
         |a| a.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code));
     INIT_PRODUCER_ID, BySize, [authorize::transactions::init_producer_id],
         deferred(|b, client, request| {
@@ -259,7 +259,8 @@ apis! {
         }),
         |a| once(a.error_code);
     WRITE_TXN_MARKERS, BySize, [authorize::transactions::write_txn_markers],
-        guarded((transactions::write_txn_markers::check_connection, transactions::write_txn_markers::handle_request)),
+        guarded((transactions::write_txn_markers::check_connection, transactions::write_txn_markers::handle_request))
+        logs(change_log::partitions::write_txn_markers),
         |a| a.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions).map(|p| p.error_code);
     TXN_OFFSET_COMMIT, BySize, [by_name: authorize::transactions::txn_offset_commit],
         deferred(|b, client, request| {
@@ -287,7 +288,8 @@ apis! {
         deferred(|b, client, request| admin::alter_requests::legacy(ConfigChanges::of(b), client, request)),
         |a| a.responses.iter().map(|r| r.error_code);
     ALTER_REPLICA_LOG_DIRS, BySize, [authorize::cluster::alter_replica_log_dirs],
-        immediate(|b, _, request| admin::alter_replica_log_dirs::handle(&b.replicas, &request)),
+        immediate(|b, _, request| admin::alter_replica_log_dirs::handle(&b.replicas, &request))
+        logs(change_log::partitions::alter_replica_log_dirs),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_LOG_DIRS, Heavy, [authorize::cluster::describe_log_dirs],
         deferred(|b, client, request| admin::describe_log_dirs::handle(b, client.version, request)),
@@ -318,7 +320,8 @@ apis! {
             groups::delete_groups::handle(b.groups.clone(), request, move |group| {
                 share_groups::delete_share_group_offsets::delete_group_state(groups.clone(), shares.clone(), group)
             })
-        }),
+        })
+        logs(change_log::groups::delete_groups),
         |a| a.results.iter().map(|r| r.error_code);
     ELECT_LEADERS, BySize, [controller], controller(ElectLeadersResponse),
         |a| once(a.error_code)
@@ -330,7 +333,8 @@ apis! {
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
     LIST_PARTITION_REASSIGNMENTS, BySize, [controller], controller(ListPartitionReassignmentsResponse),
         |a| once(a.error_code);
-    OFFSET_DELETE, BySize, [authorize::groups::offset_delete], group(groups::offset_delete::handle),
+    OFFSET_DELETE, BySize, [authorize::groups::offset_delete],
+        group(groups::offset_delete::handle) logs(change_log::groups::offset_delete),
         |a| once(a.error_code).chain(a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
     DESCRIBE_CLIENT_QUOTAS, BySize, [authorize::cluster::describe_client_quotas],
         immediate(|b, _, request| admin::describe_client_quotas::handle(&b.metadata.image(), &request)),
@@ -403,10 +407,11 @@ apis! {
         deferred(|b, client, request| share_groups::describe_share_group_offsets::handle(b, &client, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     ALTER_SHARE_GROUP_OFFSETS, BySize, [authorize::shares::alter_share_group_offsets],
-        deferred(|b, _, request| share_groups::alter_share_group_offsets::handle(b, request)),
+        deferred(|b, client, request| share_groups::alter_share_group_offsets::handle(b, client.author(), request)),
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
     DELETE_SHARE_GROUP_OFFSETS, BySize, [authorize::shares::delete_share_group_offsets],
-        deferred(|b, _, request| share_groups::delete_share_group_offsets::handle(b, request)),
+        deferred(|b, _, request| share_groups::delete_share_group_offsets::handle(b, request))
+        logs(change_log::groups::delete_share_group_offsets),
         |a| once(a.error_code).chain(a.responses.iter().map(|t| t.error_code));
     STREAMS_GROUP_HEARTBEAT, BySize, [authorize::streams::streams_group_heartbeat],
         deferred(groups::streams_group_heartbeat::handle),

@@ -18,7 +18,7 @@ pub use self::release::Release;
 use crate::dev_hooks::reads::FetchObserver;
 use crate::limits::client_quotas::Muting;
 use crate::limits::decompression::DecompressionBudget;
-use crate::metrics::OpenConnection;
+use crate::metrics::{ClientCounters, ClientTraffic, OpenConnection};
 use crate::replica::partition::Partition;
 use crate::share::SessionGuard;
 use crate::verification::permits::Permits;
@@ -58,6 +58,8 @@ pub struct ConnectionState {
     pub(crate) fetch_observer: Option<Arc<dyn FetchObserver>>,
     /// In ZooKeeper mode, set if the end of this connection shows the end of another broker's process.
     pub(crate) lifeline: Option<Box<Lifeline>>,
+    /// The client id of the latest request that was counted, and its counters.
+    pub(crate) counted: Option<(String, Arc<ClientCounters>)>,
     /// Keeps this connection in the count of open connections until it is dropped.
     _open: Option<OpenConnection>,
 }
@@ -110,8 +112,17 @@ impl ConnectionState {
             connected: None,
             fetch_observer: None,
             lifeline: None,
+            counted: None,
             _open: Some(open),
         }
+    }
+
+    /// The counters of this connection's user with `client_id`, which rarely changes between requests.
+    pub(crate) fn counters(&mut self, traffic: &ClientTraffic, client_id: &str) -> &Arc<ClientCounters> {
+        self.counted.take_if(|(known, _)| known != client_id);
+        let look_up =
+            || (client_id.to_owned(), traffic.counters(&self.principal.name, client_id, net::monotonic_ms()));
+        &self.counted.get_or_insert_with(look_up).1
     }
 
     /// Makes ApiVersions advertise only the versions of an older release. The broker still serves all
@@ -145,6 +156,7 @@ impl ConnectionState {
             connected: None,
             fetch_observer: None,
             lifeline: None,
+            counted: None,
             _open: None,
         }
     }

@@ -20,6 +20,7 @@ pub use self::clock::{AgeJob, AgeReport, ClusterClock};
 pub use crate::clock::advances::SavedAges;
 use crate::dev_hooks::faults::Faults;
 use crate::metadata_cache::MetadataCache;
+use crate::metrics::ClientCounts;
 use crate::server::BrokerService;
 
 /// A layer between a broker's listeners and its API handlers, through which `dev` injects faults.
@@ -49,6 +50,12 @@ impl BrokerService {
     /// The metadata that clients of this broker see.
     pub fn image(&self) -> Arc<MetadataImage> {
         self.ctx.metadata.image()
+    }
+
+    /// The traffic of each user and client id. `None` if the metrics are off.
+    pub fn clients(&self) -> Option<Vec<ClientCounts>> {
+        let metrics = &self.ctx.metrics;
+        metrics.is_watched().then(|| metrics.clients.counts(net::monotonic_ms()))
     }
 
     /// Waits until the metadata that this broker's clients see satisfies `predicate`. The returned future

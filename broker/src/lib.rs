@@ -63,8 +63,8 @@ pub use limits::connections::{Capacity, bounds, memory_budget};
 pub use metadata_source::zookeeper::{ControllerNode, ZkMetadata, ZnodeReader, Znodes};
 pub use metadata_source::{Absence, LogRules, MetadataSource, SourceRules};
 pub use metrics::{
-    ApiSnapshot, BUCKETS_MS, CleaningCounts, ConnectionCounts, Flow, FlowCounts, Locality, RackBytes,
-    SharePartitionSnapshot, ShareSnapshot, TransactionSnapshot, VerificationCounts,
+    ApiSnapshot, BUCKETS_MS, CleaningCounts, ClientCounts, ConnectionCounts, Flow, FlowCounts, Locality,
+    RackBytes, SharePartitionSnapshot, ShareSnapshot, TransactionSnapshot, VerificationCounts,
 };
 pub use server::BrokerService;
 pub use tasks::replica_fetcher::HIGH_WATERMARK_CLIENT;

@@ -1,4 +1,4 @@
-//! The metrics of a broker: requests by API, connections by listener, bytes and messages by partition.
+//! The metrics of a broker: requests by API, traffic by client, connections by listener, bytes and messages by partition.
 //!
 //! This module only counts. Names, rates and formatting are added by the users of [`crate::Probe`]. Requests
 //! are *watched* (counted and timed) only if the metrics can be scraped or request logging is on. An
@@ -9,6 +9,8 @@
 //! thread, so it works even while the workers are blocked.
 
 mod cleaning;
+mod clients;
+mod committers;
 mod coordination;
 pub(crate) mod error_codes;
 mod racks;
@@ -24,6 +26,9 @@ use parking_lot::Mutex;
 
 pub(crate) use self::cleaning::Cleaning;
 pub use self::cleaning::CleaningCounts;
+pub use self::clients::ClientCounts;
+pub(crate) use self::clients::{ClientCounters, ClientTraffic};
+pub(crate) use self::committers::Committers;
 pub(crate) use self::coordination::{Acknowledged, MarkerBacklog, Verifications};
 pub use self::coordination::{
     SharePartitionSnapshot, ShareSnapshot, TransactionSnapshot, VerificationCounts,
@@ -45,6 +50,8 @@ pub(crate) struct Metrics {
     pub(crate) cleaning: Cleaning,
     pub(crate) marker_backlog: MarkerBacklog,
     pub(crate) racks: RackTraffic,
+    pub(crate) clients: ClientTraffic,
+    pub(crate) committers: Committers,
 }
 
 /// The connections of one listener since the start.
@@ -80,6 +87,8 @@ impl Metrics {
             cleaning: Cleaning::default(),
             marker_backlog: MarkerBacklog::default(),
             racks: RackTraffic::default(),
+            clients: ClientTraffic::default(),
+            committers: Committers::default(),
         }
     }
 

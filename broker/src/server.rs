@@ -1,6 +1,7 @@
 //! The entry point for requests: the service that the broker's listeners call for each connection and frame.
 
 pub(crate) mod request_metrics;
+pub(crate) mod subjects;
 pub(crate) mod throttling;
 
 use std::sync::Arc;
@@ -51,6 +52,7 @@ impl ConnectionSetup for BrokerService {
 
     fn logged_in(&self, connection: &mut ConnectionState, principal: &Arc<Principal>) {
         connection.principal = principal.clone();
+        connection.counted = None;
     }
 
     fn credentials(&self) -> &dyn Credentials {

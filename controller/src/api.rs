@@ -30,6 +30,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, Checked, Requester};
+use metadata::change_log::Author;
 use net::monotonic_ms;
 use protocol::acl::Operation;
 use protocol::messages::{
@@ -268,9 +269,9 @@ apis! {
     CONTROLLER_REGISTRATION, direct, cluster(ClusterAction), decided(ControllerRegistrationRequest);
     ASSIGN_REPLICAS_TO_DIRS, direct, cluster(ClusterAction), decided(AssignReplicasToDirsRequest);
     ADD_RAFT_VOTER, enveloped, cluster(Alter),
-        handler(AddRaftVoterResponse, raft_voters::add(controller, listener, header, body).await);
+        handler(AddRaftVoterResponse, raft_voters::add(controller, access, listener, header, body).await);
     REMOVE_RAFT_VOTER, enveloped, cluster(Alter),
-        handler(RemoveRaftVoterResponse, raft_voters::remove(controller, listener, header, body).await);
+        handler(RemoveRaftVoterResponse, raft_voters::remove(controller, access, listener, header, body).await);
     UPDATE_RAFT_VOTER, direct, cluster(ClusterAction),
         handler(UpdateRaftVoterResponse, raft_voters::update(controller, listener, header, body).await);
 }
@@ -354,8 +355,12 @@ async fn checked(
     // Log levels are local to this process and are not metadata, so a change to them bypasses the
     // controller's loop.
     if header.api_key == ApiKey::INCREMENTAL_ALTER_CONFIGS
-        && let Some(response) =
-            loggers::alter(controller.node_id(), incoming.access, &decode(header, incoming.body.clone())?)
+        && let Some(response) = loggers::alter(
+            controller.node_id(),
+            incoming.access,
+            client_id(header),
+            &decode(header, incoming.body.clone())?,
+        )
     {
         return encode(header, &response);
     }
@@ -423,12 +428,14 @@ where
 
     let mut request = request.into();
     let charged = access.requester().and_then(|client| {
-        let client = (&*client.principal.name, header.client_id.as_deref().unwrap_or_default());
+        let client = (&*client.principal.name, client_id(header));
         let now_ms = u64::try_from(monotonic_ms()).unwrap_or(0);
         controller.shared().mutations.charge(&controller.image(), client, (version, now_ms), &mut request)
     });
 
-    let decided = controller.decide(version, request).await;
+    // The other APIs are those with which nodes keep the cluster running.
+    let author = is_enveloped(header.api_key).then(|| author(access, header));
+    let decided = controller.decide(version, request, author).await;
     let DecidedResponse { mut response, committed_offset, is_rejected } = decided;
     if let Some(charged) = charged {
         controller.shared().mutations.refund_and_throttle(charged, &mut response);
@@ -440,6 +447,15 @@ where
         complete(&mut response);
     }
     Ok(EncodedResponse { committed_offset, is_rejected, ..encode(header, &response)? })
+}
+
+fn client_id(header: &RequestHeader) -> &str {
+    header.client_id.as_deref().unwrap_or_default()
+}
+
+/// The sender of a request, for the change log.
+pub(crate) fn author(access: &Access, header: &RequestHeader) -> Author {
+    Author::of(access, client_id(header))
 }
 
 fn decode<Q: Decodable + Message>(header: &RequestHeader, body: Bytes) -> Result<Q, InvalidRequest> {

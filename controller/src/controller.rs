@@ -36,6 +36,7 @@
 //! - A controller that loses leadership discards the tip, and its pending requests fail with NOT_CONTROLLER
 //!   (`drop_active`). Responses that were waiting only for brokers are still sent.
 
+mod changes;
 mod dead_brokers;
 mod decision;
 pub(crate) mod delayed_responses;
@@ -49,6 +50,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Instant;
 
+use metadata::change_log::Author;
 use metadata::loader::Loader;
 use metadata::{MetadataDelta, MetadataImage};
 use net::monotonic_ms;
@@ -58,6 +60,7 @@ use protocol::messages::ControllerRegistrationRequest;
 use protocol::records::Record;
 use tokio::sync::{mpsc, oneshot};
 
+use self::changes::Changes;
 use self::delayed_responses::{DelayedResponses, Progress};
 use crate::api_error::ApiError;
 use crate::decide::{Rules, UNCLEAN_ELECTION};
@@ -90,6 +93,8 @@ pub(crate) struct Command {
     pub(crate) version: i16,
     /// The request.
     pub(crate) request: Request,
+    /// The sender of an administrative request.
+    pub(crate) author: Option<Author>,
     /// The channel for the response. The caller may have stopped waiting.
     pub(crate) reply: oneshot::Sender<DecidedResponse>,
 }
@@ -175,9 +180,18 @@ struct Pending {
     last_offset: i64,
     deltas: Vec<MetadataDelta>,
     response: Option<(oneshot::Sender<DecidedResponse>, Response)>,
+    /// What the change log gets once the records are committed.
+    changes: Option<Changes>,
     /// When the records were appended, for the commit latency metric. `None` if this controller has appended
     /// none.
     appended_at: Option<Instant>,
+}
+
+/// Who has caused an event, and who waits for its response. The controller's own events have neither.
+#[derive(Default)]
+struct Caller {
+    author: Option<Author>,
+    reply: Option<oneshot::Sender<DecidedResponse>>,
 }
 
 /// The state that only the active controller has.
@@ -187,11 +201,11 @@ struct Active {
     liveness: Liveness,
     pending: VecDeque<Pending>,
     /// The changes in progress that affect too many partitions to be written at once. Such a change is made
-    /// in steps. Each entry has the event that triggers the next step, and the channel for the response.
+    /// in steps. Each entry has the event that triggers the next step, and its caller.
     ///
     /// The changes are completed one at a time. If their steps were interleaved, one change could elect a
     /// broker as leader while another change is removing that broker's leaderships.
-    unfinished: VecDeque<(Event, Option<oneshot::Sender<DecidedResponse>>)>,
+    unfinished: VecDeque<(Event, Caller)>,
     /// See [`crate::decide::View::resume_at`].
     resume_at: Option<(uuid::Uuid, i32)>,
     delayed: DelayedResponses,
@@ -364,7 +378,13 @@ impl<S: MetadataStore> Controller<S> {
                 self.committed = Loader::new(image.clone());
                 self.setup.publisher.publish(MetadataDelta::between(before, image));
             }
-            StoreEvent::Requested(event) => self.decide(&event, None)?,
+            StoreEvent::Requested(event) => {
+                // A tool has asked for these through an admin znode. The other events are reports of brokers.
+                let is_administrative =
+                    matches!(event, Event::Request { .. } | Event::ReassignmentPlanned(_));
+                let author = is_administrative.then_some(Author::ZooKeeper);
+                self.decide_for(&event, Caller { author, reply: None })?;
+            }
             StoreEvent::Leading { epoch } => self.activate(epoch)?,
             StoreEvent::Committed(high_watermark) => {
                 self.skip_control_records();
@@ -415,10 +435,17 @@ impl<S: MetadataStore> Controller<S> {
                 .any(|delta| !delta.changes.brokers.is_empty() || !delta.changes.partitions.is_empty());
 
             let last_offset = batch.last_offset;
-            active.pending.push_back(Pending { last_offset, deltas, response: None, appended_at: None });
+            let changes = Changes::of(Some(&Author::ZooKeeper), None, &deltas);
+            active.pending.push_back(Pending {
+                last_offset,
+                deltas,
+                changes,
+                response: None,
+                appended_at: None,
+            });
         }
 
-        if needs_election { self.decide(&Event::ElectionDue, None) } else { Ok(()) }
+        if needs_election { self.decide(&Event::ElectionDue) } else { Ok(()) }
     }
 
     fn publish_committed(&mut self) {
@@ -460,7 +487,7 @@ impl<S: MetadataStore> Controller<S> {
 
         // Bootstrap an empty log, or clean up after the previous controller.
         let bootstrap = self.setup.bootstrap.clone();
-        self.decide(&Event::Activated { bootstrap, in_transaction }, None)?;
+        self.decide(&Event::Activated { bootstrap, in_transaction })?;
         self.register_itself()?;
 
         // Some brokers may have died together with the previous controller.
@@ -486,7 +513,7 @@ impl<S: MetadataStore> Controller<S> {
             return Ok(());
         }
 
-        self.decide(&Event::Request { version: 0, request: registration.into() }, None)
+        self.decide(&Event::Request { version: 0, request: registration.into() })
     }
 
     /// Handles `command` and the other queued requests, up to [`GROUP_MAX`] in total. The caller then flushes
@@ -494,7 +521,7 @@ impl<S: MetadataStore> Controller<S> {
     fn on_commands(&mut self, command: Command) -> Result<(), String> {
         let mut next = Some(command);
         for left in (0..GROUP_MAX).rev() {
-            let Some(Command { version, request, reply }) = next.take() else { break };
+            let Some(Command { version, request, author, reply }) = next.take() else { break };
             if let Some(active) = &mut self.active {
                 if matches!(request, Request::SteerPartition(_)) {
                     // A test is setting a leader through the control API. Postpone the next preferred leader
@@ -508,7 +535,7 @@ impl<S: MetadataStore> Controller<S> {
                     self.setup.rules.names_in_deletion = self.store.names_in_deletion();
                     self.setup.rules.unreadable_topics = self.store.unreadable_topics();
                 }
-                self.decide(&Event::Request { version, request }, Some(reply))?;
+                self.decide_for(&Event::Request { version, request }, Caller { author, reply: Some(reply) })?;
             } else {
                 // This node is not the active controller, so respond with NOT_CONTROLLER. The caller may have
                 // stopped waiting.
@@ -543,6 +570,7 @@ impl<S: MetadataStore> Controller<S> {
         active.pending.push_back(Pending {
             last_offset: end_offset - 1,
             deltas,
+            changes: None,
             response: None,
             appended_at: None,
         });
@@ -571,6 +599,9 @@ impl<S: MetadataStore> Controller<S> {
                 self.setup.publisher.publish(delta);
             }
 
+            if let Some(changes) = pending.changes {
+                changes.log();
+            }
             if let Some(appended_at) = pending.appended_at {
                 self.setup.metrics.commits.add(appended_at.elapsed());
             }
@@ -640,8 +671,8 @@ impl<S: MetadataStore> Controller<S> {
         tracing::info!(epoch = active.epoch, "No longer the active controller");
 
         // Dropping the pending requests closes their response channels, and the callers then respond with
-        // NOT_CONTROLLER.
-        drop(active.pending);
+        // NOT_CONTROLLER. The next controller may still commit their records.
+        active.pending.into_iter().filter_map(|pending| pending.changes).for_each(Changes::log_unconfirmed);
     }
 
     /// When [`Controller::on_timer`] is due.
@@ -694,8 +725,8 @@ impl<S: MetadataStore> Controller<S> {
         let now_ms = monotonic_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());
         match unfinished {
-            Some((event, reply)) => self.decide(&event, reply)?,
-            None => self.decide(&Event::SessionsDue, None)?,
+            Some((event, caller)) => self.decide_for(&event, caller)?,
+            None => self.decide(&Event::SessionsDue)?,
         }
 
         // Collect the periodic work that is due, and schedule its next run.
@@ -719,7 +750,7 @@ impl<S: MetadataStore> Controller<S> {
         }
 
         for event in due {
-            self.decide(&event, None)?;
+            self.decide(&event)?;
         }
         self.maybe_snapshot();
         Ok(())

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use metadata::MetadataImage;
 use metadata::authorizer::NodeAuthorizer;
 use metadata::authorizer::{Requester, Resource};
+use metadata::change_log::Author;
 use metadata::config::node::NodeConfig;
 use metadata::config::{BrokerConfig, StaticConfig};
 use metadata::tokens::TokenLogins;
@@ -221,11 +222,17 @@ impl ControllerHandle {
     /// Waits until all records that the response depends on are committed. Returns the response, and the
     /// offset of the last of those records.
     pub async fn submit(&self, version: i16, request: Request) -> (Response, i64) {
-        let DecidedResponse { response, committed_offset, .. } = self.decide(version, request).await;
+        let DecidedResponse { response, committed_offset, .. } = self.decide(version, request, None).await;
         (response, committed_offset)
     }
 
-    pub(crate) async fn decide(&self, version: i16, request: Request) -> DecidedResponse {
+    /// The changes are logged if the request has an `author`.
+    pub(crate) async fn decide(
+        &self,
+        version: i16,
+        request: Request,
+        author: Option<Author>,
+    ) -> DecidedResponse {
         if request.timeout_ms().is_some_and(|timeout| timeout <= 0) {
             let error = ApiError { code: ErrorCode::REQUEST_TIMED_OUT, message: None };
             let response = reject(version, &request, &error);
@@ -237,7 +244,7 @@ impl ControllerHandle {
         let (reply, receiver) = oneshot::channel();
         // Sending waits while the queue is full. That applies backpressure, because the caller's connection
         // stops reading requests.
-        if self.shared.commands.send(Command { version, request, reply }).await.is_err() {
+        if self.shared.commands.send(Command { version, request, author, reply }).await.is_err() {
             return rejection;
         }
         receiver.await.unwrap_or(rejection)

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use coordinator::ResponseFuture;
 use coordinator::group::{ClientContext, GroupCoordinator};
 use metadata::authorizer::{Access, Checked, Completion, Requester, Resource};
+use metadata::change_log::{self, Author};
 use metadata::image::BrokerRegistration;
 use net::{Outbox, RequestOutcome};
 use protocol::acl::Operation;
@@ -53,6 +54,11 @@ impl Client {
     /// own requests.
     pub(crate) fn requester(&self) -> Option<(&Requester, &str)> {
         Some((self.access.requester()?, self.client_id.as_str()))
+    }
+
+    /// Returns the client's identity, for the change log.
+    pub(crate) fn author(&self) -> Author {
+        Author::of(&self.access, &self.client_id)
     }
 
     /// Returns the client's identity, for the group coordinator.
@@ -224,6 +230,24 @@ impl<Req, Res> Decoded<Req, Res> {
     {
         let Some(injected_error) = self.call.injected_error.clone() else { return self };
         self.and(|request| take(&injected_error, request))
+    }
+
+    /// Writes the authorized part of the request to the change log. `describe` prepares the line, or returns
+    /// `None` if this request needs none.
+    pub(super) fn logged(self, describe: fn(&Context, &Client, &Req) -> Option<Completion<Res>>) -> Self
+    where
+        Res: 'static,
+    {
+        let log = match &self.request {
+            Ok((request, Checked::Allowed | Checked::Partly(_))) if change_log::is_enabled() => {
+                describe(&self.call.ctx, &self.call.client, request)
+            }
+            _ => None,
+        };
+        match log {
+            Some(log) => self.and(|_| log),
+            None => self,
+        }
     }
 
     /// Calls `last` on the request. `last` returns a `Completion`: a function that modifies the response

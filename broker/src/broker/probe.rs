@@ -14,8 +14,8 @@ use protocol::versions::ApiKey;
 use crate::clock;
 use crate::context::Context;
 use crate::metrics::{
-    ApiSnapshot, CleaningCounts, ConnectionCounts, FlowCounts, Metrics, RackBytes, ShareSnapshot,
-    TransactionSnapshot,
+    ApiSnapshot, CleaningCounts, ClientCounts, ConnectionCounts, FlowCounts, Metrics, RackBytes,
+    ShareSnapshot, TransactionSnapshot,
 };
 use crate::replica::manager::DirState;
 use crate::replica::partition::Partition;
@@ -296,6 +296,11 @@ impl Probe {
     /// At most `limit` committed offsets of the groups that this broker coordinates.
     pub fn committed_offsets(&self, limit: usize) -> SelectedOffsets {
         self.ctx().map(|ctx| ctx.groups.committed_offsets(limit)).unwrap_or_default()
+    }
+
+    /// The traffic of each user and client id.
+    pub fn clients(&self) -> Vec<ClientCounts> {
+        self.metrics.clients.counts(net::monotonic_ms())
     }
 
     /// The metrics of the replicas, log directories, fetch sessions and coordinators. `None` until the broker

@@ -2,7 +2,6 @@
 //! names, and responding with an injected error.
 
 mod keys;
-mod subjects;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -12,12 +11,12 @@ use protocol::request::HeaderView;
 use protocol::versions::{self, ApiKey};
 use protocol::{ErrorCode, throttle};
 
-pub use self::subjects::{Subject, SubjectKinds, subject_kinds};
 pub use crate::connection_state::Release;
 use crate::connection_state::{ConnectionState, InjectedError, WHOLE_TOPIC};
 pub use crate::dev_hooks::results::{Observer, observe, report_part};
 pub use crate::metrics::error_codes::with_first_error;
-use crate::server::BrokerService;
+pub use crate::server::subjects::{Subject, SubjectKinds, subject_kinds};
+use crate::server::{BrokerService, subjects};
 use crate::wire::TopicKey;
 
 /// The APIs for which an error can be injected for individual partitions or topics.

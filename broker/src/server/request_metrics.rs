@@ -4,6 +4,7 @@
 //! In this module, "request log" means Kafka's `kafka.request.logger` at level DEBUG, and not the request log
 //! of the control API.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,17 +12,21 @@ use std::task::{self, Poll};
 use std::time::{Duration, Instant};
 
 use net::{Outbox, PendingResponse, RequestOutcome};
-use protocol::versions;
+use protocol::request::HeaderView;
+use protocol::versions::{self, ApiKey};
 
+use super::subjects::{self, Subject};
 use crate::api;
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
-use crate::metrics::error_codes;
+use crate::metrics::{ClientCounters, error_codes};
 
 /// The `tracing` target of the request log, named after Kafka's logger.
 const LOG: &str = "kafka.request.logger";
 /// The maximum length of a client id in the request log, in bytes. Longer ids are truncated.
 const CLIENT_ID_BYTES: usize = 256;
+/// The most topics that a line names.
+const TOPICS_MAX: usize = 20;
 
 /// Whether the request log is on.
 pub(crate) fn is_logged() -> bool {
@@ -33,6 +38,8 @@ struct Watch {
     api_key: i16,
     version: i16,
     started: Instant,
+    /// The client's counters, if the response counts as fetched bytes.
+    fetcher: Option<Arc<ClientCounters>>,
     line: Option<Box<Line>>,
 }
 
@@ -41,6 +48,7 @@ struct Line {
     correlation_id: i32,
     client_id: String,
     connection: ConnectionState,
+    topics: BTreeSet<String>,
     request_bytes: usize,
 }
 
@@ -51,13 +59,22 @@ pub(crate) fn call(
     frame: &mut [u8],
     out: &mut Outbox,
 ) -> RequestOutcome {
-    let watch = Watch::begin(connection, frame);
+    // A request with a malformed header closes the connection.
+    let Ok(header) = HeaderView::parse(frame) else { return api::dispatch(ctx, connection, frame, out) };
+    let request_bytes = frame.len();
+    let watch = Watch::begin(ctx, connection, &header, frame);
     error_codes::begin();
     let before = out.len();
 
     // A parked request is recorded when its response is ready. A request that closes the connection, or that
     // will be handled again later, is not recorded.
-    match api::dispatch(ctx, connection, frame, out) {
+    let outcome = api::dispatch(ctx, connection, frame, out);
+    if let Some((_, counters)) = &connection.counted
+        && !matches!(outcome, RequestOutcome::Early(_))
+    {
+        counters.received(header.api_key, request_bytes);
+    }
+    match outcome {
         outcome @ (RequestOutcome::Responded | RequestOutcome::NoResponse) => {
             if matches!(outcome, RequestOutcome::Responded) {
                 out.label(watch.api_key);
@@ -76,17 +93,31 @@ pub(crate) fn call(
 }
 
 impl Watch {
-    fn begin(connection: &ConnectionState, frame: &[u8]) -> Self {
-        let i16_at = |at: usize| frame.get(at..at + 2).map_or(-1, |b| i16::from_be_bytes([b[0], b[1]]));
-        let (api_key, version) = (i16_at(0), i16_at(2));
-        let line = is_logged().then(|| Box::new(Line::of(connection, frame)));
-        Self { api_key, version, started: Instant::now(), line }
+    fn begin(ctx: &Context, connection: &mut ConnectionState, header: &HeaderView, frame: &[u8]) -> Self {
+        let client_id = header.client_id(frame).unwrap_or_default();
+        let counters = connection.counters(&ctx.metrics.clients, &client_id);
+        let is_fetch = matches!(header.api_key, ApiKey::FETCH | ApiKey::SHARE_FETCH);
+        let fetcher = is_fetch.then(|| counters.clone());
+
+        let line = is_logged().then(|| {
+            Box::new(Line {
+                correlation_id: header.correlation_id,
+                client_id: client_id[..client_id.floor_char_boundary(CLIENT_ID_BYTES)].to_owned(),
+                connection: connection.without_connection(),
+                topics: topics_of(ctx, header, frame),
+                request_bytes: frame.len(),
+            })
+        });
+        Self { api_key: header.api_key, version: header.api_version, started: Instant::now(), fetcher, line }
     }
 
     /// Records a finished request. `local` is the time spent processing it, and `remote` the time spent
     /// waiting.
     fn end(&self, ctx: &Context, local: Duration, remote: Duration, response_bytes: usize) {
         ctx.metrics.finished(self.api_key, self.version, local, remote);
+        if let Some(counters) = &self.fetcher {
+            counters.fetched(response_bytes);
+        }
         let tally = error_codes::end();
         ctx.metrics.count_codes(self.api_key, &tally);
 
@@ -97,7 +128,9 @@ impl Watch {
             api = versions::api(self.api_key).map_or("Unknown", |api| api.name),
             version = self.version,
             correlation_id = line.correlation_id,
-            client_id = %line.client_id,
+            client_id = line.client_id,
+            principal = line.connection.principal.to_string(),
+            topics = topic_list(&line.topics),
             peer = %line.connection.peer,
             listener = %line.connection.listener,
             total_ms = milliseconds(local + remote),
@@ -111,20 +144,23 @@ impl Watch {
     }
 }
 
-impl Line {
-    /// Reads the header fields from the raw frame, which has not been validated yet.
-    fn of(connection: &ConnectionState, frame: &[u8]) -> Self {
-        let correlation_id = frame.get(4..8).map_or(-1, |b| i32::from_be_bytes([b[0], b[1], b[2], b[3]]));
-        let length = frame.get(8..10).map_or(-1, |b| i16::from_be_bytes([b[0], b[1]]));
-        let length = usize::try_from(length).unwrap_or(0).min(CLIENT_ID_BYTES);
-        let client_id = frame.get(10..10 + length).unwrap_or_default();
-        Self {
-            correlation_id,
-            client_id: String::from_utf8_lossy(client_id).into_owned(),
-            connection: connection.without_connection(),
-            request_bytes: frame.len(),
+/// The first topics that a request names, and one more if there are others.
+fn topics_of(ctx: &Context, header: &HeaderView, frame: &[u8]) -> BTreeSet<String> {
+    let mut topics = BTreeSet::new();
+    subjects::find(ctx, header, frame, &mut |subject| {
+        if let Subject::Topic(topic) | Subject::Partition(topic, _) = subject
+            && topics.len() <= TOPICS_MAX
+            && !topics.contains(topic)
+        {
+            topics.insert(topic.to_owned());
         }
-    }
+    });
+    topics
+}
+
+fn topic_list(topics: &BTreeSet<String>) -> String {
+    let named = topics.iter().take(TOPICS_MAX).map(String::as_str);
+    Vec::from_iter(named.chain((topics.len() > TOPICS_MAX).then_some("..."))).join(",")
 }
 
 /// A parked request. Time spent inside `poll` counts as processing time, and the rest as waiting time.

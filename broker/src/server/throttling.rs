@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use metadata::change_log::Quoted;
 use net::{Outbox, PendingResponse, RequestOutcome};
 use protocol::request::HeaderView;
 use protocol::versions::{self, ApiKey};
@@ -14,6 +15,7 @@ use protocol::{Principal, throttle};
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
 use crate::limits::client_quotas::{Muting, QuotaClient, QuotaKind};
+use crate::metrics::ClientCounters;
 
 /// The inter-broker APIs, which are exempt from all quotas.
 const INTER_BROKER_APIS: [i16; 7] = [
@@ -32,6 +34,7 @@ struct QuotaCharge {
     muting: Arc<Muting>,
     principal: Arc<Principal>,
     client_id: String,
+    counters: Arc<ClientCounters>,
     header: HeaderView,
     request_bytes: usize,
 }
@@ -51,11 +54,13 @@ pub(crate) fn call(
 
     // A request with a malformed header has no client id to charge. Pass it to `serve`, which rejects it.
     let Ok(header) = HeaderView::parse(frame) else { return serve(connection, frame, out) };
+    let client_id = header.client_id(frame).unwrap_or_default().into_owned();
     let charge = QuotaCharge {
         ctx: ctx.clone(),
         muting: connection.muting.clone(),
         principal: connection.principal.clone(),
-        client_id: header.client_id(frame).unwrap_or_default().into_owned(),
+        counters: connection.counters(&ctx.metrics.clients, &client_id).clone(),
+        client_id,
         header,
         request_bytes: frame.len(),
     };
@@ -79,7 +84,7 @@ pub(crate) fn call(
         }
         RequestOutcome::NoResponse | RequestOutcome::Close(_) => {
             // If there is no response, charge only the request's bytes, and not its processing time.
-            charge.count_request(0.0);
+            charge.report(charge.count_request(0.0));
             outcome
         }
         RequestOutcome::Pending(pending) => RequestOutcome::Pending(charge.complete_later(pending, nanos)),
@@ -162,6 +167,21 @@ impl QuotaCharge {
         {
             throttle_ms = throttle_ms.max(self.mute(u64::try_from(i32::from_be_bytes(*field)).unwrap_or(0)));
             *field = i32::try_from(throttle_ms).unwrap_or(i32::MAX).to_be_bytes();
+        }
+        self.report(throttle_ms);
+    }
+
+    /// Adds a request's throttle time to the client's metrics, and now and then logs it.
+    fn report(&self, throttle_ms: u64) {
+        if throttle_ms > 0 && self.counters.throttled(throttle_ms, net::monotonic_ms()) {
+            let request = versions::api(self.header.api_key).map_or("Unknown", |api| api.name);
+            tracing::info!(
+                principal = %Quoted(&self.principal.to_string()),
+                client_id = %Quoted(&self.client_id),
+                request,
+                throttle_ms,
+                "Throttling a client that exceeds its quota"
+            );
         }
     }
 }

@@ -48,7 +48,7 @@ pub(super) async fn handle(
             // stopping broker to catch up.
             .with_current_metadata_offset(i64::MAX)
             .with_want_shut_down(true);
-        let decided = controller.decide(0, heartbeat.into()).await;
+        let decided = controller.decide(0, heartbeat.into(), None).await;
         let Response::BrokerHeartbeat(response) = decided.response else {
             return encode(header, &error_response(ErrorCode::UNKNOWN_SERVER_ERROR));
         };

@@ -18,7 +18,7 @@ use protocol::messages::{
 use protocol::request::RequestHeader;
 use protocol::{ErrorCode, Principal};
 
-use super::{decode, encode, invalid};
+use super::{author, decode, encode, invalid};
 use crate::event::{Attributed, DecidedResponse, Request, Response};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
@@ -77,7 +77,7 @@ where
         Err(response) => return encode(header, &response),
     };
     let DecidedResponse { response, committed_offset, is_rejected } =
-        controller.decide(version, attributed.into()).await;
+        controller.decide(version, attributed.into(), Some(author(access, header))).await;
     let response = Q::Response::try_from(response)
         .map_err(|_| invalid(header, "the response belongs to a different API"))?;
     Ok(EncodedResponse { committed_offset, is_rejected, ..encode(header, &response)? })

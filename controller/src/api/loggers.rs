@@ -2,6 +2,7 @@
 //! not be active.
 
 use metadata::authorizer::Access;
+use metadata::change_log::Author;
 use metadata::config::alter::ResourceType;
 use protocol::acl::Operation;
 use protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
@@ -13,6 +14,7 @@ use protocol::{ErrorCode, StrBytes};
 pub(super) fn alter(
     node_id: i32,
     access: &Access,
+    client_id: &str,
     request: &IncrementalAlterConfigsRequest,
 ) -> Option<IncrementalAlterConfigsResponse> {
     let kind = ResourceType::BrokerLogger.code();
@@ -21,10 +23,11 @@ pub(super) fn alter(
         return None;
     }
 
+    let announce = |changes| Author::of(access, client_id).log_levels(changes);
     let results = request.resources.iter().map(|resource| {
         let rejection = match access.config_error(Operation::AlterConfigs, kind, &resource.resource_name) {
             Some(error) => Some((error, error.message().to_owned())),
-            None => net::logging::levels::alter(node_id, resource, request.validate_only).err(),
+            None => net::logging::levels::alter(node_id, resource, request.validate_only, announce).err(),
         };
         let (code, message) = rejection.unzip();
         AlterConfigsResourceResponse::default()

@@ -7,6 +7,8 @@
 //!   `NONE`.
 
 use bytes::Bytes;
+use metadata::authorizer::Access;
+use metadata::change_log::Author;
 use protocol::messages::update_raft_voter_request::{KRaftVersionFeature, Listener};
 use protocol::messages::update_raft_voter_response::CurrentLeader;
 use protocol::messages::{
@@ -22,11 +24,12 @@ use raft::message::{
 };
 
 use super::raft::{cluster_id, endpoint as raft_endpoint, endpoints, listeners, send_to_raft, text};
-use super::{decode, encode};
+use super::{author, decode, encode};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
 pub(super) async fn add(
     controller: &ControllerHandle,
+    access: &Access,
     listener: &str,
     header: &RequestHeader,
     body: Bytes,
@@ -44,6 +47,8 @@ pub(super) async fn add(
         Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(code) => code.into(),
     };
+    log_change(&author(access, header), &outcome, format!("Added voter {} to the quorum", request.voter_id));
+
     let response = AddRaftVoterResponse::default()
         .with_error_code(outcome.error.code())
         .with_error_message(error_message(outcome));
@@ -52,6 +57,7 @@ pub(super) async fn add(
 
 pub(super) async fn remove(
     controller: &ControllerHandle,
+    access: &Access,
     listener: &str,
     header: &RequestHeader,
     body: Bytes,
@@ -66,10 +72,24 @@ pub(super) async fn remove(
         Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(code) => code.into(),
     };
+    log_change(
+        &author(access, header),
+        &outcome,
+        format!("Removed voter {} from the quorum", request.voter_id),
+    );
+
     let response = RemoveRaftVoterResponse::default()
         .with_error_code(outcome.error.code())
         .with_error_message(error_message(outcome));
     encode(header, &response)
+}
+
+fn log_change(author: &Author, outcome: &VoterChangeResponse, change: String) {
+    match outcome.error {
+        ErrorCode::NONE => author.log([change]),
+        ErrorCode::REQUEST_TIMED_OUT => author.log_unconfirmed([change]),
+        _ => {}
+    }
 }
 
 pub(super) async fn update(

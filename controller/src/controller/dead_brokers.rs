@@ -47,7 +47,7 @@ impl<S: MetadataStore> Controller<S> {
         }
 
         tracing::info!(broker, epoch, "The broker looks dead: {evidence}");
-        self.decide(&Event::BrokerUnreachable { broker, epoch }, None)
+        self.decide(&Event::BrokerUnreachable { broker, epoch })
     }
 
     /// Speeds up the registration of a broker that has restarted.

@@ -4,12 +4,14 @@
 
 use std::time::Instant;
 
+use metadata::change_log::Author;
 use protocol::ErrorCode;
 use protocol::records::Record;
 use tokio::sync::oneshot;
 
+use super::changes::Changes;
 use super::dead_brokers::log_expiry;
-use super::{Controller, Pending, rejection, send};
+use super::{Caller, Controller, Pending, rejection, send};
 use crate::api_error::ApiError;
 use crate::decide::{View, decide, last_changed};
 use crate::error_response::reject;
@@ -18,13 +20,14 @@ use crate::liveness::LivenessUpdate;
 use crate::store::{AppendError, MAX_RECORDS_PER_BATCH, MetadataStore, UpgradeError};
 
 impl<S: MetadataStore> Controller<S> {
+    /// Handles an event of the controller itself.
+    pub(super) fn decide(&mut self, event: &Event) -> Result<(), String> {
+        self.decide_for(event, Caller::default())
+    }
+
     /// Computes the decision for `event`, appends its records to the store, and replays them on the latest
-    /// image. The response is sent to `reply` once the records are committed.
-    pub(super) fn decide(
-        &mut self,
-        event: &Event,
-        reply: Option<oneshot::Sender<DecidedResponse>>,
-    ) -> Result<(), String> {
+    /// image. The caller gets its response once the records are committed.
+    pub(super) fn decide_for(&mut self, event: &Event, caller: Caller) -> Result<(), String> {
         loop {
             // Compute the decision from the latest metadata image. First advance that image past any control
             // records, so that it ends at the log end offset.
@@ -44,9 +47,9 @@ impl<S: MetadataStore> Controller<S> {
             // The Raft layer stores `kraft.version`, so it is upgraded separately, before the records are
             // appended.
             if let Some((level, validate_only)) = decision.kraft_version
-                && let Err(error) = self.upgrade_kraft_version(level, validate_only)
+                && let Err(error) = self.upgrade_kraft_version(level, validate_only, caller.author.as_ref())
             {
-                if let (Some(reply), Event::Request { version, request }) = (reply, event) {
+                if let (Some(reply), Event::Request { version, request }) = (caller.reply, event) {
                     send(reply, reject(*version, request, &error), -1);
                 }
                 return Ok(());
@@ -54,13 +57,13 @@ impl<S: MetadataStore> Controller<S> {
 
             let batches = split(std::mem::take(&mut decision.records), decision.atomic);
             match self.append(&batches) {
-                Ok(()) => return self.apply_decision(event, decision, &batches, reply),
+                Ok(()) => return self.apply_decision(event, decision, &batches, caller),
                 // The store has written control records since the decision was computed, so the decision's
                 // records would get different offsets. Compute the decision again, because a record may
                 // contain its own offset, as a broker registration does.
                 Err(AppendError::Overtaken) if decision.kraft_version.is_none() => {}
                 Err(error) => {
-                    reject_unwritten(event, error, reply);
+                    reject_unwritten(event, error, caller.reply);
                     return Ok(());
                 }
             }
@@ -80,10 +83,16 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    fn upgrade_kraft_version(&mut self, level: i16, validate_only: bool) -> Result<(), ApiError> {
+    fn upgrade_kraft_version(
+        &mut self,
+        level: i16,
+        validate_only: bool,
+        author: Option<&Author>,
+    ) -> Result<(), ApiError> {
         // Flush first, so that the quorum's control records follow all earlier decisions.
         self.store.flush();
 
+        let old_level = self.quorum().0;
         let unsupported = UpgradeError::Unsupported { level };
         let quorum = self.store.kraft_mut();
         let upgraded =
@@ -99,6 +108,9 @@ impl<S: MetadataStore> Controller<S> {
             ApiError::new(code, format!("Invalid update version {level} for feature kraft.version. {error}"))
         })?;
 
+        if let Some(author) = author.filter(|_| !validate_only && level != old_level) {
+            author.log([format!("Changed feature \"kraft.version\" from {old_level} to {level}")]);
+        }
         self.skip_control_records();
         Ok(())
     }
@@ -110,7 +122,7 @@ impl<S: MetadataStore> Controller<S> {
         event: &Event,
         decision: Decision,
         batches: &[Vec<Record>],
-        reply: Option<oneshot::Sender<DecidedResponse>>,
+        Caller { author, reply }: Caller,
     ) -> Result<(), String> {
         let now_ms = net::monotonic_ms();
         let Some(active) = &mut self.active else { return Ok(()) };
@@ -149,11 +161,11 @@ impl<S: MetadataStore> Controller<S> {
         let outgoing = match (rest, response) {
             (None, response) => reply.zip(response),
             (Some(rest), Some(response)) => {
-                active.unfinished.push_front((rest, None));
+                active.unfinished.push_front((rest, Caller { author: author.clone(), reply: None }));
                 reply.map(|reply| (reply, response))
             }
             (Some(rest), None) => {
-                active.unfinished.push_front((rest, reply));
+                active.unfinished.push_front((rest, Caller { author: author.clone(), reply }));
                 None
             }
         };
@@ -168,6 +180,7 @@ impl<S: MetadataStore> Controller<S> {
             let deltas = active.tip.publish();
             active.pending.push_back(Pending {
                 last_offset,
+                changes: Changes::of(author.as_ref(), Some(event), &deltas),
                 deltas,
                 response: outgoing,
                 appended_at: wrote.then(Instant::now),

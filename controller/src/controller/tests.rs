@@ -32,7 +32,7 @@ pub(super) fn bench() -> Bench {
 
 pub(super) async fn ask(commands: &mpsc::Sender<Command>, request: Request) -> DecidedResponse {
     let (reply, response) = oneshot::channel();
-    commands.send(Command { version: 4, request, reply }).await.unwrap();
+    commands.send(Command { version: 4, request, author: None, reply }).await.unwrap();
     response.await.unwrap()
 }
 

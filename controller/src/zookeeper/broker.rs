@@ -21,6 +21,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use metadata::MetadataImage;
+use metadata::change_log::Author;
 use metadata::image::Endpoint;
 use metadata::zookeeper::znode::{BrokerZnode, ClusterIdZnode, LogDirEventZnode};
 use metadata::zookeeper::{OpError, Znode};
@@ -268,10 +269,11 @@ impl ZkBroker {
         &self,
         known: &Known,
         paths: &[String],
+        author: &Author,
         decide: impl Fn(&MetadataImage) -> (Vec<Record>, T),
     ) -> Result<(T, i64), Error> {
         loop {
-            let changed = writer::change(&self.client().await, known(), paths, &decide).await;
+            let changed = writer::change(&self.client().await, known(), paths, author, &decide).await;
             match changed {
                 Ok((response, paths)) => return Ok((response, self.refresh(&paths).await)),
                 Err(WriteError::Client(error)) if error.is_permanent() => return Err(error),

@@ -24,6 +24,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, Checked, Requester, Resource};
+use metadata::change_log::Author;
 use metadata::directory::LOST;
 use metadata::image::Endpoint;
 use metadata::zookeeper::znode::BrokerZnode;
@@ -227,11 +228,17 @@ impl ZkChannel {
         client: Requester,
         write: Write<'_>,
     ) -> Result<EncodedResponse, Unavailable> {
-        let Write { header, body, timeout, .. } = write;
+        let Write { access, header, body, timeout } = write;
         let deadline = Instant::now() + timeout;
         let response = self.forward_to_controller(request, client, timeout).await?;
 
-        let paths = acls::changed(header, body, &response.bytes).ok_or(Unavailable::Rejected)?;
+        let changed = acls::changed(header, body, &response.bytes).ok_or(Unavailable::Rejected)?;
+        if !self.handle.metrics().is_active {
+            // A controller on another node logs this broker as the author.
+            api::author(&access, header).log(acls::describe(header, &changed));
+        }
+
+        let paths = acls::paths(&changed);
         if paths.is_empty() {
             return Ok(response);
         }
@@ -285,11 +292,13 @@ impl ZkChannel {
             Checked::Rejected(response) => return encode(header, &response),
         };
 
-        let (response, committed_offset) =
-            match self.decide_and_write(header.api_version, request.into(), timeout).await? {
-                Ok(written) => written,
-                Err(error) => return rejected(header, body, error),
-            };
+        let (response, committed_offset) = match self
+            .decide_and_write(header.api_version, request.into(), api::author(&access, header), timeout)
+            .await?
+        {
+            Ok(written) => written,
+            Err(error) => return rejected(header, body, error),
+        };
 
         // Add the errors for the parts of the request that were not authorized.
         let mut response = Q::Response::try_from(response).map_err(|_| Unavailable::Rejected)?;
@@ -313,11 +322,13 @@ impl ZkChannel {
             Err(response) => return encode(header, &response),
         };
 
-        let (response, committed_offset) =
-            match self.decide_and_write(version, attributed.into(), timeout).await? {
-                Ok(written) => written,
-                Err(error) => return rejected(header, body, error),
-            };
+        let (response, committed_offset) = match self
+            .decide_and_write(version, attributed.into(), api::author(&access, header), timeout)
+            .await?
+        {
+            Ok(written) => written,
+            Err(error) => return rejected(header, body, error),
+        };
         let response = Q::Response::try_from(response).map_err(|_| Unavailable::Rejected)?;
         Ok(EncodedResponse { committed_offset, ..encode(header, &response)? })
     }
@@ -329,6 +340,7 @@ impl ZkChannel {
         &self,
         version: i16,
         request: event::Request,
+        author: Author,
         timeout: Duration,
     ) -> Result<Result<(Response, i64), Error>, Unavailable> {
         let shared = self.handle.shared();
@@ -356,7 +368,7 @@ impl ZkChannel {
                 let decision = decide(view, &mut entropy.clone(), &event);
                 (decision.records, decision.response)
             };
-            tokio::time::timeout(timeout, this.member.change(&this.known, &paths, decide)).await
+            tokio::time::timeout(timeout, this.member.change(&this.known, &paths, &author, decide)).await
         });
 
         Ok(match changed.await?.map_err(|_| Unavailable::TimedOut)? {

@@ -346,7 +346,7 @@ impl BrokerSender {
 
         // The response is not needed, and sending fails only if the node is shutting down.
         let (reply, _) = oneshot::channel();
-        let command = Command { version: 0, request: self.queue.heartbeat().into(), reply };
+        let command = Command { version: 0, request: self.queue.heartbeat().into(), author: None, reply };
         let _ = self.brokers.commands.send(command).await;
     }
 }

@@ -14,7 +14,7 @@ use operations::Snapshot;
 use registry::{Decoded, Request, Response, Schemas, Style, Transport};
 
 use crate::problem::Problem;
-use crate::source::{Change, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
+use crate::source::{Change, ClientTraffic, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
 
 /// Client properties with which a dead broker delays the page only briefly, and leaves time to ask another
 /// one.
@@ -128,6 +128,10 @@ impl Source for Remote {
             let dirs = described.map_err(|error| name_permission(error, "DESCRIBE"))?;
             Ok(dirs.into_iter().map(|(path, dir)| (path, dir.map_err(name))).collect())
         })
+    }
+
+    fn clients(&self, _broker: i32) -> Option<Vec<ClientTraffic>> {
+        None
     }
 
     fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>> {

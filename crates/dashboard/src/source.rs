@@ -48,6 +48,9 @@ pub trait Source: Transport {
     /// The log directories of a broker.
     fn log_dirs(&self, broker: i32) -> SourceFuture<'_, LogDirs>;
 
+    /// The traffic of a broker's clients. `None` if the source cannot tell: no Kafka request returns it.
+    fn clients(&self, broker: i32) -> Option<Vec<ClientTraffic>>;
+
     /// All groups, sorted by id.
     fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>>;
 
@@ -62,6 +65,24 @@ pub trait Source: Transport {
 
     /// Changes the cluster.
     fn apply(&self, change: Change) -> SourceFuture<'_, ()>;
+}
+
+/// What one user and client id has done on a broker.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientTraffic {
+    /// The name of the principal.
+    pub user: String,
+    /// `client.id`.
+    pub client: String,
+    /// Requests of all APIs.
+    pub requests: u64,
+    /// The size of its Produce requests.
+    pub produced_bytes: u64,
+    /// The size of the responses to its fetches.
+    pub fetched_bytes: u64,
+    /// The time for which its quotas have delayed it.
+    pub throttled_ms: u64,
 }
 
 /// What a coordinator knows about a group.

@@ -1,4 +1,4 @@
-// The page of one broker: its log directories, and its configuration with the source of each value.
+// The page of one broker: its log directories, its clients, and its configuration with the source of each value.
 
 import { read } from "./api.js";
 import { byId, empty, field, link, make, soft, table, tag, update } from "./dom.js";
@@ -12,7 +12,10 @@ import { href, load, place, redraw } from "./state.js";
  *   usableBytes: number | null}} Disk
  * @typedef {{name: string, value: string | null, source: string}} Layer
  * @typedef {Layer & {isSensitive: boolean, isReadOnly: boolean, overrides: Layer[]}} Config
- * @typedef {{id: number, disks: {rows?: Disk[], error?: string}, configs: {rows?: Config[], error?: string}}} Described
+ * @typedef {{user: string, client: string, requests: number, producedBytes: number, fetchedBytes: number,
+ *   throttledMs: number}} Client
+ * @typedef {{id: number, disks: {rows?: Disk[], error?: string}, configs: {rows?: Config[], error?: string},
+ *   clients: Client[] | null}} Described
  */
 
 const BROKER_MS = 2000;
@@ -47,6 +50,17 @@ function diskTable({ rows, error }) {
     disk.error ? tag("offline", "bad") : tag("online", "good"),
     disk.replicas === null ? soft("?") : count(disk.replicas),
     sizeOrUnknown(disk.bytes), sizeOrUnknown(disk.usableBytes), diskUse(disk)]);
+}
+
+/** @param {Client[]} clients */
+function clientTable(clients) {
+  if (!clients.length) return soft("No client has connected in the last minutes.");
+  const traffic = (/** @type {Client} */ client) => client.producedBytes + client.fetchedBytes;
+  const sorted = [...clients].sort((a, b) => b.throttledMs - a.throttledMs || traffic(b) - traffic(a));
+  const heads = ["User", "Client id", "#Requests", "#Produced", "#Fetched", "#Throttled"];
+  return table(heads, sorted, one => JSON.stringify([one.user, one.client]), one => [
+    one.user, one.client || soft("none"), count(one.requests), size(one.producedBytes), size(one.fetchedBytes),
+    one.throttledMs ? tag(`${count(one.throttledMs / 1000)} s`, "warn") : soft("no")]);
 }
 
 /**
@@ -102,7 +116,8 @@ export function drawBrokers() {
 
   update(byId("broker"), heading(broker), details ? [make("h3", {}, "Disks"), diskTable(details.disks)]
     : empty(broker.state === "down" ? "This broker is down. Only a running broker reports its disks and its configuration."
-      : "Waiting for the broker…"));
+      : "Waiting for the broker…"),
+  details?.clients && make("div", { "data-key": "clients" }, make("h3", {}, "Clients"), clientTable(details.clients)));
   update(byId("broker-configs"), details && configTable(details.configs));
 }
 

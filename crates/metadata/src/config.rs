@@ -54,6 +54,7 @@ pub use keys::{
     client_metrics_keys, dynamic_only_key, dynamic_only_keys, group_key, group_keys, topic_key, topic_keys,
     zookeeper_keys, zookeeper_topic_keys,
 };
+pub(crate) use layers::definition;
 pub use layers::{ConfigSource, ConfigSynonym, Layers, NoOverrides, Overrides, StaticConfig};
 pub use reserved_space::ReservedSpace;
 pub use share::{ShareGroupConfig, ShareStart};

@@ -8,6 +8,7 @@
 
 pub mod acls;
 pub mod authorizer;
+pub mod change_log;
 pub mod config;
 pub mod delta;
 pub mod directory;

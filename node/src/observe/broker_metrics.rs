@@ -4,7 +4,9 @@
 //! The number of samples is bounded. Only the first [`TOPICS_MAX`] topics and [`PARTITIONS_MAX`] partitions
 //! by name have their own samples. The others are included only in the totals.
 
-use broker::{BUCKETS_MS, CleaningCounts, Flow, FlowCounts, Locality, PartitionSnapshot, Probe, Snapshot};
+use broker::{
+    BUCKETS_MS, CleaningCounts, ClientCounts, Flow, FlowCounts, Locality, PartitionSnapshot, Probe, Snapshot,
+};
 use protocol::{ErrorCode, versions};
 
 use super::coordination_metrics;
@@ -24,6 +26,7 @@ pub(super) fn write(text: &mut Text, probe: &Probe) {
     );
     write_requests(text, probe);
     write_connections(text, probe);
+    write_clients(text, &probe.clients());
     if let Some(snapshot) = probe.snapshot() {
         write_topics(text, &snapshot);
         write_racks(text, &snapshot);
@@ -168,6 +171,27 @@ fn write_topics(text: &mut Text, snapshot: &Snapshot) {
         "minikafka_topics_without_metrics",
         "Topics that are omitted from the per-topic metrics.",
         beyond,
+    );
+}
+
+fn write_clients(text: &mut Text, clients: &[ClientCounts]) {
+    let mut write = |name, help, value: fn(&ClientCounts) -> f64| {
+        let mut family = text.family(name, Kind::Counter, help);
+        for client in clients {
+            family.sample(&[("user", &client.user), ("client_id", &client.client_id)], value(client));
+        }
+    };
+    write("minikafka_client_requests_total", "Requests of a user and client id.", |one| one.requests as f64);
+    write("minikafka_client_produced_bytes_total", "Bytes of a client's Produce requests.", |one| {
+        one.produced_bytes as f64
+    });
+    write("minikafka_client_fetched_bytes_total", "Bytes of the responses to a client's fetches.", |one| {
+        one.fetched_bytes as f64
+    });
+    write(
+        "minikafka_client_throttled_seconds_total",
+        "Time for which quotas have delayed a client.",
+        |one| one.throttled_ms as f64 / 1e3,
     );
 }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use minikafka_tests::cluster::{Cluster, Quorum, Role};
 use minikafka_tests::compare::parity;
+use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::ports::free_port;
@@ -294,6 +295,7 @@ fn json_logging_writes_one_line_for_each_request() {
     assert_eq!((&produce["correlation_id"], &refused["correlation_id"]), (&2.into(), &3.into()));
     for line in [produce, refused] {
         assert_eq!((&line["api"], &line["client_id"]), (&"Produce".into(), &"wire".into()));
+        assert_eq!((&line["principal"], &line["topics"]), (&"User:ANONYMOUS".into(), &"t".into()));
         assert_eq!((&line["level"], &line["listener"]), (&"DEBUG".into(), &"PLAINTEXT".into()));
         assert!(line["request_bytes"].as_u64().is_some_and(|n| n > 70), "{line}");
         assert!(line["response_bytes"].as_u64().is_some_and(|n| n > 40), "{line}");
@@ -303,6 +305,48 @@ fn json_logging_writes_one_line_for_each_request() {
         (&produce["error"], &refused["error"]),
         (&"NONE".into(), &"UNKNOWN_TOPIC_OR_PARTITION".into())
     );
+}
+
+#[test]
+fn traffic_and_throttling_are_counted_by_user_and_client() {
+    let (node, address) = observed(&[]);
+    let node = node.started();
+    let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
+    wire.create_topic("t", 1).expect("an answer");
+    let record = batch(&[vec![b'x'; 10_000]]);
+    wire.produce("t", 0, record.clone()).expect("an answer");
+    let bootstrap = node.bootstrap();
+    let consume = ["--bootstrap-server", &bootstrap, "--topic", "t", "--partition", "0", "--offset", "0"];
+    let as_reader = ["--max-messages", "1", "--consumer-property", "client.id=a \"reader\""];
+    assert_eq!(run_ours("kafka-console-consumer", &[&consume[..], &as_reader].concat(), "").code, 0);
+
+    let quota = [
+        "--bootstrap-server",
+        &bootstrap,
+        "--alter",
+        "--client",
+        "wire",
+        "--add-config",
+        "producer_byte_rate=100",
+    ];
+    assert_eq!(run_ours("kafka-configs", &quota, "").code, 0);
+    let throttle_ms = wire.call(9, &produce_request("t", 0, record)).expect("an answer").throttle_time_ms;
+    assert!(throttle_ms > 0);
+
+    let scrape = Scrape::of(&address);
+    let of = |client, metric| {
+        scrape.value(
+            &format!("minikafka_client_{metric}_total"),
+            &[("user", "ANONYMOUS"), ("client_id", client)],
+        )
+    };
+    assert!((20_000.0..20_400.0).contains(&of("wire", "produced_bytes")));
+    assert!((10_000.0..10_400.0).contains(&of("a \"reader\"", "fetched_bytes")));
+    assert_eq!([of("wire", "requests"), of("wire", "fetched_bytes")], [3.0, 0.0]);
+    assert_eq!(of("wire", "throttled_seconds"), f64::from(throttle_ms) / 1e3);
+
+    let line = r#"exceeds its quota principal="User:ANONYMOUS" client_id="wire" request="Produce""#;
+    node.output().wait(0, WAIT_TIMEOUT, |logged| logged.contains(line).then_some(())).expect("a line");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod authorization;
 mod authorization_order;
+mod change_log;
 mod client_quotas;
 mod defaults;
 mod key_usage;

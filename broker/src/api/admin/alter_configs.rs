@@ -15,6 +15,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use metadata::authorizer::Access;
+use metadata::change_log::Author;
 use metadata::config::alter::{self, Alteration, Operation, ResourceType};
 use metadata::config::{ConfigError, Layers, Overrides, StaticConfig};
 use metadata::image::{ConfigResource, MetadataImage};
@@ -48,6 +49,7 @@ pub(crate) struct ValidationContext<'a> {
     pub(crate) fixed: &'a StaticConfig,
     /// The client's permissions.
     pub(crate) access: &'a Access,
+    pub(crate) client_id: &'a str,
 }
 
 /// Validates each resource of an IncrementalAlterConfigs request.
@@ -75,7 +77,9 @@ pub(crate) fn screen_incremental(
 
         // Logger levels exist only in this process, so change them here instead of forwarding them.
         if resource.resource_type == ResourceType::BrokerLogger.code() {
-            let altered = net::logging::levels::alter(broker.node_id, resource, request.validate_only);
+            let announce = |changes| Author::of(broker.access, broker.client_id).log_levels(changes);
+            let altered =
+                net::logging::levels::alter(broker.node_id, resource, request.validate_only, announce);
             return Ok(altered.map_or_else(
                 |(code, message)| Validation::Rejected(code.code(), message),
                 |()| Validation::Done,
@@ -237,7 +241,8 @@ mod tests {
         ];
         let own = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         let fixed = StaticConfig::new(properties.into_iter().map(own).collect()).unwrap();
-        let broker = ValidationContext { node_id: 1, fixed: &fixed, access: &Access::unlimited(44) };
+        let broker =
+            ValidationContext { node_id: 1, fixed: &fixed, access: &Access::unlimited(44), client_id: "" };
         let image = MetadataImage::default();
         let request = request(&[
             (2, "t", &[("retention.ms", 0, Some("1"))]),

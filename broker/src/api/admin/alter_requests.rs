@@ -119,7 +119,7 @@ macro_rules! alter {
         pub(crate) async fn $name(parts: ConfigChanges, client: Client, request: $request) -> $response {
             // Validate on this broker first. Only this broker has the static configuration and the keystores.
             let (node_id, fixed) = (parts.settings.node_id, &*parts.settings.properties);
-            let broker = ValidationContext { node_id, fixed, access: &client.access };
+            let broker = ValidationContext { node_id, fixed, access: &client.access, client_id: &client.client_id };
             let before = parts.metadata.image();
             let verdicts = $screen(&before, broker, &request);
             let screened = parts.finish_screening(verdicts).await;

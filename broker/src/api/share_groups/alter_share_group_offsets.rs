@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use coordinator::group::Partitions;
 use coordinator::share::StateRequest;
+use metadata::change_log::{self, Author, Quoted};
 use protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
 };
@@ -20,6 +21,7 @@ use crate::context::Context;
 /// Sets new start offsets.
 pub(crate) fn handle(
     broker: &Context,
+    author: Author,
     request: AlterShareGroupOffsetsRequest,
 ) -> impl Future<Output = AlterShareGroupOffsetsResponse> + Send + use<> {
     let (is_enabled, image) = (is_enabled(broker), broker.metadata.image());
@@ -52,6 +54,9 @@ pub(crate) fn handle(
         };
 
         let group: Arc<str> = request.group_id.as_str().into();
+        let summaries = offsets.keys().map(|partition| (*partition, StateRequest::Summary));
+        let old = send_all(&shares, &group, summaries).await;
+
         // To unset a start offset (a negative value in the request), delete the partition's state first. If
         // the state still existed, the share coordinator would take the initialization below for a retry, and
         // ignore it.
@@ -61,7 +66,7 @@ pub(crate) fn handle(
 
         // Initialize the states. If a deletion failed, the old state remains, so report that error for the
         // partition.
-        let requests = offsets.into_iter().map(|(partition, start_offset)| {
+        let requests = offsets.iter().map(|(&partition, &start_offset)| {
             (partition, StateRequest::Initialize { state_epoch, start_offset })
         });
         let mut done: BTreeMap<_, _> = send_all(&shares, &group, requests).await.into_iter().collect();
@@ -70,6 +75,16 @@ pub(crate) fn handle(
         // Record the initialized partitions in the group, so that it can assign them to members.
         let initialized: Partitions =
             done.iter().filter(|(_, done)| done.is_ok()).map(|(key, _)| *key).collect();
+        let changes = old.into_iter().filter(|(key, _)| done.get(key).is_some_and(Result::is_ok));
+        author.log(changes.filter_map(|(key @ (topic, index), old)| {
+            let name = change_log::partition(&image.topics.by_id(topic)?.name, index);
+            let from = old.map_or("unknown".to_owned(), |state| offset_name(state.start_offset));
+            let to = offset_name(offsets[&key]);
+            Some(format!(
+                "Changed the offset of share group {} for {name} from {from} to {to}",
+                Quoted(&group)
+            ))
+        }));
         if let Err(error) = groups.share_states_begun(&group, &initialized, true).await {
             return error_response(error);
         }
@@ -95,6 +110,10 @@ pub(crate) fn handle(
         });
         AlterShareGroupOffsetsResponse::default().with_responses(topics.collect())
     }
+}
+
+fn offset_name(offset: i64) -> String {
+    if offset < 0 { "none".to_owned() } else { offset.to_string() }
 }
 
 fn error_response(error: ErrorCode) -> AlterShareGroupOffsetsResponse {

@@ -16,6 +16,7 @@
 
 use std::collections::BTreeMap;
 
+use metadata::change_log::{self, Author};
 use metadata::image::{ConfigResource, QuotaEntity};
 use metadata::zookeeper::znode::{ConfigEntity, ControllerZnode, ZnodeKind};
 use metadata::zookeeper::{Op, Znode, damage, diff, ops};
@@ -68,6 +69,7 @@ pub(super) async fn change<T>(
     client: &Client,
     mut image: MetadataImage,
     paths: &[String],
+    author: &Author,
     decide: impl Fn(&MetadataImage) -> (Vec<Record>, T),
 ) -> Result<(T, Vec<String>), WriteError> {
     // Bring the broker's image up to date with the znodes that the request may change.
@@ -134,6 +136,8 @@ pub(super) async fn change<T>(
         }
         write_unless_changed(client, multi).await?;
     }
+
+    author.log(change_log::definitions(&delta));
     Ok((response, paths))
 }
 
@@ -225,7 +229,7 @@ mod tests {
         let paths = ["/config/brokers/1".to_owned()];
         let write = async |member: &ZkBroker, key: &str| {
             for value in 0..20 {
-                member.change(&known, &paths, |_| (set(key, value), ())).await.unwrap();
+                member.change(&known, &paths, &Author::ZooKeeper, |_| (set(key, value), ())).await.unwrap();
             }
         };
         let (first, second) = (member().await, member().await);

@@ -1,4 +1,4 @@
-//! The log directories and the configuration of one broker.
+//! The log directories, the clients and the configuration of one broker.
 //!
 //! Invariant: no value of a sensitive property is in a view, whatever the broker has sent.
 
@@ -7,14 +7,15 @@ use metadata::config::ConfigSource;
 use serde::Serialize;
 
 use crate::problem::Problem;
-use crate::source::Source;
+use crate::source::{ClientTraffic, Source};
 
-/// The two parts need different permissions, so each can fail alone.
+/// The disks and the configuration need different permissions, so each can fail alone.
 #[derive(Serialize)]
 pub(crate) struct BrokerView {
     id: i32,
     disks: Part<DiskView>,
     configs: Part<ConfigView>,
+    clients: Option<Vec<ClientTraffic>>,
 }
 
 #[derive(Serialize)]
@@ -66,7 +67,7 @@ pub(crate) async fn describe(source: &dyn Source, id: &str) -> Result<BrokerView
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         entries.into_iter().map(config).collect()
     });
-    Ok(BrokerView { id, disks: part(disks), configs: part(configs) })
+    Ok(BrokerView { id, disks: part(disks), configs: part(configs), clients: source.clients(id) })
 }
 
 fn part<T>(rows: Result<Vec<T>, Problem>) -> Part<T> {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::{
     Acl, ConfigEntry, Operation, Partition, PatternType, Permission, ResourceType, Topic, TopicPartition,
 };
-use dashboard::source::{Change, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
+use dashboard::source::{Change, ClientTraffic, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
 use futures_util::future::BoxFuture;
 use metadata::image::TopicImage;
 use protocol::ErrorCode;
@@ -70,6 +70,19 @@ impl Source for Cluster {
 
     fn log_dirs(&self, broker: i32) -> SourceFuture<'_, LogDirs> {
         Box::pin(brokers::log_dirs(self, broker))
+    }
+
+    fn clients(&self, broker: i32) -> Option<Vec<ClientTraffic>> {
+        let counts = self.slot(broker).ok()?.running()?.broker.clients()?;
+        let clients = counts.into_iter().map(|counts| ClientTraffic {
+            user: counts.user,
+            client: counts.client_id,
+            requests: counts.requests,
+            produced_bytes: counts.produced_bytes,
+            fetched_bytes: counts.fetched_bytes,
+            throttled_ms: counts.throttled_ms,
+        });
+        Some(clients.collect())
     }
 
     fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>> {

@@ -128,6 +128,11 @@ impl Access {
         (!self.is_own).then_some(&self.requester)
     }
 
+    /// The name of the request's API.
+    pub(crate) fn request_name(&self) -> &'static str {
+        versions::api(self.api_key).map_or("Unknown", |api| api.name)
+    }
+
     /// Whether there is an authorizer. Without one, everything is allowed.
     pub fn is_limited(&self) -> bool {
         self.authorizer.is_some()
@@ -203,8 +208,7 @@ impl Access {
         count: usize,
         rule: Rule<'a>,
     ) -> Action<'a> {
-        let request = versions::api(self.api_key).map_or("Unknown", |api| api.name);
-        Action { who: self.who(), operation, resource, request, count, rule }
+        Action { who: self.who(), operation, resource, request: self.request_name(), count, rule }
     }
 }
 

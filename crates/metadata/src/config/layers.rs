@@ -494,7 +494,7 @@ pub(super) fn listener_base(name: &str) -> Option<&str> {
 }
 
 /// Looks up the KRaft mode definition of a broker key. `name` may have a listener prefix.
-fn definition(name: &str) -> Option<&'static ConfigDef> {
+pub(crate) fn definition(name: &str) -> Option<&'static ConfigDef> {
     let exact = broker_key(name).or_else(|| dynamic_only_key(name));
     exact.or_else(|| broker_key(listener_base(name)?))
 }

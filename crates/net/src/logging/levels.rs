@@ -41,6 +41,9 @@ pub fn describe() -> Vec<(String, String)> {
 
 /// Applies the changes of a BROKER_LOGGER resource, all or none. The caller has authorized the request.
 ///
+/// `announce` gets each logger with its old and its new level. It is called first, because the change may
+/// silence it.
+///
 /// # Errors
 ///
 /// Returns the error code and message to report for the resource.
@@ -48,6 +51,7 @@ pub fn alter(
     node_id: i32,
     resource: &AlterConfigsResource,
     validate_only: bool,
+    announce: impl FnOnce(Vec<[String; 3]>),
 ) -> Result<(), (ErrorCode, String)> {
     let invalid = |message: String| Err((ErrorCode::INVALID_REQUEST, message));
     let name = resource.resource_name.as_str();
@@ -66,9 +70,21 @@ pub fn alter(
         .check(&loggers)
         .map_err(|logger| (ErrorCode::INVALID_CONFIG, format!("Logger {logger} does not exist!")))?;
 
-    if !validate_only {
-        loggers.into_iter().zip(changes).for_each(|(logger, level)| levels.set(logger, level));
+    if validate_only {
+        return Ok(());
     }
+
+    let known = levels.list();
+    let name_of = |level: Option<LevelFilter>| {
+        level.map_or("inherited".to_owned(), |level| level.to_string().to_uppercase())
+    };
+    let announced = loggers.iter().zip(&changes).map(|(logger, new)| {
+        let old = known.iter().find(|(name, _)| name == logger).map(|(_, level)| *level);
+        [(*logger).to_owned(), name_of(old), name_of(*new)]
+    });
+    announce(announced.collect());
+
+    loggers.into_iter().zip(changes).for_each(|(logger, level)| levels.set(logger, level));
     Ok(())
 }
 

@@ -16,7 +16,7 @@ const ZOOKEEPER_CLIENT: &str = "zookeeper_client";
 
 /// The loggers that are listed even if they have no level of their own, because Kafka's tools change only
 /// listed loggers. These are minikafka's loggers, and the Apache Kafka loggers that scripts often name.
-const WELL_KNOWN: &str = "minikafka minikafka_broker minikafka_controller minikafka_metadata minikafka_net minikafka_raft \
+const WELL_KNOWN: &str = "minikafka minikafka.changes minikafka_broker minikafka_controller minikafka_metadata minikafka_net minikafka_raft \
     minikafka_dev minikafka_storage minikafka_zookeeper kafka kafka.authorizer.logger kafka.cluster.Partition \
     kafka.controller kafka.coordinator.group.GroupCoordinator kafka.coordinator.transaction.TransactionCoordinator \
     kafka.log.LogManager kafka.network.Processor kafka.network.RequestChannel$ kafka.network.SocketServer kafka.request.logger \

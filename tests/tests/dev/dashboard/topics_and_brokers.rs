@@ -7,6 +7,7 @@ use minikafka_tests::browser::Browser;
 use minikafka_tests::dev::Dev;
 use minikafka_tests::node::dashboard::Dashboard;
 use minikafka_tests::schema_registry::{call, get};
+use minikafka_tests::wire::{Wire, batch};
 use serde_json::{Value, json};
 
 use super::{open, transact};
@@ -73,6 +74,18 @@ fn a_broker_names_the_source_of_each_value_and_hides_sensitive_ones() {
 
         assert_eq!(call(&url, "GET /page/api/broker?id=first", &Value::Null).unwrap().0, 400);
     }
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_broker_of_dev_lists_the_traffic_of_its_clients() {
+    let kafka = Dev::start(&[]);
+    let mut wire = Wire::connect(&kafka.address(1)).unwrap();
+    wire.create_topic("t", 1).unwrap();
+    wire.produce("t", 0, batch(&[vec![b'x'; 3_000]])).unwrap();
+
+    let browser = open(&kafka, 1, "brokers/1");
+    browser.wait_for("ANONYMOUS\twire\t2\t3.0 KiB\t0 B\tno");
 }
 
 #[test]

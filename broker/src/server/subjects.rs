@@ -91,7 +91,7 @@ struct Finder<'a> {
 }
 
 /// Passes the subjects of a request to `found`. `None` if the request is malformed.
-pub(super) fn find(
+pub(crate) fn find(
     ctx: &Context,
     header: &HeaderView,
     frame: &[u8],
