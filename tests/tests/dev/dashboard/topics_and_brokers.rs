@@ -84,7 +84,7 @@ fn a_broker_of_dev_lists_the_traffic_of_its_clients() {
     wire.create_topic("t", 1).unwrap();
     wire.produce("t", 0, batch(&[vec![b'x'; 3_000]])).unwrap();
 
-    let browser = open(&kafka, 1, "brokers/1");
+    let browser = open(&kafka, 1, "/brokers/1");
     browser.wait_for("ANONYMOUS\twire\t2\t3.0 KiB\t0 B\tno");
 }
 
