@@ -16,7 +16,9 @@ use std::{fmt, io};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
-use hyper::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HOST, LOCATION};
+use hyper::header::{
+    ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HOST, HeaderValue, LOCATION, USER_AGENT,
+};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -35,6 +37,8 @@ const MAX_RESPONSE_HEADERS: usize = 1000;
 const MAX_LOGGED_CHARACTERS: usize = 300;
 /// The maximum number of redirects for one request.
 const MAX_REDIRECTS: usize = 10;
+/// Web firewalls reject requests without a `User-Agent`.
+const AGENT: &str = concat!("minikafka/", env!("CARGO_PKG_VERSION"));
 
 /// The URL of an HTTP server, with the TLS settings and the timeout for requests to it.
 #[derive(Clone)]
@@ -236,15 +240,18 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// Sends one HTTP/1.1 request and reads the whole response. The caller sets `Host` and applies a timeout.
+/// A request without a `User-Agent` gets that of minikafka.
 ///
 /// # Errors
 ///
 /// The connection fails, the response is not HTTP, or its body is incomplete or larger than `max_body_bytes`.
 pub async fn send(
     stream: &mut dyn Stream,
-    request: Request<Bytes>,
+    mut request: Request<Bytes>,
     max_body_bytes: usize,
 ) -> io::Result<Response<Bytes>> {
+    request.headers_mut().entry(USER_AGENT).or_insert(HeaderValue::from_static(AGENT));
+
     // Be as lenient as curl, to support simple servers that do not follow the standard exactly.
     let (mut sender, connection) = http1::Builder::new()
         .title_case_headers(true)
@@ -296,6 +303,12 @@ mod tests {
         });
         let endpoint = Endpoint::new(&url, &TlsSettings::default(), Duration::from_secs(10)).unwrap();
         (endpoint.post(Some("Basic eA=="), "grant_type=x").await, serving.await.unwrap())
+    }
+
+    #[tokio::test]
+    async fn a_request_has_a_user_agent() {
+        let (_, request) = response("HTTP/1.1 204 No Content\r\n\r\n").await;
+        assert!(request.contains("\r\nUser-Agent: minikafka/"), "{request}");
     }
 
     #[tokio::test]
