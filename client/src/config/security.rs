@@ -24,15 +24,15 @@ pub(crate) const KEYS: &[(&str, &str)] = &[
     ("sasl.oauthbearer.assertion.algorithm", "RS256 or ES256, for signing an assertion."),
     ("sasl.oauthbearer.assertion.claim.aud", "the audience of an assertion."),
     ("sasl.oauthbearer.assertion.claim.exp.seconds", "how long an assertion is valid."),
-    ("sasl.oauthbearer.assertion.claim.iss", "the issuer of an assertion."),
+    (
+        "sasl.oauthbearer.assertion.claim.iss",
+        "the issuer of an assertion. If set, assertions replace the client secret.",
+    ),
     ("sasl.oauthbearer.assertion.claim.jti.include", "whether each assertion has a unique id."),
     ("sasl.oauthbearer.assertion.claim.nbf.seconds", "how long before its creation an assertion is valid."),
     ("sasl.oauthbearer.assertion.claim.sub", "the subject of an assertion."),
-    ("sasl.oauthbearer.assertion.file", "a file with a signed assertion, for `JwtBearerJwtRetriever`."),
-    (
-        "sasl.oauthbearer.assertion.private.key.file",
-        "the PEM key that signs assertions, for `JwtBearerJwtRetriever`.",
-    ),
+    ("sasl.oauthbearer.assertion.file", "a file with a signed assertion, which replaces the client secret."),
+    ("sasl.oauthbearer.assertion.private.key.file", "the PEM key that signs assertions."),
     ("sasl.oauthbearer.assertion.private.key.passphrase", "the passphrase of that key."),
     (
         "sasl.oauthbearer.assertion.template.file",

@@ -1,4 +1,5 @@
-//! Reads the properties and files of the JWT bearer grant, which Kafka's `JwtBearerJwtRetriever` selects.
+//! Reads the properties and files of JWT assertions (RFC 7523), which serve as a grant or replace a client
+//! secret.
 
 use security::sasl::assertion::Assertion;
 
@@ -26,30 +27,35 @@ pub(super) struct Signer {
 }
 
 impl AssertionSource {
-    /// Reads the `sasl.oauthbearer.assertion.*` properties. Returns `None` if another grant type is
-    /// configured.
-    pub(super) fn read(get: Lookup<'_>) -> Result<Option<Self>, String> {
-        if !get("sasl.oauthbearer.jwt.retriever.class")
-            .is_some_and(|class| class.trim().ends_with(".JwtBearerJwtRetriever"))
-        {
-            return Ok(None);
-        }
+    /// Returns the assertions for the JWT bearer grant, if Kafka's `JwtBearerJwtRetriever` is configured.
+    pub(super) fn of_grant(get: Lookup<'_>) -> Result<Option<Self>, String> {
+        let class = get("sasl.oauthbearer.jwt.retriever.class");
+        let is_selected = class.is_some_and(|class| class.trim().ends_with(".JwtBearerJwtRetriever"));
+        is_selected.then(|| Self::read(get, "JwtBearerJwtRetriever")).transpose()
+    }
 
-        let get = |key: &str| {
-            get(&format!("{PREFIX}{key}")).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
-        };
+    /// Returns the assertions that replace the client secret (KIP-1258). As in Kafka, an assertion file or an
+    /// issuer selects them, but a private key alone does not.
+    pub(super) fn of_client(get: Lookup<'_>) -> Result<Option<Self>, String> {
+        let is_selected = ["file", "claim.iss"].into_iter().any(|key| property(get, key).is_some());
+        is_selected.then(|| Self::read(get, "A client assertion")).transpose()
+    }
+
+    /// Reads the `sasl.oauthbearer.assertion.*` properties. Errors name the `purpose`.
+    fn read(get: Lookup<'_>, purpose: &str) -> Result<Self, String> {
+        let get = |key: &str| property(get, key);
         let seconds = |key: &str, default| {
             get(key).map_or(Ok(default), |text| {
                 text.parse().map_err(|_| format!("{PREFIX}{key}: {text} is not a number"))
             })
         };
         if let Some(path) = get("file") {
-            return Ok(Some(Self::File(path)));
+            return Ok(Self::File(path));
         }
 
-        let missing = || format!("JwtBearerJwtRetriever needs {PREFIX}file or {PREFIX}private.key.file");
+        let missing = || format!("{purpose} needs {PREFIX}file or {PREFIX}private.key.file");
         let claim = |name| Some((name, get(&format!("claim.{name}"))?));
-        Ok(Some(Self::Signed(Box::new(Signer {
+        Ok(Self::Signed(Box::new(Signer {
             key_file: get("private.key.file").ok_or_else(missing)?,
             passphrase: get("private.key.passphrase"),
             template_file: get("template.file"),
@@ -58,7 +64,7 @@ impl AssertionSource {
             valid_before_s: seconds("claim.nbf.seconds", 60)?,
             valid_after_s: seconds("claim.exp.seconds", 300)?,
             has_id: get("claim.jti.include").is_some_and(|value| value.eq_ignore_ascii_case("true")),
-        }))))
+        })))
     }
 
     /// Reads the assertion from its file, or signs a new one. This does blocking file I/O.
@@ -79,6 +85,10 @@ impl AssertionSource {
         };
         assertion.sign(read_text(&signer.key_file)?.as_bytes(), signer.passphrase.as_deref())
     }
+}
+
+fn property(get: Lookup<'_>, key: &str) -> Option<String> {
+    get(&format!("{PREFIX}{key}")).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
 /// Reads a small text file in any common encoding, and trims the surrounding whitespace.

@@ -1,5 +1,6 @@
 //! Retrieves OAUTHBEARER tokens from a file, or from a token endpoint with the client credentials grant (RFC
-//! 6749, section 4.4) or the JWT bearer grant (RFC 7523).
+//! 6749, section 4.4) or the JWT bearer grant (RFC 7523, section 2.1). In the former, the client proves its
+//! identity with a secret or with an assertion (RFC 7523, section 2.2).
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,6 +22,8 @@ use crate::tls::TlsSettings;
 /// The property that enables URL encoding of the client id and secret (RFC 6749, section 2.3.1).
 const URLENCODE: &str = "sasl.oauthbearer.header.urlencode";
 const JWT_BEARER: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
+const CLIENT_ASSERTION_TYPE: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
+const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 
 /// What the URL in `sasl.oauthbearer.token.endpoint.url` names.
 pub(super) enum TokenUrl {
@@ -38,7 +41,36 @@ pub(super) struct Server {
 /// The OAuth grant with which this client authenticates to the token endpoint.
 enum Grant {
     ClientCredentials { authorization: String },
+    ClientAssertion { client_id: Option<String>, assertions: Arc<AssertionSource> },
     JwtBearer(Arc<AssertionSource>),
+}
+
+impl Grant {
+    /// Returns the `Authorization` header and the form of a token request.
+    async fn request(&self) -> Result<(Option<&str>, String), String> {
+        Ok(match self {
+            Self::ClientCredentials { authorization } => {
+                (Some(authorization), "grant_type=client_credentials".to_owned())
+            }
+            Self::ClientAssertion { client_id, assertions } => {
+                let mut form = format!(
+                    "client_assertion_type={}&client_assertion={}&grant_type=client_credentials",
+                    encoded(CLIENT_ASSERTION_TYPE),
+                    encoded_assertion(assertions).await?
+                );
+                form.extend(client_id.iter().map(|id| format!("&client_id={}", encoded(id))));
+                (None, form)
+            }
+            Self::JwtBearer(assertions) => (
+                None,
+                format!(
+                    "grant_type={}&assertion={}",
+                    encoded(JWT_BEARER),
+                    encoded_assertion(assertions).await?
+                ),
+            ),
+        })
+    }
 }
 
 impl fmt::Debug for TokenUrl {
@@ -84,10 +116,15 @@ impl Server {
                 .ok_or_else(|| format!("{URL} needs {key}, or the option {option} of the login module"))
         };
 
-        let grant = if let Some(assertions) = AssertionSource::read(get)? {
+        let grant = if let Some(assertions) = AssertionSource::of_grant(get)? {
             Grant::JwtBearer(Arc::new(assertions))
+        } else if let Some(assertions) = AssertionSource::of_client(get)? {
+            Grant::ClientAssertion {
+                client_id: either(CLIENT_ID, "clientId"),
+                assertions: Arc::new(assertions),
+            }
         } else {
-            let id = needed("sasl.oauthbearer.client.credentials.client.id", "clientId")?;
+            let id = needed(CLIENT_ID, "clientId")?;
             let secret = needed("sasl.oauthbearer.client.credentials.client.secret", "clientSecret")?;
             let login = match get(URLENCODE).unwrap_or_default().trim().to_lowercase().as_str() {
                 "true" => format!("{}:{}", encoded(&id), encoded(&secret)),
@@ -118,23 +155,13 @@ impl Server {
     async fn request_token(&self) -> Result<(String, Option<i64>), String> {
         let Self { endpoint, grant, scope, backoff } = self;
 
-        let (authorization, mut form) = match grant {
-            Grant::ClientCredentials { authorization } => {
-                (Some(authorization.as_str()), "grant_type=client_credentials".to_owned())
-            }
-            Grant::JwtBearer(source) => {
-                let source = source.clone();
-                let assertion = blocking(move || source.create())
-                    .await
-                    .map_err(|error| format!("cannot create an assertion: {error}"))?;
-                (None, format!("grant_type={}&assertion={}", encoded(JWT_BEARER), encoded(&assertion)))
-            }
-        };
-        form.extend(scope.iter().map(|scope| format!("&scope={}", encoded(scope))));
-
         let begun = Instant::now();
         let mut backoff = backoff.clone();
         let response = loop {
+            // A provider may accept each assertion only once, so a retry gets a new one.
+            let (authorization, mut form) = grant.request().await?;
+            form.extend(scope.iter().map(|scope| format!("&scope={}", encoded(scope))));
+
             match endpoint.post(authorization, &form).await {
                 Ok(response) => break response,
                 Err(error) => {
@@ -150,6 +177,12 @@ impl Server {
         parse_token_response(&response)
             .ok_or_else(|| format!("the response from {endpoint:?} has no access_token or id_token"))
     }
+}
+
+async fn encoded_assertion(source: &Arc<AssertionSource>) -> Result<String, String> {
+    let source = source.clone();
+    let created = blocking(move || source.create()).await;
+    created.map(|text| encoded(&text)).map_err(|error| format!("cannot create an assertion: {error}"))
 }
 
 fn millis(get: Lookup<'_>, key: &str, default: u64) -> Result<Duration, String> {
@@ -190,5 +223,41 @@ mod tests {
     #[test]
     fn form_values_are_url_encoded() {
         assert_eq!(encoded("a b&c"), "a+b%26c");
+    }
+
+    fn grant(properties: &[(&str, &str)]) -> Result<Grant, String> {
+        let entry = security::jaas::parse_entry(r#"a.B required clientId="a b" clientSecret="s";"#).unwrap();
+        let get = |key: &str| {
+            let key = key.strip_prefix("sasl.oauthbearer.")?;
+            properties.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned())
+        };
+        Server::read("http://127.0.0.1:1", &entry, &get).map(|server| server.grant)
+    }
+
+    #[tokio::test]
+    async fn an_assertion_file_wins_over_a_private_key_and_a_secret() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "a.b.c\n").unwrap();
+        let properties = [
+            ("assertion.file", file.path().to_str().unwrap()),
+            ("assertion.claim.iss", "orders"),
+            ("assertion.private.key.file", "unread"),
+        ];
+
+        let form = "client_assertion_type=urn%3Aietf%3Aparams%3Aoauth%3Aclient-assertion-type%3Ajwt-bearer\
+                    &client_assertion=a.b.c&grant_type=client_credentials&client_id=a+b";
+        assert_eq!(grant(&properties).unwrap().request().await.unwrap(), (None, form.to_owned()));
+    }
+
+    #[test]
+    fn a_private_key_replaces_the_secret_only_together_with_an_issuer() {
+        let key = ("assertion.private.key.file", "key.pem");
+        let issuer = ("assertion.claim.iss", "orders");
+        let retriever = ("jwt.retriever.class", "a.JwtBearerJwtRetriever");
+
+        assert!(matches!(grant(&[key]), Ok(Grant::ClientCredentials { .. })));
+        assert!(matches!(grant(&[key, issuer]), Ok(Grant::ClientAssertion { .. })));
+        assert!(matches!(grant(&[key, issuer, retriever]), Ok(Grant::JwtBearer(_))));
+        assert!(grant(&[issuer]).is_err_and(|why| why.ends_with("assertion.private.key.file")));
     }
 }

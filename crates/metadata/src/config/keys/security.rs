@@ -91,7 +91,7 @@ pub(super) const KEYS: &[ConfigDef] = &[
     int("sasl.oauthbearer.assertion.claim.exp.seconds").or("300")
         .does("How long an assertion is valid."),
     string("sasl.oauthbearer.assertion.claim.iss")
-        .does("The issuer of an assertion."),
+        .does("The issuer of an assertion. If set, assertions replace the client secret."),
     boolean("sasl.oauthbearer.assertion.claim.jti.include").or("false")
         .does("Whether each assertion has a unique id."),
     int("sasl.oauthbearer.assertion.claim.nbf.seconds").or("60")
@@ -99,9 +99,9 @@ pub(super) const KEYS: &[ConfigDef] = &[
     string("sasl.oauthbearer.assertion.claim.sub")
         .does("The subject of an assertion."),
     string("sasl.oauthbearer.assertion.file")
-        .does("A file with a signed assertion, for `JwtBearerJwtRetriever`."),
+        .does("A file with a signed assertion, which replaces the client secret."),
     string("sasl.oauthbearer.assertion.private.key.file")
-        .does("The PEM key that signs assertions, for `JwtBearerJwtRetriever`."),
+        .does("The PEM key that signs assertions."),
     password("sasl.oauthbearer.assertion.private.key.passphrase")
         .does("The passphrase of that key."),
     string("sasl.oauthbearer.assertion.template.file")
