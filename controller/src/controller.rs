@@ -712,7 +712,7 @@ impl<S: MetadataStore> Controller<S> {
         }
         if active.tokens_at.is_some_and(|at| at <= now_ms) {
             active.tokens_at = tokens_at;
-            due.push(Event::TokensDue);
+            due.push(Event::TokensDue { wall_ms: net::wall_ms() });
         }
         if active.idle_at.is_some_and(|at| at <= now_ms) {
             due.push(Event::Idle);

@@ -102,7 +102,7 @@ pub fn decide(view: View<'_>, entropy: &mut Entropy, event: &Event) -> Decision 
         Event::RebalanceDue => elect_leaders::elect_preferred_everywhere(view),
         Event::UncleanElectionDue => elect_leaders::elect_uncleanly_where_allowed(view),
         Event::ElectionDue => elect_leaders::elect_where_there_is_no_leader(view),
-        Event::TokensDue => tokens::remove_expired(view),
+        Event::TokensDue { wall_ms } => tokens::remove_expired(view, *wall_ms),
         Event::Idle => Decision { records: vec![Record::NoOp(NoOpRecord::default())], ..Decision::default() },
     }
 }

@@ -96,7 +96,10 @@ pub enum Event {
     /// registered.
     ElectionDue,
     /// It is time to remove delegation tokens that have expired.
-    TokensDue,
+    TokensDue {
+        /// The system clock, which dates the tokens. After a correction, it differs from the monotonic clock.
+        wall_ms: i64,
+    },
     /// No record was written for a while.
     Idle,
 }

@@ -219,7 +219,7 @@ fn log_decision<'a>(event: &Event, records: impl Iterator<Item = &'a Record>, fi
         Event::RebalanceDue => "RebalanceDue",
         Event::UncleanElectionDue => "UncleanElectionDue",
         Event::ElectionDue => "ElectionDue",
-        Event::TokensDue => "TokensDue",
+        Event::TokensDue { .. } => "TokensDue",
         Event::Idle => return,
     };
     tracing::debug!(event, records = records.count(), first_offset, "Decided");

@@ -145,11 +145,11 @@ fn removed(token: &DelegationTokenRecord) -> Record {
     RemoveDelegationTokenRecord { token_id: token.token_id.clone() }.into()
 }
 
-/// Removes the tokens that have expired.
-pub(super) fn remove_expired(view: View<'_>) -> Decision {
-    let expired = view.image.tokens.values().filter(|token| has_expired(token, view.now_ms));
+/// Removes the tokens that have expired by the system clock.
+pub(super) fn remove_expired(view: View<'_>, wall_ms: i64) -> Decision {
+    let expired = view.image.tokens.values().filter(|token| has_expired(token, wall_ms));
     let records: Vec<Record> = expired.take(REMOVED_AT_ONCE).map(|token| removed(token)).collect();
-    let rest = (records.len() == REMOVED_AT_ONCE).then_some(Event::TokensDue);
+    let rest = (records.len() == REMOVED_AT_ONCE).then_some(Event::TokensDue { wall_ms });
     Decision { records, rest, ..Decision::default() }
 }
 
@@ -236,8 +236,9 @@ mod tests {
         assert_eq!(renew("eve", 51, &made.hmac), (63, 0));
         assert_eq!(renew("ann", 51, b"?"), (62, 0));
         assert_eq!(renew("ann", 152, &made.hmac), (66, 0));
-        assert!(bench.event(&Event::TokensDue, 151).records.is_empty());
-        assert_eq!(bench.event(&Event::TokensDue, 152).records.len(), 1);
+        // Only the system clock counts, whether the monotonic clock is ahead of it or behind.
+        assert!(bench.event(&Event::TokensDue { wall_ms: 151 }, 1_000_000).records.is_empty());
+        assert_eq!(bench.event(&Event::TokensDue { wall_ms: 152 }, 0).records.len(), 1);
         assert!(bench.image.tokens.is_empty());
     }
 
