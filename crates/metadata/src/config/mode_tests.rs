@@ -16,6 +16,8 @@ fn a_controller_listener_without_a_host_is_advertised_as_the_voters_list_it() {
         (":9093", "1@10.0.0.1:19093,2@10.0.0.2:9093", "10.0.0.1:19093"),
         ("0.0.0.0:9093", "1@one:9093", "one:9093"),
         (":9093", "1@localhost:9093,2@localhost:9094", "localhost:9093"),
+        ("0.0.0.0:9093", "1@127.0.0.21:9093", "127.0.0.21:9093"),
+        ("[::]:9093", "1@[fd00::1]:9093", "[fd00::1]:9093"),
         ("own:9093", "1@one:9093", "own:9093"),
         // These tell other machines nothing, so the host name is advertised.
         (":9093", "1@localhost:9093", ":9093"),

@@ -3,7 +3,7 @@
 //!
 //! A node writes nothing to disk until these checks have passed.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::authorizer::AuthorizerSettings;
 use super::listeners::{Endpoint, ProtocolMap, parse_listeners, protocol_map, protocol_named};
@@ -424,15 +424,17 @@ fn controller_endpoints(
 
 /// This node's entry among the static voters, unless it tells other nodes nothing. A voter never connects to
 /// itself, so its own file may call it `localhost`. That counts only if there are other voters, and they are
-/// on this machine too.
+/// on this machine too. Any other loopback address, such as 127.0.0.2, was chosen for this node, and counts.
 fn advertisable_voter(voters: &[Voter], node_id: i32) -> Option<&Voter> {
     let voter = voters.iter().find(|voter| voter.id == node_id)?;
     let ip = |voter: &Voter| voter.host.parse::<IpAddr>().ok();
     let is_loopback = |voter: &Voter| ip(voter).map_or(voter.host == "localhost", |ip| ip.is_loopback());
 
     let is_wildcard = ip(voter).is_some_and(|ip| ip.is_unspecified()) || voter.port == 0;
+    let is_localhost = voter.host == "localhost"
+        || ip(voter).is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST);
     let is_one_machine = voters.len() > 1 && voters.iter().all(is_loopback);
-    (!is_wildcard && (!is_loopback(voter) || is_one_machine)).then_some(voter)
+    (!is_wildcard && (!is_localhost || is_one_machine)).then_some(voter)
 }
 
 /// Validates `process.roles` and returns `(is_broker, is_controller)`.
