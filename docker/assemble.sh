@@ -53,6 +53,8 @@ ln -s kafka "$root/opt/kafka_2.13-2.8.1"
 # The layout of Kafka's download. Confluent's packages have only its properties files, in /etc/kafka.
 for home in opt/kafka opt/bitnami/kafka; do
   "$root/usr/bin/minikafka" layout "$root/$home" --program /usr/bin/minikafka > /dev/null
+  # Here, the names without .sh are links, which need no shell.
+  find "$root/$home/bin" -type f ! -name '*.sh' -delete
   "$root/usr/bin/minikafka" link "$root/$home/bin" /usr/bin/minikafka
   rm "$root/$home/config/server.properties" "$root/$home/config/kraft/server.properties"
   # Other containers must be able to connect.

@@ -97,10 +97,13 @@ fn create(options: &LayoutOptions) -> Result<String, String> {
 }
 
 fn entries(program: &str, uses_zookeeper: bool) -> Vec<Entry> {
-    let scripts = aliases::scripts().map(|(name, is_server)| Entry {
-        path: format!("bin/{name}.sh"),
-        text: script(program, name, is_server),
-        mode: 0o777,
+    // Confluent's packages have the same scripts without `.sh`.
+    let scripts = aliases::scripts().flat_map(|(name, is_server)| {
+        [".sh", ""].map(|suffix| Entry {
+            path: format!("bin/{name}{suffix}"),
+            text: script(program, name, is_server),
+            mode: 0o777,
+        })
     });
 
     let server = ("server.properties", if uses_zookeeper { ZOOKEEPER_BROKER } else { COMBINED });

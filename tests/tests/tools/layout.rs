@@ -111,3 +111,12 @@ fn the_usage_of_a_script_can_be_typed_as_it_is() {
         assert!(output.contains(usage), "{output}");
     }
 }
+
+#[test]
+fn scripts_also_have_confluents_names_without_a_suffix() {
+    let home = Home::new();
+    assert_eq!(home.succeeds("bin/kafka-storage random-uuid").trim().len(), 22);
+    for name in ["kafka-topics", "kafka-server-start", "zookeeper-server-start"] {
+        assert!(home.run(&format!("bin/{name} --help")).1.contains(name), "{name}");
+    }
+}
