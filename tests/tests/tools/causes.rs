@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
-use minikafka_tests::kafka_tools::run_ours;
+use minikafka_tests::kafka_tools::{Ran, run_ours};
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::setup;
 use minikafka_tests::zookeeper::{Ensemble, ZooKeeper};
@@ -111,4 +111,31 @@ fn dev_suggests_the_port_option_when_the_port_is_taken() {
     let (host, port) = address.split_once(':').unwrap();
     let ran = run_ours("dev", &["--host", host, "--port", port], "");
     assert!(ran.code == 1 && ran.text.contains("--port"), "{ran:?}");
+}
+
+fn produce(node: &Node, topic: &str, options: &[&str]) -> Ran {
+    let address = node.bootstrap();
+    let arguments = [&["--bootstrap-server", &address, "--topic", topic], options].concat();
+    run_ours("kafka-console-producer", &arguments, "a\n")
+}
+
+#[test]
+fn a_producer_fails_without_waiting_if_its_topic_cannot_be_created() {
+    let node = Node::fresh(Target::Ours, &[("auto.create.topics.enable", "false")]);
+    for (topic, cause) in
+        [("t", "cannot be created: auto.create.topics.enable is false"), ("a b", "Invalid topics")]
+    {
+        let ran = produce(&node, topic, &[]);
+        assert!(ran.code == 1 && ran.text.contains(cause) && !ran.text.contains("60000"), "{ran:?}");
+    }
+
+    let ran = produce(&node, "t", &["--max-block-ms", "5000"]);
+    assert!(ran.code == 1 && ran.text.contains("Waiting up to 5000 ms for topic t"), "{ran:?}");
+}
+
+#[test]
+fn a_producer_says_that_its_topic_needs_more_brokers() {
+    let node = Node::fresh(Target::Ours, &[("default.replication.factor", "3")]);
+    let ran = produce(&node, "t", &["--max-block-ms", "5000"]);
+    assert!(ran.code == 1 && ran.text.contains("replication factor of 3"), "{ran:?}");
 }

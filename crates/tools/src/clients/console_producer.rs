@@ -5,6 +5,7 @@
 
 mod input;
 mod lines;
+mod missing_topic;
 mod serializers;
 
 use std::collections::VecDeque;
@@ -115,6 +116,8 @@ struct Task {
     serializers: Option<Serializers>,
     /// Whether each record waits for the result of the one before.
     in_step: bool,
+    /// Whether the user has chosen how long to wait for the topic.
+    has_max_block: bool,
 }
 
 impl Task {
@@ -142,12 +145,15 @@ impl Task {
             None => None,
         };
 
-        let client = connect::connect(&producer_properties(&options)?)?;
+        let properties = user_properties(&options)?;
+        let has_max_block = options.has("max-block-ms") || properties.contains_key("max.block.ms");
+        let client = connect::connect(&producer_properties(&options, properties)?)?;
         Ok(Self {
             format: LineFormat::new(&format)?,
             producer: client.producer()?,
             topic: options.text("topic")?.to_owned(),
             in_step: options.has("sync"),
+            has_max_block,
             serializers,
             client,
         })
@@ -220,7 +226,7 @@ impl Task {
         match piece {
             Piece::Line(text) => {
                 progress.lines += 1;
-                let Some(mut sent) = self.send_line(&text, progress).await? else { return Ok(()) };
+                let Some(mut sent) = self.send_next(&text, progress).await? else { return Ok(()) };
                 if self.in_step {
                     // Nothing follows that the batch could wait for. Its result has any error.
                     let _ = self.producer.flush().await;
@@ -246,6 +252,22 @@ impl Task {
         }
 
         Ok(())
+    }
+
+    /// Like [`Task::send_line`], but the first record does not wait in silence for a topic that is missing.
+    async fn send_next(&self, text: &[u8], progress: &mut Progress) -> Thrown<Option<Sent>> {
+        if progress.has_sent {
+            return self.send_line(text, progress).await;
+        }
+
+        let hopeless = Box::pin(missing_topic::watch(&self.client, &self.topic, self.has_max_block));
+        let sent = tokio::select! {
+            biased;
+            sent = self.send_line(text, progress) => sent?,
+            exception = hopeless => return Err(exception),
+        };
+        progress.has_sent = sent.is_some();
+        Ok(sent)
     }
 
     /// Returns `None` for a line that does not become a record.
@@ -328,6 +350,7 @@ impl Task {
 struct Progress {
     lines: usize,
     failed: usize,
+    has_sent: bool,
     open: VecDeque<Sent>,
 }
 
@@ -361,10 +384,14 @@ const MERGED: [(&str, &str); 8] = [
     ("metadata-expiry-ms", "metadata.max.age.ms"),
 ];
 
-fn producer_properties(options: &Options) -> Thrown<Properties> {
+/// The properties that the user has set by their names.
+fn user_properties(options: &Options) -> Thrown<Properties> {
     let mut properties = connect::properties(options.value("producer.config")?)?;
     properties.extend(options.values("producer-property").into_iter().map(owned_pair));
+    Ok(properties)
+}
 
+fn producer_properties(options: &Options, mut properties: Properties) -> Thrown<Properties> {
     let servers = options.text("bootstrap-server")?;
     let codec = match options.value("compression-codec")?.filter(|codec| !codec.is_empty()) {
         Some(codec) => codec,
