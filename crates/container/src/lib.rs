@@ -248,12 +248,16 @@ pub fn translated(
     let evaluated = secrets::mounted(evaluated, settings::properties::text_of);
     let evaluated = evaluated.map_err(ContainerError::Rejected)?;
     let translation = translate_with_mounts(&evaluated, container_files, settings::properties::text_of)?;
-    let only_names_jaas_file = |value: &str| {
-        security::java_options::split(value).iter().all(|option| option.contains(java_options::JAAS_OPTION))
+    let has_effect = |value: &str| {
+        let known =
+            [java_options::JAAS_OPTION, "-Djava.net.preferIPv4Stack=", "-Djava.net.preferIPv6Addresses="];
+        security::java_options::split(value)
+            .iter()
+            .all(|option| known.iter().any(|name| option.contains(name)))
     };
     let named = |expected: Meaning| {
         let has_it = |(name, value): &(&String, &String)| {
-            variables::meaning(name, value).as_ref() == Some(&expected) && !only_names_jaas_file(value)
+            variables::meaning(name, value).as_ref() == Some(&expected) && !has_effect(value)
         };
         evaluated.iter().filter(has_it).map(|(name, _)| name.clone()).collect::<Vec<_>>()
     };

@@ -1,30 +1,117 @@
-//! Resolves host names as a JVM does, preferring IPv4 to IPv6, and finds this machine's canonical host name.
+//! Gives host names and addresses the meaning that they have in a JVM, and finds this machine's canonical host
+//! name.
+//!
+//! Every listener and outgoing connection gets its addresses here, so that [`Families`] applies to all of them.
 
 use std::io;
 use std::net::SocketAddr;
 #[cfg(feature = "server")]
-use std::net::{IpAddr, Ipv6Addr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs, UdpSocket};
+
+use parking_lot::Mutex;
 
 #[cfg(feature = "server")]
 use crate::platform;
 
-/// Looks up the addresses of a host, IPv4 first. So `localhost` is always 127.0.0.1.
-pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    Ok(ipv4_first(tokio::net::lookup_host((host, port)).await?))
+/// Which address families a process uses, and in which order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only JVM options select the other variants"))]
+pub(crate) enum Families {
+    /// The default.
+    Ipv4First,
+    /// `-Djava.net.preferIPv6Addresses=true`.
+    Ipv6First,
+    /// `-Djava.net.preferIPv6Addresses=system`: the order of the system's resolver.
+    AsResolved,
+    /// `-Djava.net.preferIPv4Stack=true`.
+    Ipv4Only,
 }
 
-/// Resolves `host:port` to the addresses to bind, in order of preference. An empty host means all interfaces.
-/// The lookup may block.
+/// The families of this process.
+pub(crate) static FAMILIES: Mutex<Families> = Mutex::new(Families::Ipv4First);
+
+impl Families {
+    fn current() -> Self {
+        *FAMILIES.lock()
+    }
+
+    /// Returns the usable addresses in order of preference. Fails if only unusable ones were found.
+    fn select(self, found: impl IntoIterator<Item = SocketAddr>) -> io::Result<Vec<SocketAddr>> {
+        let mut addresses: Vec<SocketAddr> = found.into_iter().collect();
+        match self {
+            Self::Ipv4First => addresses.sort_by_key(SocketAddr::is_ipv6),
+            Self::Ipv6First => addresses.sort_by_key(SocketAddr::is_ipv4),
+            Self::AsResolved => {}
+            Self::Ipv4Only => {
+                addresses.retain(|address| address.ip().to_canonical().is_ipv4());
+                if addresses.is_empty() {
+                    let why =
+                        "the host has no IPv4 address, and -Djava.net.preferIPv4Stack=true turns IPv6 off";
+                    return Err(io::Error::new(io::ErrorKind::Unsupported, why));
+                }
+            }
+        }
+        Ok(addresses)
+    }
+
+    /// Puts the wildcard of both families before 0.0.0.0, which is then bound only on a host without IPv6.
+    #[cfg(feature = "server")]
+    fn widen(self, mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+        let wildcard = addresses.iter().position(|address| address.ip() == Ipv4Addr::UNSPECIFIED);
+        if let Some(at) = wildcard.filter(|_| self != Self::Ipv4Only) {
+            addresses.insert(at, (Ipv6Addr::UNSPECIFIED, addresses[at].port()).into());
+        }
+        addresses
+    }
+}
+
+/// Looks up the addresses of a host, in order of preference. IPv4 comes first unless a JVM option says
+/// otherwise.
 ///
 /// # Errors
 ///
-/// The host name is unknown.
+/// The host name is unknown, or has no address of a family that is in use.
+pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let found = tokio::net::lookup_host((host, port)).await?;
+    Families::current().select(found)
+}
+
+/// Like [`resolve`], but blocks.
+#[cfg(feature = "server")]
+fn resolve_blocking(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    Families::current().select((host, port).to_socket_addrs()?)
+}
+
+/// Resolves `host:port` to the addresses to bind, in order of preference. An empty host and 0.0.0.0 mean all
+/// addresses of both families. The lookup may block.
+///
+/// # Errors
+///
+/// The host name is unknown, or has no address of a family that is in use.
 #[cfg(feature = "server")]
 pub fn addresses_to_bind(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    if host.is_empty() {
-        return Ok(vec![(Ipv6Addr::UNSPECIFIED, port).into(), ([0, 0, 0, 0], port).into()]);
-    }
-    Ok(ipv4_first((host, port).to_socket_addrs()?))
+    Ok(Families::current().widen(resolve_blocking(or_wildcard(host), port)?))
+}
+
+/// Like [`addresses_to_bind`], without blocking.
+#[cfg(feature = "server")]
+pub(crate) async fn resolve_to_bind(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let addresses = resolve(or_wildcard(host), port).await?;
+    Ok(Families::current().widen(addresses))
+}
+
+#[cfg(feature = "server")]
+fn or_wildcard(host: &str) -> &str {
+    if host.is_empty() { "0.0.0.0" } else { host }
+}
+
+/// Returns 127.0.0.1, or ::1 on a machine that has only that loopback address.
+#[cfg(feature = "server")]
+pub fn loopback_address() -> IpAddr {
+    let exists = |ip: IpAddr| UdpSocket::bind((ip, 0)).is_ok();
+    let ipv4 = Ipv4Addr::LOCALHOST.into();
+    let ipv6 = Ipv6Addr::LOCALHOST.into();
+    if !exists(ipv4) && exists(ipv6) { ipv6 } else { ipv4 }
 }
 
 /// Returns the IPv4 address that an IPv6 socket reports as `::ffff:a.b.c.d`, as a JVM does. Other addresses
@@ -39,14 +126,21 @@ pub(crate) fn unmapped(mut address: SocketAddr) -> SocketAddr {
 #[cfg(feature = "server")]
 pub const LOOPBACK: &str = "localhost";
 
-/// Binds 127.0.0.1 and, if this machine has it, ::1 at the same port.
+/// Binds those of 127.0.0.1 and ::1 that this machine has and this process uses, at the same port.
 #[cfg(feature = "server")]
 pub(crate) fn bind_loopback<T>(port: u16, bind: Bind<T>) -> io::Result<Vec<(SocketAddr, T)>> {
-    // Ports that are free only for IPv4 stay bound until the end, so that each attempt gets another.
+    let both = [(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()];
+    let addresses = Families::current().select(both)?;
+
+    // Ports that are free only for the first family stay bound until the end, so that each attempt gets
+    // another.
     let mut half_free = Vec::new();
     loop {
-        let first = bind(([127, 0, 0, 1], port).into())?;
-        match bind((Ipv6Addr::LOCALHOST, first.0.port()).into()) {
+        let first = bind_first(&addresses, bind)?;
+        let Some(other) = addresses.get(1).filter(|other| other.ip() != first.0.ip()) else {
+            return Ok(vec![first]);
+        };
+        match bind((other.ip(), first.0.port()).into()) {
             Ok(second) => return Ok(vec![first, second]),
             Err(e) if e.kind() != io::ErrorKind::AddrInUse => return Ok(vec![first]),
             Err(_) if port == 0 => half_free.push(first),
@@ -77,21 +171,13 @@ pub fn bind_first<T>(addresses: &[SocketAddr], bind: impl Fn(SocketAddr) -> io::
     Err(last)
 }
 
-fn ipv4_first(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
-    let mut addresses: Vec<SocketAddr> = addresses.collect();
-    addresses.sort_by_key(SocketAddr::is_ipv6);
-    addresses
-}
-
 /// Returns this machine's fully qualified name, such as `kafka-0.kafka.default.svc.cluster.local`. The lookup
 /// may block.
 #[cfg(feature = "server")]
 pub fn canonical_host_name() -> String {
     let name = dns_lookup::get_hostname().unwrap_or_default();
-    let addresses_of = |name: &str| {
-        let found = (name, 0).to_socket_addrs();
-        found.map(|all| ipv4_first(all).iter().map(SocketAddr::ip).collect()).unwrap_or_default()
-    };
+    let addresses_of =
+        |name: &str| resolve_blocking(name, 0).unwrap_or_default().iter().map(SocketAddr::ip).collect();
     canonical(if name.is_empty() { "localhost" } else { &name }, addresses_of, |address| {
         dns_lookup::lookup_addr(&address).ok()
     })
@@ -130,7 +216,8 @@ mod tests {
     fn binding_prefers_ipv4_addresses() {
         let ours = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = ours.local_addr().unwrap().port();
-        let addresses = ipv4_first(["[::1]:1", "127.0.0.1:1"].iter().map(|a| a.parse().unwrap()));
+        let addresses =
+            Families::Ipv4First.select(["[::1]:1", "127.0.0.1:1"].map(|a| a.parse().unwrap())).unwrap();
         let addresses: Vec<SocketAddr> =
             addresses.into_iter().map(|address| (address.ip(), port).into()).collect();
         assert!(addresses[0].is_ipv4());
@@ -149,5 +236,33 @@ mod tests {
         assert_eq!(canonical("kafka-0", known, |_| Some("other".to_owned())), "10.1.2.3");
         assert_eq!(canonical("kafka-0", known, |_| None), "10.1.2.3");
         assert_eq!(canonical("unknown", known, |_| Some(FULL.to_owned())), "unknown");
+    }
+
+    fn parsed(addresses: &str) -> Vec<SocketAddr> {
+        addresses.split(' ').map(|address| address.parse().unwrap()).collect()
+    }
+
+    #[test]
+    fn families_filter_and_order_the_addresses_of_a_name() {
+        let found = "[fd00::1]:1 10.0.0.1:1 [fd00::2]:1";
+        for (families, expected) in [
+            (Families::Ipv4First, "10.0.0.1:1 [fd00::1]:1 [fd00::2]:1"),
+            (Families::Ipv6First, "[fd00::1]:1 [fd00::2]:1 10.0.0.1:1"),
+            (Families::AsResolved, found),
+            (Families::Ipv4Only, "10.0.0.1:1"),
+        ] {
+            assert_eq!(families.select(parsed(found)).unwrap(), parsed(expected), "{families:?}");
+        }
+        let error = Families::Ipv4Only.select(parsed("[::1]:1")).unwrap_err();
+        assert!(error.to_string().contains("preferIPv4Stack"));
+    }
+
+    #[test]
+    fn the_ipv4_wildcard_stands_for_both_families_unless_ipv6_is_off() {
+        for host in ["", "0.0.0.0"] {
+            assert_eq!(addresses_to_bind(host, 1).unwrap(), parsed("[::]:1 0.0.0.0:1"));
+        }
+        assert_eq!(addresses_to_bind("127.0.0.1", 1).unwrap(), parsed("127.0.0.1:1"));
+        assert_eq!(Families::Ipv4Only.widen(parsed("0.0.0.0:1")), parsed("0.0.0.0:1"));
     }
 }

@@ -54,8 +54,11 @@ pub use budget::{MemoryBudget, Reservation};
 pub use clock::{monotonic_ms, wall_ms};
 #[cfg(feature = "server")]
 pub use connection::{Bounds, ConnectionLimits};
+pub use dns::resolve;
 #[cfg(feature = "server")]
-pub use dns::{LOOPBACK, addresses_to_bind, bind_first, canonical_host_name, default_gateway};
+pub use dns::{
+    LOOPBACK, addresses_to_bind, bind_first, canonical_host_name, default_gateway, loopback_address,
+};
 #[cfg(feature = "server")]
 pub use http::site::{HttpConnection, HttpHandler, HttpPeer, is_http};
 #[cfg(feature = "server")]

@@ -1,7 +1,7 @@
 //! A listening port, and the loop that accepts its connections.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use crate::connection::{self, Bounds, ListenerContext};
 use crate::dev::backlog::{Backlog, Recalled};
 use crate::dev::links;
-use crate::dns::{Bind, LOOPBACK, addresses_to_bind, bind_first, bind_loopback, resolve, unmapped};
+use crate::dns::{Bind, LOOPBACK, bind_first, bind_loopback, resolve_to_bind, unmapped};
 use crate::http::site::HttpHandler;
 use crate::login::Protection;
 use crate::platform;
@@ -48,6 +48,8 @@ pub struct Listener {
     source: Source,
     /// The address of each socket. There are two for [`LOOPBACK`], and otherwise one.
     addresses: Vec<SocketAddr>,
+    /// The first address, as the user would write it.
+    address: SocketAddr,
     protection: Protection,
     http_handler: Option<Arc<dyn HttpHandler>>,
 }
@@ -74,18 +76,27 @@ impl Drop for Sockets {
 
 impl Listener {
     fn of(source: Source, addresses: Vec<SocketAddr>) -> Self {
-        Self { source, addresses, protection: Protection::default(), http_handler: None }
+        let address = addresses[0];
+        Self { source, addresses, address, protection: Protection::default(), http_handler: None }
     }
 
-    /// Binds `host:port`. An empty host means all addresses, `localhost` means both loopback addresses, and
-    /// port 0 means a free port.
+    /// Keeps reporting 0.0.0.0 for that host, although its socket is bound to the IPv6 wildcard.
+    fn configured_as(mut self, host: &str) -> Self {
+        if host.parse() == Ok(Ipv4Addr::UNSPECIFIED) {
+            self.address.set_ip(Ipv4Addr::UNSPECIFIED.into());
+        }
+        self
+    }
+
+    /// Binds `host:port`. An empty host or 0.0.0.0 means all addresses, `localhost` means both loopback
+    /// addresses, and port 0 means a free port.
     pub async fn bind(host: &str, port: u16) -> Result<Self, BindError> {
         let (addresses, sockets) = bind_with(host, port, |address| {
             let socket = bound(address)?.listen(BACKLOG)?;
             Ok((socket.local_addr()?, socket))
         })
         .await?;
-        Ok(Self::of(Source::Sockets(Sockets(sockets)), addresses))
+        Ok(Self::of(Source::Sockets(Sockets(sockets)), addresses).configured_as(host))
     }
 
     /// Listens again at the [`Listener::addresses`] of an earlier listener.
@@ -107,7 +118,7 @@ impl Listener {
             Ok((socket.local_addr()?, socket))
         })
         .await?;
-        Ok(Self::of(Source::Reserved(Reserved::of(sockets)), addresses))
+        Ok(Self::of(Source::Reserved(Reserved::of(sockets)), addresses).configured_as(host))
     }
 
     /// Starts to listen, if the port is only reserved. Fails if another process has opened it first.
@@ -120,7 +131,8 @@ impl Listener {
                 Some(socket) => platform::reuse_port(&socket, address).map(|()| socket),
                 None => bound(address),
             };
-            let failed = |source| BindError { host: address.ip().to_string(), port: address.port(), source };
+            let failed =
+                |source| BindError { host: self.address.ip().to_string(), port: address.port(), source };
             socket.and_then(|socket| socket.listen(BACKLOG)).map_err(failed)
         });
         self.source = Source::Sockets(Sockets(sockets.collect::<Result<_, _>>()?));
@@ -156,7 +168,7 @@ impl Listener {
 
     /// Returns the address of the first socket.
     pub fn address(&self) -> SocketAddr {
-        self.addresses[0]
+        self.address
     }
 
     /// Returns the addresses of all sockets.
@@ -164,16 +176,18 @@ impl Listener {
         &self.addresses
     }
 
-    /// Waits for the next connection. A failed attempt is logged, and tried again after a pause.
+    /// Waits for the next connection. A failed attempt is logged, and tried again after a pause. An IPv4 peer
+    /// has its IPv4 address, also on a socket for both families.
     pub async fn accept(&self, name: &str) -> (TcpStream, SocketAddr) {
-        match &self.source {
+        let (socket, peer) = match &self.source {
             Source::Reserved(_) => std::future::pending().await,
             Source::Sockets(Sockets(sockets)) => {
                 let first = || select_all(sockets.iter().map(|socket| Box::pin(socket.accept())));
                 retrying(name, || async { first().await.0 }).await
             }
             Source::Backlog(backlog) => retrying(name, || backlog.accept()).await,
-        }
+        };
+        (socket, unmapped(peer))
     }
 
     /// Takes the next connection from `resumed`, or accepts a new one if none is left. Also returns any bytes
@@ -185,7 +199,7 @@ impl Listener {
             }
         }
         let (socket, peer) = self.accept(name).await;
-        ((socket, Vec::new()), unmapped(peer))
+        ((socket, Vec::new()), peer)
     }
 
     /// Accepts connections until `tasks` is cancelled. Each connection has its own task, which
@@ -270,11 +284,9 @@ async fn retrying<T, F: Future<Output = io::Result<T>>>(name: &str, accept: impl
 
 /// Binds the sockets for a host, and returns their addresses with them.
 async fn bind_with<T>(host: &str, port: u16, bind: Bind<T>) -> Result<(Vec<SocketAddr>, Vec<T>), BindError> {
-    let first_of = |addresses: io::Result<Vec<SocketAddr>>| Ok(vec![bind_first(&addresses?, bind)?]);
     let sockets = match host {
         LOOPBACK => bind_loopback(port, bind),
-        "" => first_of(addresses_to_bind(host, port)),
-        host => first_of(resolve(host, port).await),
+        host => resolve_to_bind(host, port).await.and_then(|found| Ok(vec![bind_first(&found, bind)?])),
     };
     let sockets = sockets.map_err(|source| BindError { host: host.to_owned(), port, source })?;
     Ok(sockets.into_iter().unzip())
@@ -300,7 +312,7 @@ fn unbound(address: SocketAddr) -> io::Result<TcpSocket> {
     if let SocketAddr::V6(v6) = address
         && v6.ip().is_unspecified()
     {
-        // An empty host serves IPv4 too, like a wildcard socket of a JVM.
+        // A wildcard socket serves IPv4 too, as in a JVM.
         socket2::SockRef::from(&socket).set_only_v6(false)?;
     }
 
@@ -340,4 +352,19 @@ fn start<S: ConnectionSetup>(
     let task = tasks.spawn(contained(connection::run(stream, unread, info, admission, context.clone())));
     activity.served_by(task.abort_handle());
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reserved_wildcard_port_opens_and_reports_ipv4_addresses_as_such() {
+        let mut listener = Listener::reserve("0.0.0.0", 0).await.unwrap();
+        listener.open().unwrap();
+        assert_eq!(listener.address().ip(), Ipv4Addr::UNSPECIFIED);
+
+        let client = TcpStream::connect(("127.0.0.1", listener.address().port())).await.unwrap();
+        assert_eq!(listener.accept("test").await.1, client.local_addr().unwrap());
+    }
 }

@@ -246,8 +246,9 @@ impl DevCluster {
         let (mut first, slots) = (self.first.clone(), self.nodes.slots());
         // Each node must know the ports of the controllers before any of them starts.
         if let (2.., Metadata::Raft { ports, .. }) = (first.brokers, &mut first.metadata) {
+            let loopback = net::loopback_address().to_string();
             for (slot, port) in slots.iter().zip(ports) {
-                let bound = slot.listener("CONTROLLER", ("127.0.0.1", 0), false).await;
+                let bound = slot.listener("CONTROLLER", (&loopback, 0), false).await;
                 *port = bound.map_err(|error| error.to_string())?.address().port();
             }
         }
@@ -724,7 +725,7 @@ fn add_controller(properties: &mut BTreeMap<String, String>, port: u16) {
         return;
     }
     let mut append = |key: &str, item: String| properties.entry(key.to_owned()).or_default().push_str(&item);
-    append("listeners", format!(",{}://127.0.0.1:{port}", controllers[0]));
+    append("listeners", format!(",{}://{}", controllers[0], host::loopback(port)));
     if !mapped.contains(&controllers[0]) {
         append(PROTOCOL_MAP, format!(",{}:PLAINTEXT", controllers[0]));
     }
@@ -754,7 +755,7 @@ fn defaults(
         ("share.coordinator.state.topic.min.isr", owned("1")),
         ("group.initial.rebalance.delay.ms", owned("0")),
         ("group.streams.initial.rebalance.delay.ms", owned("0")),
-        ("metrics.listener", owned("http://127.0.0.1:0")),
+        ("metrics.listener", format!("http://{}", host::loopback(0))),
     ];
 
     // Set the node's id, and how it finds the cluster. The user can set the id only for a single node,
@@ -840,7 +841,7 @@ pub(crate) fn defaults_of(brokers: u32, has_zookeeper: bool) -> BTreeMap<String,
 fn voters(ports: &[u16], id: impl Fn(u32) -> String) -> String {
     (1..)
         .zip(ports)
-        .map(|(number, port)| format!("{}@127.0.0.1:{port}", id(number)))
+        .map(|(number, port)| format!("{}@{}", id(number), host::loopback(*port)))
         .collect::<Vec<_>>()
         .join(",")
 }

@@ -80,7 +80,7 @@ async fn get_readiness(listener: &MetricsListener) -> io::Result<Response<Bytes>
         let mut stream: Box<dyn Stream> = match listener {
             MetricsListener::Unix(path) => Box::new(UnixStream::connect(path).await?),
             MetricsListener::Http { host, port } => {
-                let host = if host.is_empty() { "localhost" } else { host };
+                let host = if matches!(&**host, "" | "0.0.0.0" | "::") { "localhost" } else { host };
                 Box::new(net::tcp::connect(host, *port).await?)
             }
         };

@@ -1,5 +1,7 @@
-//! Listener configurations that users and test libraries commonly write: wildcard addresses, trailing commas and
-//! `localhost`.
+//! Listener configurations that users and test libraries commonly write: wildcard addresses, trailing commas,
+//! `localhost`, and the JVM's options for the address family.
+
+use std::net::{Ipv6Addr, TcpListener, TcpStream};
 
 use minikafka_tests::node::ports::{free_port, free_ports};
 use minikafka_tests::node::{Node, Target};
@@ -47,4 +49,32 @@ fn a_localhost_listener_accepts_ipv4_connections() {
     node.format();
     let _node = node.started();
     assert_eq!(advertised(port), [("localhost".to_owned(), i32::from(port))]);
+}
+
+fn has_ipv6() -> bool {
+    TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok()
+}
+
+/// Starts a node whose client listener has this host, and returns it with that listener's port.
+fn listening_on(host: &str, java_options: &str) -> (Node, u16) {
+    let mut node = Node::prepared(Target::from_env(), &[]);
+    let port = free_port();
+    let controller = node.controller_port();
+    node.set("listeners", Some(&format!("PLAINTEXT://{host}:{port},CONTROLLER://127.0.0.1:{controller}")));
+    node.set("advertised.listeners", Some(&format!("PLAINTEXT://127.0.0.1:{port}")));
+    node.set_system_properties(java_options);
+    node.format();
+    (node.started(), port)
+}
+
+#[test]
+fn a_wildcard_listener_accepts_ipv6_unless_the_jvm_option_turns_it_off() {
+    for host in ["0.0.0.0", ""] {
+        for is_ipv4_only in [false, true] {
+            let (_node, port) = listening_on(host, &format!("-Djava.net.preferIPv4Stack={is_ipv4_only}"));
+            assert!(TcpStream::connect(("127.0.0.1", port)).is_ok());
+            let accepts_ipv6 = TcpStream::connect(("::1", port)).is_ok();
+            assert_eq!(accepts_ipv6, has_ipv6() && !is_ipv4_only, "{host:?}, {is_ipv4_only}");
+        }
+    }
 }

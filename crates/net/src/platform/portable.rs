@@ -54,10 +54,11 @@ pub(crate) fn reuse_port(socket: &TcpSocket, address: SocketAddr) -> io::Result<
     // With SO_REUSEADDR, macOS lets one process listen on 127.0.0.1 and another on the wildcard address, and
     // local clients reach only the first. Detect that conflict by binding the other address too.
     let other = match address.ip() {
+        // On Linux the real bind detects it. The probe would instead conflict with the node's own reserved
+        // socket, or with listeners on unrelated addresses.
+        _ if cfg!(target_os = "linux") => None,
         ip if ip.is_unspecified() => Some(Ipv4Addr::LOCALHOST),
-        // On Linux the real bind fails anyway, and this probe would conflict with listeners on unrelated
-        // addresses.
-        ip if ip == Ipv4Addr::LOCALHOST && !cfg!(target_os = "linux") => Some(Ipv4Addr::UNSPECIFIED),
+        ip if ip == Ipv4Addr::LOCALHOST => Some(Ipv4Addr::UNSPECIFIED),
         _ => None,
     };
     if let Some(other) = other.filter(|_| address.port() != 0) {

@@ -1,5 +1,5 @@
-//! The JVM options that apply to all outgoing connections of a process: its default truststore, and its
-//! proxies.
+//! The JVM options that apply to all connections of a process: its address families, its default truststore,
+//! and its proxies.
 //!
 //! Only the `minikafka` command adopts them. A program that uses the client library is not affected.
 
@@ -9,6 +9,7 @@ use security::java_options::system_properties;
 use security::stores;
 
 use super::small_file::read_store;
+use crate::dns::{FAMILIES, Families};
 
 /// The environment variables that hold JVM options for a node or a tool. If an option is repeated, its last
 /// occurrence in this order wins.
@@ -35,6 +36,21 @@ pub fn adopt() {
 /// some commands read.
 pub fn adopt_variable(name: &str) {
     OPTIONS.lock().extend([" ", &std::env::var(name).unwrap_or_default()]);
+    *FAMILIES.lock() = families(property);
+}
+
+/// As in a JVM, `preferIPv4Stack` wins, and a value that is not understood means `false`.
+fn families(property: impl Fn(&str) -> Option<String>) -> Families {
+    let is = |name, value| property(name).is_some_and(|found| found.eq_ignore_ascii_case(value));
+    if is("java.net.preferIPv4Stack", "true") {
+        Families::Ipv4Only
+    } else if is("java.net.preferIPv6Addresses", "true") {
+        Families::Ipv6First
+    } else if is("java.net.preferIPv6Addresses", "system") {
+        Families::AsResolved
+    } else {
+        Families::Ipv4First
+    }
 }
 
 fn property(name: &str) -> Option<String> {
@@ -69,4 +85,24 @@ pub fn warnings() -> Vec<String> {
         format!("Ignoring -D{name}: all connections are direct, including those to JWKS and token endpoints")
     });
     proxies.chain(trusted().err()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jvm_options_select_the_address_families() {
+        for (options, expected) in [
+            ("-Xmx1g", Families::Ipv4First),
+            ("-Djava.net.preferIPv4Stack=false", Families::Ipv4First),
+            ("-Djava.net.preferIPv4Stack=True", Families::Ipv4Only),
+            ("-Djava.net.preferIPv6Addresses=true", Families::Ipv6First),
+            ("-Djava.net.preferIPv6Addresses=system", Families::AsResolved),
+            ("-Djava.net.preferIPv6Addresses=true -Djava.net.preferIPv4Stack=true", Families::Ipv4Only),
+        ] {
+            let properties = system_properties(options);
+            assert_eq!(families(|name| properties.get(name).map(ToString::to_string)), expected, "{options}");
+        }
+    }
 }

@@ -12,7 +12,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use net::client::Backoff;
 use net::{LogPause, monotonic_ms};
-use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::error::Error;
@@ -295,7 +294,11 @@ impl Server {
     }
 
     fn is_valid(&self) -> bool {
-        self.name.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+        !self.host().is_empty() && self.port().is_some()
+    }
+
+    fn port(&self) -> Option<u16> {
+        self.name.rsplit_once(':')?.1.parse().ok()
     }
 
     /// The name that the server's certificate must have.
@@ -303,7 +306,7 @@ impl Server {
         self.name.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']))
     }
 
-    /// The addresses of the name, IPv4 first.
+    /// The addresses of the name, in order of preference.
     ///
     /// A slow name server must not cost the session, so the last addresses are used after `limit`. Without
     /// those, only the resolver limits the lookup, or it might never finish.
@@ -311,11 +314,11 @@ impl Server {
         let last_addresses = || self.last_addresses.lock().unwrap_or_else(PoisonError::into_inner);
         let last = std::mem::take(&mut *last_addresses());
         let limit = if last.is_empty() { Duration::MAX } else { limit };
-        let Ok(found) = timeout(limit, lookup_host(&self.name)).await else { return last };
+        let Some(port) = self.port() else { return last };
+        let Ok(found) = timeout(limit, net::resolve(self.host(), port)).await else { return last };
 
         let found = found.inspect_err(|error| self.warn("an unknown address", error));
-        let mut addresses: Vec<SocketAddr> = found.into_iter().flatten().collect();
-        addresses.sort_by_key(SocketAddr::is_ipv6);
+        let addresses = found.unwrap_or_default();
         last_addresses().clone_from(&addresses);
         addresses
     }

@@ -28,7 +28,7 @@ impl BuiltInZooKeeper {
     pub(super) fn start(data: Option<&Path>) -> Result<Self, String> {
         let text = |text: &str| text.to_owned();
         let mut properties = BTreeMap::from([
-            (text("clientPortAddress"), text("127.0.0.1")),
+            (text("clientPortAddress"), net::loopback_address().to_string()),
             (text("clientPort"), text("0")),
             (text("tickTime"), text("100")),
             (text("maxSessionTimeout"), text(MAX_SESSION_MS)),

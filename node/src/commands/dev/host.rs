@@ -1,6 +1,6 @@
 //! The `--host` option of `minikafka dev`, and the startup messages about it.
 
-use std::net::{IpAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 
 /// The hosts that mean all interfaces, each with the delimiters that surround it in `listeners`.
 const ALL_INTERFACES: [&str; 3] = ["://:", "://0.0.0.0:", "://[::]:"];
@@ -22,6 +22,7 @@ pub(super) fn checked(requested: &str) -> Result<String, String> {
     let is_name = host.parse::<IpAddr>().is_err() && !bound.is_unspecified();
     Ok(match bound {
         _ if is_name => host.to_owned(),
+        _ if bound.is_unspecified() && !host.contains(':') => "0.0.0.0".to_owned(),
         IpAddr::V4(address) => address.to_string(),
         IpAddr::V6(address) => format!("[{address}]"),
     })
@@ -37,6 +38,11 @@ fn without_brackets(requested: &str) -> Option<&str> {
     let is_name =
         !requested.is_empty() && requested.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
     is_name.then_some(requested)
+}
+
+/// The loopback address at this port, for the listeners that only this process connects to.
+pub(super) fn loopback(port: u16) -> SocketAddr {
+    SocketAddr::new(net::loopback_address(), port)
 }
 
 /// The advertised address for these listeners. A listener on every interface is advertised as `localhost`.

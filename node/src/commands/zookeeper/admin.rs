@@ -3,6 +3,7 @@
 //! The handler runs on the ZooKeeper server's thread, so it does not respond when the server is stuck.
 
 use std::convert::Infallible;
+use std::io;
 
 use bytes::Bytes;
 use container::Pairs;
@@ -30,12 +31,16 @@ pub(super) fn port(properties: &Pairs) -> Result<Option<u16>, String> {
 /// need this port.
 pub(super) async fn serve(port: Option<u16>) -> Infallible {
     if let Some(port) = port {
-        match TcpListener::bind(("0.0.0.0", port)).await {
+        match bind(port) {
             Ok(listener) => http::serve_with(listener, respond).await,
             Err(e) => tracing::warn!("Cannot start the AdminServer on port {port}: {e}"),
         }
     }
     std::future::pending().await
+}
+
+fn bind(port: u16) -> io::Result<TcpListener> {
+    TcpListener::from_std(net::bind_first(&net::addresses_to_bind("", port)?, net::listen)?)
 }
 
 async fn respond(request: Request<Incoming>) -> Response<Full<Bytes>> {

@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::future::pending;
 use std::io;
-use std::net::{Ipv4Addr, Shutdown, SocketAddr};
+use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -219,7 +219,7 @@ async fn wait_until(time: Option<Instant>) {
 /// Returns two nonblocking sockets that are connected to each other. Unlike a Unix socket, a TCP socket can
 /// be reset.
 fn loopback_pair() -> io::Result<(std::net::TcpStream, std::net::TcpStream)> {
-    let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let listener = std::net::TcpListener::bind((crate::dns::loopback_address(), 0))?;
     let one = std::net::TcpStream::connect(listener.local_addr()?)?;
 
     // Another process may have connected first.
