@@ -19,6 +19,8 @@ use crate::terminal::Terminal;
 
 /// The heading of a part that begins with its page.
 const TOP: &str = "";
+/// This part of the operations page asks the reader to start the node of another page first.
+const ADD_BROKERS: &str = "## Add and remove brokers";
 /// The traffic to a consumer in rack b, from a leader in rack a and from a follower in its own rack.
 const FROM_THE_LEADER: &str = r#"{"reader":"consumer","from":"a","to":"b","#;
 const FROM_THE_FOLLOWER: &str = r#"{"reader":"consumer","from":"b","to":"b","#;
@@ -62,7 +64,7 @@ parts! {
     running_one_node: "docs/running.md" from "## One node", prints [];
     running_several_nodes: "docs/running.md" from "## Several nodes", prints ["CurrentVoters:", "Topic: orders"];
     running_with_zookeeper: "docs/running.md" from "## With ZooKeeper", prints ["Topic: orders"];
-    security: "docs/security.md" from TOP, needs Openssl, prints ["Created topic orders.", "hello"];
+    secured_cluster: "docs/secured-cluster.md" from TOP, needs Openssl, prints ["The cluster is healthy", "hello", "billing ", "notAfter="];
     standard_clients: "docs/clients.md" from TOP, needs Kcat, prints ["hello"];
     rust_client: "docs/clients.md" from "## The Rust library", prints [];
     control_api: "docs/control-api.md" from TOP, needs Curl, prints ["{\"id\":2,\"state\":\"killed\""];
@@ -72,7 +74,8 @@ parts! {
     apply: "docs/apply.md" from TOP, prints ["0 changes planned", "Imported 1 record", "{\"partition\":"];
     tools: "docs/tools.md" from TOP, prints ["Topic: orders"];
     operations_health: "docs/operations.md" from TOP, prints ["The cluster is healthy"];
-    operations: "docs/operations.md" from "## A node to practice on", prints ["Broker 2 has no replicas. It is unregistered."];
+    operations: "docs/operations.md" from ADD_BROKERS, prints ["Broker 2 has no replicas. It is unregistered."];
+    recovery: "docs/recovery.md" from TOP, prints ["Created topic clicks."];
     racks: "docs/racks.md" from TOP, needs Curl, prints [FROM_THE_LEADER, FROM_THE_FOLLOWER];
     tour_log: "docs/how-it-works/01-log.md" from TOP, needs Curl, prints ["baseOffset: 2", "00000000000000000003.log"];
     tour_requests: "docs/how-it-works/02-requests.md" from TOP, needs Curl, prints ["tea", "milk"];
@@ -91,7 +94,10 @@ parts! {
 #[test]
 fn the_examples_of_all_other_documentation_pages_succeed() {
     for page in markdown::pages().iter().filter(|page| !PARTS.contains(&(page.path.as_str(), TOP))) {
-        run(page, &blocks_of(page, TOP));
+        let blocks = blocks_of(page, TOP);
+        if !blocks.is_empty() {
+            run(&mut Terminal::open(), page, &blocks);
+        }
     }
 }
 
@@ -99,7 +105,15 @@ fn part(path: &str, heading: &str, beginnings: &[&str]) {
     let page = Document::read(path);
     let blocks = blocks_of(&page, heading);
     assert!(!blocks.is_empty(), "{path} has no example from {heading:?} on");
-    let printed = run(&page, &blocks);
+
+    let mut terminal = Terminal::open();
+    if heading == ADD_BROKERS {
+        let running = Document::read("docs/running.md");
+        run(&mut terminal, &running, &blocks_of(&running, "## One node"));
+    }
+    run(&mut terminal, &page, &blocks);
+
+    let printed = terminal.printed();
     for beginning in beginnings {
         let is_there = printed.lines().any(|line| line.starts_with(beginning));
         assert!(is_there, "{path}: no line begins with {beginning:?}:\n{printed}");
@@ -115,12 +129,8 @@ fn blocks_of<'a>(page: &'a Document, heading: &str) -> Vec<&'a Block> {
     page.examples().filter(|block| (start..end).contains(&block.line)).collect()
 }
 
-/// Runs the examples in order, and returns what the shell has printed.
-fn run(page: &Document, blocks: &[&Block]) -> String {
-    if blocks.is_empty() {
-        return String::new();
-    }
-    let mut terminal = Terminal::open();
+/// Runs the examples in order.
+fn run(terminal: &mut Terminal, page: &Document, blocks: &[&Block]) {
     for block in blocks {
         let place = format!("{}:{}", page.path, block.line);
         match block.kind {
@@ -128,7 +138,30 @@ fn run(page: &Document, blocks: &[&Block]) -> String {
             Kind::Rust => rust::run(page, block, terminal.cluster(&place), &place),
         }
     }
-    terminal.printed()
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn the_secured_cluster_serves_the_renewed_certificate_and_keeps_strangers_out() {
+    Need::Openssl.require();
+    let page = Document::read("docs/secured-cluster.md");
+    let mut terminal = Terminal::open();
+    run(&mut terminal, &page, &blocks_of(&page, TOP));
+
+    let renewed = terminal.output_of("openssl x509 -in node-1/node.pem -noout -serial");
+    assert!(terminal.printed().contains(&renewed), "{}", terminal.printed());
+
+    assert!(!terminal.paste("echo secret | run_as alice kafka-console-producer --topic payments"));
+    assert!(terminal.printed().contains("TopicAuthorizationException"), "{}", terminal.printed());
+
+    let quorum = "minikafka kafka-metadata-quorum --bootstrap-controller ${controllers[1]} \
+                  --command-config tls.properties describe --status";
+    let tls = "printf '%s\\n' security.protocol=SSL ssl.truststore.{type=PEM,location=ca.pem}";
+    terminal.run(&format!("{tls} default.api.timeout.ms=5000 > tls.properties"), "no certificate");
+    assert!(!terminal.paste(quorum));
+    terminal
+        .run(&format!("{tls} ssl.keystore.{{type=PEM,location=node-2/node.pem}} > tls.properties"), "a node");
+    assert!(terminal.paste(quorum), "{}", terminal.printed());
 }
 
 #[test]

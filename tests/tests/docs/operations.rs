@@ -1,4 +1,4 @@
-//! The recipes of `docs/operations.md` are safe to paste: each runs twice, and with steps that fail.
+//! The recipes of `docs/operations.md` and `docs/recovery.md` are safe to paste: each runs twice, and with steps that fail.
 
 use minikafka_tests::wait::{until, wait_for};
 
@@ -24,17 +24,17 @@ const NO_RENAME: &str = "mv() { false; }";
 /// As if the node had been started in another terminal.
 const NO_STOP: &str = "kill() { false; }";
 
-/// Pastes blocks of the page into a terminal.
+/// Pastes blocks of the pages into a terminal.
 struct Operator {
-    page: Document,
+    pages: [Document; 2],
     terminal: Terminal,
 }
 
 impl Operator {
-    /// Sets up the page's example node, which is then stopped.
+    /// Sets up the practice node, which is then stopped.
     fn new() -> Operator {
-        let mut operator =
-            Operator { page: Document::read("docs/operations.md"), terminal: Terminal::open() };
+        let pages = ["docs/operations.md", "docs/recovery.md"].map(Document::read);
+        let mut operator = Operator { pages, terminal: Terminal::open() };
         operator.run("export KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1 KAFKA_BROKER_HEARTBEAT_INTERVAL_MS=200");
         for setup in ["node.id=1", "stop_node()"] {
             operator.run(&operator.block(setup));
@@ -43,7 +43,8 @@ impl Operator {
     }
 
     fn block(&self, recipe: &str) -> String {
-        let found: Vec<_> = self.page.examples().filter(|block| block.text.contains(recipe)).collect();
+        let blocks = self.pages.iter().flat_map(Document::examples);
+        let found: Vec<_> = blocks.filter(|block| block.text.contains(recipe)).collect();
         assert_eq!(found.len(), 1, "blocks with {recipe:?}");
         found[0].text.clone()
     }

@@ -1,4 +1,4 @@
-//! The repairs of `docs/operations.md` that need a damaged cluster: older metadata, a lost disk, a hanging transaction.
+//! The repairs of `docs/recovery.md` that need a damaged cluster: older metadata, a lost disk, a hanging transaction.
 
 use std::fs;
 use std::path::{Path, PathBuf};

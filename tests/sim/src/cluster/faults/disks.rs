@@ -1,4 +1,4 @@
-//! Disks that fill up, fail or stall, and the remedies of `docs/operations.md`.
+//! Disks that fill up, fail or stall, and the remedies of `docs/recovery.md`.
 
 use std::sync::atomic::Ordering;
 
