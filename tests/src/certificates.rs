@@ -81,7 +81,7 @@ impl Authority {
         let new = "req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes";
         self.run(&format!("{new} -subj /O=minikafka/CN={name} -keyout {name}.key -out {name}.csr"));
         let extensions = self.path("extensions");
-        std::fs::write(extensions, "subjectAltName=DNS:localhost,IP:127.0.0.1\n")
+        std::fs::write(extensions, "subjectAltName=DNS:localhost,IP:127.0.0.1,IP:::1\n")
             .expect("a file can be written");
         self.run(&format!("{sign} -in {name}.csr -out {name}.pem"));
         self.run(&format!(

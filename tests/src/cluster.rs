@@ -145,9 +145,9 @@ impl Cluster {
         let ports: Vec<u16> = (0..roles.len() * 2).map(|_| free_port()).collect();
         let port = |at: usize| (ports[2 * at], ports[2 * at + 1]);
         let members: Vec<_> =
-            (0..roles.len()).map(|at| (LOOPBACK.to_owned(), port(at).0, port(at).1)).collect();
+            (0..roles.len()).map(|at| (LOOPBACK.to_string(), port(at).0, port(at).1)).collect();
         Cluster::at(&members, Layout { targets, roles, mode: mode.into() }, extra, |kind| {
-            ZooKeeper::start_at(LOOPBACK, kind)
+            ZooKeeper::start_at(&LOOPBACK.to_string(), kind)
         })
     }
 

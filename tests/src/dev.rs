@@ -8,9 +8,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::needs::Need;
-use crate::node::WAIT_TIMEOUT;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
+use crate::node::{LOOPBACK, WAIT_TIMEOUT};
 use crate::setup;
 use crate::wire::http;
 
@@ -43,7 +43,7 @@ impl Dev {
         Self::start(&[&["--brokers", "3"], words].concat())
     }
 
-    /// Starts `dev` with these options on free ports of 127.0.0.1, and waits until it is ready.
+    /// Starts `dev` with these options on free ports of the loopback address, and waits until it is ready.
     pub fn start(words: &[&str]) -> Self {
         Self::run(dying_with_the_test(setup::minikafka()), words)
     }
@@ -73,10 +73,11 @@ impl Dev {
     }
 
     fn run(command: Command, words: &[&str]) -> Self {
+        let host = LOOPBACK.to_string();
         let mut options = vec!["--ready-json", "--until-stdin-closes"];
         let has_listeners = words.iter().any(|word| word.starts_with("listeners=") || *word == "--host");
         if !has_listeners {
-            options.extend(["--host", "127.0.0.1"]);
+            options.extend(["--host", &host]);
         }
         options.extend(words);
         let mut dev = Self::launch(command, &options);
@@ -110,7 +111,7 @@ impl Dev {
         let addresses = |line: &str| {
             let (_, list) = line.split_once("Bootstrap address: ")?;
             let list = list.split_whitespace().next()?;
-            Some(list.split(',').map(|address| address.replace("localhost", "127.0.0.1")).collect())
+            Some(list.split(',').map(|address| address.replace("localhost", &LOOPBACK.to_string())).collect())
         };
         self.output.wait(0, WAIT_TIMEOUT, addresses).expect("it logs its bootstrap address").1
     }

@@ -2,6 +2,7 @@
 
 pub mod cgroup;
 pub mod dashboard;
+mod loopback;
 pub mod output;
 pub mod ports;
 pub mod process;
@@ -14,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+pub use self::loopback::{LOOPBACK, Loopback};
 use self::output::Output;
 use self::ports::free_ports;
 use self::process::dying_with_the_test;
@@ -27,9 +29,6 @@ pub const CLUSTER_ID: &str = "bWluaWthZmthLXRlc3RzIQ";
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// The property that turns off syncs, with Apache Kafka's default.
 pub const NO_SYNCS: (&str, &str) = ("log.flush.interval.messages", "9223372036854775807");
-
-/// The host of all nodes without a network of their own.
-pub const LOOPBACK: &str = "127.0.0.1";
 
 /// Options for a small JVM that starts quickly, for Apache Kafka and its tools.
 const SMALL_JVM: &[&str] = &["-Xmx400m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"];
@@ -198,7 +197,7 @@ impl Node {
         Node {
             target,
             dir: dir.to_path_buf(),
-            host: LOOPBACK.to_owned(),
+            host: LOOPBACK.to_string(),
             port,
             controller_port,
             namespace: None,
@@ -259,7 +258,7 @@ impl Node {
         Node {
             target,
             dir,
-            host: LOOPBACK.to_owned(),
+            host: LOOPBACK.to_string(),
             port,
             controller_port,
             namespace: None,
@@ -512,10 +511,10 @@ fn properties(data: &Path, port: u16, controller_port: u16) -> String {
     format!(
         "process.roles=broker,controller\n\
          node.id=1\n\
-         controller.quorum.bootstrap.servers=127.0.0.1:{controller_port}\n\
+         controller.quorum.bootstrap.servers={LOOPBACK}:{controller_port}\n\
          controller.listener.names=CONTROLLER\n\
-         listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}\n\
-         advertised.listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}\n\
+         listeners=PLAINTEXT://{LOOPBACK}:{port},CONTROLLER://{LOOPBACK}:{controller_port}\n\
+         advertised.listeners=PLAINTEXT://{LOOPBACK}:{port},CONTROLLER://{LOOPBACK}:{controller_port}\n\
          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
          log.dirs={}\n\
          num.partitions=3\n\

@@ -60,7 +60,7 @@ struct Server {
 impl ZooKeeper {
     /// Starts the built-in server with an empty folder.
     pub fn start() -> ZooKeeper {
-        ZooKeeper::start_at(LOOPBACK, Ensemble::BuiltIn)
+        ZooKeeper::start_at(&LOOPBACK.to_string(), Ensemble::BuiltIn)
     }
 
     /// Starts servers with empty folders on an address of this machine. Returns when they serve clients.
@@ -71,7 +71,7 @@ impl ZooKeeper {
     /// Like [`ZooKeeper::start_at`], with each server on a node of the network, from the id `first` on. This thread must
     /// be where the clients are.
     pub fn start_in(network: &Network, first: usize, kind: Ensemble) -> ZooKeeper {
-        let mut ensemble = ZooKeeper::prepared(LOOPBACK, kind);
+        let mut ensemble = ZooKeeper::prepared(&LOOPBACK.to_string(), kind);
         for (id, server) in (first..).zip(&mut ensemble.servers) {
             (server.host, server.namespace) = (Network::address(id), Some(network.namespace(id)));
         }
@@ -81,7 +81,7 @@ impl ZooKeeper {
     /// Starts servers of Apache ZooKeeper from Maven, which check the password of one user. Besides the usual port, each has
     /// one that requires TLS and a client certificate.
     pub fn secured(count: usize, authority: &Authority, (user, password): (&str, &str)) -> ZooKeeper {
-        let mut ensemble = ZooKeeper::prepared(LOOPBACK, Ensemble::Apache(count));
+        let mut ensemble = ZooKeeper::prepared(&LOOPBACK.to_string(), Ensemble::Apache(count));
         let jaas = ensemble.dir.path().join("jaas.conf");
         let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
         let text = format!("Server {{ {module} required user_{user}=\"{password}\"; }};");
@@ -239,7 +239,7 @@ impl ZooKeeper {
             "clientPort={}\nclientPortAddress={}\ndataDir={}\ntickTime={TICK_MS}\n\
              maxSessionTimeout={LONGEST_SESSION_MS}\nmaxClientCnxns=0\n4lw.commands.whitelist=*\n",
             self.servers[at].port,
-            self.servers[at].host,
+            self.servers[at].host.trim_matches(['[', ']']),
             self.dir.path().join(at.to_string()).display()
         )
     }
@@ -282,7 +282,7 @@ impl Server {
     /// What the server says of itself: `standalone`, `leader` or `follower`. `None` if it serves no clients.
     fn mode(&self) -> Option<String> {
         self.child.as_ref()?;
-        let mut stream = TcpStream::connect((&*self.host, self.port)).ok()?;
+        let mut stream = TcpStream::connect(format!("{}:{}", self.host, self.port)).ok()?;
         stream.set_read_timeout(Some(ANSWER)).ok()?;
         stream.write_all(b"srvr").ok()?;
         let mut text = String::new();

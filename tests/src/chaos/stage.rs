@@ -63,7 +63,7 @@ impl Stage for Breaker {
             let is_broker = self.brokers().contains(&id);
             let mut address = node.bootstrap();
             if !is_broker {
-                let host = address.split(':').next().unwrap_or_default();
+                let host = address.rsplit_once(':').map_or("", |(host, _)| host);
                 address = format!("{host}:{}", node.controller_port());
             }
             Asked { id, address, is_broker, is_in_quorum: !self.has_zookeeper() }

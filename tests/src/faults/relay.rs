@@ -18,7 +18,7 @@ pub struct Relay {
 impl Relay {
     /// Opens a port for the server at this address.
     pub fn start(server: &str) -> Relay {
-        let listener = TcpListener::bind((LOOPBACK, 0)).expect("a port is free");
+        let listener = TcpListener::bind((LOOPBACK.ip(), 0)).expect("a port is free");
         let port = listener.local_addr().expect("it is bound").port();
         let streams = Streams::new(Mutex::new(Some(Vec::new())));
         let (server, shared) = (server.to_owned(), Arc::clone(&streams));

@@ -7,11 +7,13 @@
 //! owns a block as long as it has bound the first port of it for UDP.
 
 use std::hash::{BuildHasher, RandomState};
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::UdpSocket;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 use tokio::net::TcpSocket;
+
+use super::loopback::LOOPBACK;
 
 const PORTS: Range<u16> = 15_000..32_000;
 const BLOCK: u16 = 100;
@@ -28,7 +30,7 @@ pub fn free_port() -> u16 {
         }
         let chance = RandomState::new().hash_one(std::process::id()) as u16;
         let first = PORTS.start + chance % (PORTS.len() as u16 / BLOCK) * BLOCK;
-        if let Ok(claim) = UdpSocket::bind(("127.0.0.1", first)) {
+        if let Ok(claim) = UdpSocket::bind((LOOPBACK.ip(), first)) {
             blocks.insert(0, claim);
             blocks.truncate(MOST_BLOCKS);
             // Tests replace ports in outputs, where a round number such as 15000 is also the default of a setting.
@@ -40,7 +42,9 @@ pub fn free_port() -> u16 {
 
 /// Binds without SO_REUSEADDR, so that a port at which the connections of an earlier test linger is not free.
 fn is_free(port: u16) -> bool {
-    TcpSocket::new_v4().and_then(|socket| socket.bind((Ipv4Addr::LOCALHOST, port).into())).is_ok()
+    let ip = LOOPBACK.ip();
+    let socket = if ip.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+    socket.and_then(|socket| socket.bind((ip, port).into())).is_ok()
 }
 
 /// Several free ports.

@@ -8,7 +8,7 @@ use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::failover::scene::{Fault, Rolled, Scene, Settings, StoodStill};
 use minikafka_tests::faults::relay::Relay;
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{LOOPBACK, Target, WAIT_TIMEOUT};
 use minikafka_tests::wire::{batch, produce_request};
 
 /// A session timeout that never ends within a test.
@@ -124,7 +124,7 @@ fn a_broker_behind_a_proxy_fails_over_only_when_its_session_expires(mode: Mode) 
     let roles = [Role::Combined, Role::Broker];
     let mut cluster = Cluster::prepared(&[Target::Ours; 2], &roles, mode, &properties);
     let proxies = [1, 2].map(|id| Relay::start(&cluster.node(id).bootstrap()));
-    let to_controller = Relay::start(&format!("127.0.0.1:{}", cluster.node(1).controller_port()));
+    let to_controller = Relay::start(&format!("{LOOPBACK}:{}", cluster.node(1).controller_port()));
     for (id, proxy) in (1..).zip(&proxies) {
         cluster.node(id).set("advertised.listeners", Some(&format!("PLAINTEXT://{}", proxy.address())));
     }
@@ -159,7 +159,7 @@ fn a_killed_broker_fails_over_early_although_the_controller_cannot_reach_it() {
     let properties = [("broker.session.timeout.ms", SESSION)];
     let roles = [Role::Combined, Role::Broker];
     let mut cluster = Cluster::prepared(&[Target::Ours; 2], &roles, Mode::KRAFT, &properties);
-    cluster.node(2).set("advertised.listeners", Some(&format!("PLAINTEXT://127.0.0.1:{}", free_port())));
+    cluster.node(2).set("advertised.listeners", Some(&format!("PLAINTEXT://{LOOPBACK}:{}", free_port())));
     cluster.format();
     cluster.start_all();
 

@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use minikafka_tests::cluster::describe_quorum;
-use minikafka_tests::node::{Node, Target};
+use minikafka_tests::node::{LOOPBACK, Node, Target};
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch, name};
 use protocol::ErrorCode;
@@ -84,7 +84,7 @@ fn a_metadata_fetch_with_an_old_high_watermark_does_not_wait(node: &Node, wire: 
         .with_high_watermark(quorum.high_watermark - 1);
     let topic = FetchTopic::default().with_topic_id(Uuid::from_u128(1)).with_partitions(vec![partition]);
     let request = FetchRequest::default().with_max_wait_ms(3_600_000).with_topics(vec![topic]);
-    let address = format!("127.0.0.1:{}", node.controller_port());
+    let address = format!("{LOOPBACK}:{}", node.controller_port());
     let response = Wire::connect(&address).expect("the controller listens").call(18, &request);
     assert!(response.expect("a response").responses[0].partitions[0].high_watermark >= quorum.high_watermark);
 }

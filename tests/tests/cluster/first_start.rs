@@ -1,5 +1,6 @@
 //! A first cluster of three nodes, with the mistakes that people make in its properties.
 
+mod ipv6_only;
 mod unreachable;
 
 use std::net::TcpStream;
@@ -8,7 +9,7 @@ use minikafka_tests::cluster::{Cluster, Layout, Mode, Quorum, Role, metadata};
 use minikafka_tests::faults::network::Network;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{LOOPBACK, Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
@@ -73,7 +74,7 @@ fn the_client_port_refuses_connections_until_there_is_a_quorum() {
     let from = cluster.node_mut(1).spawn();
 
     // The client port is bound before the controller's.
-    let controller = ("127.0.0.1", cluster.node(1).controller_port());
+    let controller = (LOOPBACK.ip(), cluster.node(1).controller_port());
     wait_for("the controller's port", || TcpStream::connect(controller).is_ok());
     let refused = TcpStream::connect(cluster.node(1).bootstrap()).expect_err("there is no quorum");
     assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
@@ -144,7 +145,7 @@ fn a_static_quorum_ignores_wrong_advertised_addresses() {
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::KRAFT, &[]);
     let closed = free_port();
     for node in [cluster.node(1), cluster.node(2)] {
-        let listeners = format!("PLAINTEXT://{},CONTROLLER://127.0.0.1:{closed}", node.bootstrap());
+        let listeners = format!("PLAINTEXT://{},CONTROLLER://{LOOPBACK}:{closed}", node.bootstrap());
         node.set("advertised.listeners", Some(&listeners));
     }
 
@@ -160,7 +161,7 @@ fn a_static_quorum_ignores_wrong_advertised_addresses() {
 fn a_static_quorum_follows_a_leader_whose_listed_address_is_outdated() {
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &[]);
     let ports = [free_port(), cluster.node(2).controller_port(), cluster.node(3).controller_port()];
-    let voters: Vec<_> = (1..).zip(ports).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
+    let voters: Vec<_> = (1..).zip(ports).map(|(id, port)| format!("{id}@{LOOPBACK}:{port}")).collect();
     cluster.node(2).set("controller.quorum.voters", Some(&voters.join(",")));
 
     cluster.format();
@@ -177,7 +178,7 @@ fn a_port_that_a_waiting_broker_has_reserved_cannot_be_bound_again() {
     Need::Linux.require();
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &[]);
     let listeners =
-        format!("PLAINTEXT://{},CONTROLLER://127.0.0.1:{}", cluster.node(1).bootstrap(), free_port());
+        format!("PLAINTEXT://{},CONTROLLER://{LOOPBACK}:{}", cluster.node(1).bootstrap(), free_port());
     cluster.node(2).set("listeners", Some(&listeners));
     cluster.format();
     cluster.node_mut(1).spawn();
@@ -196,7 +197,7 @@ fn voters_elect_a_leader_after_their_wrong_addresses_are_corrected() {
     let leader = cluster.controller();
     let others = [leader % 3 + 1, (leader + 1) % 3 + 1];
     let advertise = |node: &Node, port: u16| {
-        let listeners = format!("PLAINTEXT://{},CONTROLLER://127.0.0.1:{port}", node.bootstrap());
+        let listeners = format!("PLAINTEXT://{},CONTROLLER://{LOOPBACK}:{port}", node.bootstrap());
         node.set("advertised.listeners", Some(&listeners));
     };
 
@@ -224,7 +225,7 @@ fn a_voter_that_moves_to_another_port_gets_its_new_address_stored() {
     let moved = if cluster.controller() == 2 { 3 } else { 2 };
     let port = free_port();
     for key in ["listeners", "advertised.listeners"] {
-        cluster.node(moved).set(key, Some(&format!("CONTROLLER://127.0.0.1:{port}")));
+        cluster.node(moved).set(key, Some(&format!("CONTROLLER://{LOOPBACK}:{port}")));
     }
     cluster.node_mut(moved).restart();
 

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic};
-use minikafka_tests::node::Target;
 use minikafka_tests::node::ports::free_port;
+use minikafka_tests::node::{LOOPBACK, Target};
 use minikafka_tests::setup;
 use minikafka_tests::wait::until;
 use minikafka_tests::wire::batch;
@@ -90,7 +90,7 @@ fn a_controller_may_stop_only_if_the_quorum_would_survive() {
 
 #[test]
 fn health_is_unknown_without_a_broker() {
-    let output = command(&format!("127.0.0.1:{}", free_port()), "health").output().unwrap();
+    let output = command(&format!("{LOOPBACK}:{}", free_port()), "health").output().unwrap();
     assert_eq!(output.status.code(), Some(2));
     assert!(has(&serde_json::from_slice(&output.stdout).unwrap(), "no-response"));
 }

@@ -2,8 +2,8 @@
 //! immediately.
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
-use minikafka_tests::node::Target;
 use minikafka_tests::node::ports::free_port;
+use minikafka_tests::node::{LOOPBACK, Target};
 use minikafka_tests::scrape::Scrape;
 use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::name;
@@ -17,7 +17,7 @@ const IDLE: usize = 20;
 #[test]
 fn follower_fetches_skip_idle_partitions_until_they_change() {
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &[]);
-    let metrics = format!("127.0.0.1:{}", free_port());
+    let metrics = format!("{LOOPBACK}:{}", free_port());
     cluster.node(1).set("metrics.listener", Some(&format!("http://{metrics}")));
     cluster.format();
     cluster.start_all();

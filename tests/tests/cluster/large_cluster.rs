@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::{Cluster, Quorum, QuorumState, Role, describe_quorum};
 use minikafka_tests::needs::Need;
-use minikafka_tests::node::{CLUSTER_ID, Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{CLUSTER_ID, LOOPBACK, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::Scrape;
 use minikafka_tests::wait::{until, within};
 use minikafka_tests::wire::{Wire, name};
@@ -45,7 +45,7 @@ fn answer(listener: TcpListener) {
 fn leader(cluster: &Cluster) -> (Wire, QuorumState) {
     until("a controller leads", || {
         (1..=3).find_map(|id| {
-            let address = format!("127.0.0.1:{}", cluster.node(id).controller_port());
+            let address = format!("{LOOPBACK}:{}", cluster.node(id).controller_port());
             let mut wire = Wire::connect(&address).expect("the controller listens");
             describe_quorum(&mut wire).map(|state| (wire, state))
         })
@@ -55,12 +55,14 @@ fn leader(cluster: &Cluster) -> (Wire, QuorumState) {
 /// Registers a broker and sends its heartbeats until `is_silent` is set.
 fn play(id: i32, cluster: &Cluster, is_silent: Arc<AtomicBool>) {
     let (mut wire, _) = leader(cluster);
-    let socket = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let socket = TcpListener::bind((LOOPBACK.ip(), 0)).expect("a free port");
     let port = socket.local_addr().expect("it is bound").port();
     std::thread::spawn(move || answer(socket));
     let text = StrBytes::from_static_str;
-    let listener =
-        Listener::default().with_name(text("PLAINTEXT")).with_host(text("127.0.0.1")).with_port(port);
+    let listener = Listener::default()
+        .with_name(text("PLAINTEXT"))
+        .with_host(LOOPBACK.ip().to_string().into())
+        .with_port(port);
     let features = FEATURES.iter().map(|feature| {
         Feature::default()
             .with_name(text(feature.name))
@@ -116,7 +118,8 @@ fn fencing_a_broker_with_many_partitions_causes_no_controller_election() {
     // The test reads the number of fenced brokers from minikafka's metrics listener.
     Need::Minikafka.require();
     let partitions = std::env::var("PARTITIONS").map_or(10_000, |count| count.parse().expect("a number"));
-    let extra = [("metrics.listener", "http://127.0.0.1:0")];
+    let metrics = format!("http://{LOOPBACK}:0");
+    let extra = [("metrics.listener", metrics.as_str())];
     let cluster = Cluster::start(Target::Ours, &[Role::Controller; 3], Quorum::Static, &extra);
     let silent: Vec<Arc<AtomicBool>> = (0..4).map(|_| Arc::default()).collect();
     (101..).zip(&silent).for_each(|(id, is_silent)| play(id, &cluster, is_silent.clone()));

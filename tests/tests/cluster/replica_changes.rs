@@ -1,7 +1,7 @@
 //! Apache Kafka's fixes for reassignments and quorums, listed in `tests/compat/upstream/controller.md`.
 
 use minikafka_tests::cluster::{Cluster, Quorum, Role, metadata};
-use minikafka_tests::node::Target;
+use minikafka_tests::node::{LOOPBACK, Target};
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
@@ -70,7 +70,7 @@ fn the_replication_factor_of_a_moving_partition_is_that_of_its_target(cluster: &
 }
 
 fn a_controller_outside_the_voters_can_be_configured(cluster: &Cluster) {
-    let address = format!("127.0.0.1:{}", cluster.node(1).controller_port());
+    let address = format!("{LOOPBACK}:{}", cluster.node(1).controller_port());
     let mut controller = Wire::connect(&address).expect("the controller listens");
     let mut configure = |node| controller.set_config((4, node), "max.connections", Some("1000"));
     wait_for("the configuration of controller 4", || configure("4") == ErrorCode::NONE);

@@ -12,7 +12,7 @@ use minikafka_tests::clients::CLIENTS;
 use minikafka_tests::clients::program::{Event, Program};
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic, text};
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{LOOPBACK, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::Scrape;
 use minikafka_tests::wait::{until_accepted, wait_for};
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
@@ -247,7 +247,7 @@ fn a_consumer_reads_from_the_replica_in_its_rack(mode: Mode) {
     let mut cluster = Cluster::prepared(&[Target::Ours; 4], &APART, mode, &extra);
     for (id, port) in (1..).zip(&metrics) {
         cluster.node(id).set("broker.rack", Some(&format!("rack-{id}")));
-        cluster.node(id).set("metrics.listener", Some(&format!("http://127.0.0.1:{port}")));
+        cluster.node(id).set("metrics.listener", Some(&format!("http://{LOOPBACK}:{port}")));
     }
     cluster.format();
     cluster.start_all();
@@ -279,7 +279,7 @@ fn a_consumer_reads_from_the_replica_in_its_rack(mode: Mode) {
     }
 
     let sent = |id: usize| {
-        let scrape = Scrape::of(&format!("127.0.0.1:{}", metrics[id - 1]));
+        let scrape = Scrape::of(&format!("{LOOPBACK}:{}", metrics[id - 1]));
         scrape.find("kafka_server_brokertopicmetrics_bytesout_total", &[("topic", "near")]).unwrap_or(0.0)
     };
     let before = [2, 3, 4].map(sent);

@@ -4,7 +4,7 @@
 use std::fs;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic};
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{LOOPBACK, Target, WAIT_TIMEOUT};
 use minikafka_tests::wait::wait_for;
 use protocol::ErrorCode;
 
@@ -14,7 +14,7 @@ const VOTERS: &str = "controller.quorum.voters";
 fn grown(restarts: usize) -> Cluster {
     let quick = [("controller.quorum.election.timeout.ms", "300")];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &quick);
-    let voter = |id: usize| format!("{id}@127.0.0.1:{}", cluster.node(id).controller_port());
+    let voter = |id: usize| format!("{id}@{LOOPBACK}:{}", cluster.node(id).controller_port());
     let voters = [1, 2, 3].map(voter);
     cluster.node(1).set(VOTERS, Some(&voters[0]));
     cluster.format();
@@ -115,7 +115,7 @@ fn a_quorum_leader_logs_an_error_if_another_node_leads_the_same_epoch() {
     let timers =
         [("controller.quorum.election.timeout.ms", "300"), ("controller.quorum.fetch.timeout.ms", "4000")];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &timers);
-    cluster.node(1).set(VOTERS, Some(&format!("1@127.0.0.1:{}", cluster.node(1).controller_port())));
+    cluster.node(1).set(VOTERS, Some(&format!("1@{LOOPBACK}:{}", cluster.node(1).controller_port())));
     cluster.format();
     start(&mut cluster, &[2, 3]);
     let state = |id: usize| cluster.node(id).data().join("__cluster_metadata-0/quorum-state");

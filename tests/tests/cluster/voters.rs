@@ -8,7 +8,7 @@ use minikafka_tests::cluster::{Cluster, Quorum, Role, create_topic, metadata, te
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::ports::free_ports;
 use minikafka_tests::node::process::Strace;
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{LOOPBACK, Target, WAIT_TIMEOUT};
 use minikafka_tests::wait::until_value;
 use protocol::messages::add_raft_voter_request::Listener;
 use protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest, UnregisterControllerRequest};
@@ -80,7 +80,10 @@ fn directory(id: u128) -> Uuid {
 }
 
 fn addition(id: i32, directory_id: Uuid, listener: &str, port: u16) -> AddRaftVoterRequest {
-    let listener = Listener::default().with_name(text(listener)).with_host(text("127.0.0.1")).with_port(port);
+    let listener = Listener::default()
+        .with_name(text(listener))
+        .with_host(LOOPBACK.ip().to_string().into())
+        .with_port(port);
     AddRaftVoterRequest::default()
         .with_cluster_id(None)
         .with_timeout_ms(40_000)

@@ -39,7 +39,7 @@ fn pass_on(mut client: TcpStream, server: &str, held: &Held) -> io::Result<()> {
 
 /// A node that clients reach through the proxy.
 fn node_behind_a_proxy(held: &Held) -> Node {
-    let proxy = TcpListener::bind((LOOPBACK, 0)).expect("a port is free");
+    let proxy = TcpListener::bind((LOOPBACK.ip(), 0)).expect("a port is free");
     let advertised = format!("PLAINTEXT://{}", proxy.local_addr().expect("it is bound"));
     let node = Node::prepared(Target::from_env(), &[("num.partitions", "1")]);
     node.set("advertised.listeners", Some(&advertised));

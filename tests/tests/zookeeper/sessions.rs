@@ -141,7 +141,7 @@ fn a_second_broker_with_the_same_id_and_address_is_refused() {
 #[test]
 fn the_reconnect_backoff_stays_short() {
     let mut cluster = prepared(1, &[LONG_SESSION]);
-    let closing = TcpListener::bind((LOOPBACK, 0)).expect("a port is free");
+    let closing = TcpListener::bind((LOOPBACK.ip(), 0)).expect("a port is free");
     cluster.node(1).set("zookeeper.connect", Some(&closing.local_addr().expect("it is bound").to_string()));
     let (attempt, attempts) = std::sync::mpsc::channel();
     std::thread::spawn(move || closing.incoming().try_for_each(|_| attempt.send(Instant::now())));

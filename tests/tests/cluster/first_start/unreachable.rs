@@ -2,10 +2,10 @@
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{LOOPBACK, Node, Target, WAIT_TIMEOUT};
 
 fn is_named(node: &Node, peer: &str, port: u16) {
-    let words = format!("{peer} at 127.0.0.1:{port} cannot be reached");
+    let words = format!("{peer} at {LOOPBACK}:{port} cannot be reached");
     let names = |line: &str| (line.contains(" WARN ") && line.contains(&words)).then_some(());
     node.output().wait(0, WAIT_TIMEOUT, names).expect(&words);
     assert_eq!(node.output().text(0).matches(&words).count(), 1);
@@ -16,7 +16,7 @@ fn an_unreachable_voter_or_partition_leader_is_logged_once() {
     let closed = free_port();
     let roles = [Role::Combined, Role::Combined, Role::Controller];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::KRAFT, &[]);
-    cluster.node(1).set("advertised.listeners", Some(&format!("PLAINTEXT://127.0.0.1:{closed}")));
+    cluster.node(1).set("advertised.listeners", Some(&format!("PLAINTEXT://{LOOPBACK}:{closed}")));
     cluster.format();
     // The third voter never starts.
     let from = [1, 2].map(|id| cluster.node_mut(id).spawn());

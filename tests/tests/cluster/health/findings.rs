@@ -2,8 +2,8 @@
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::faults::relay::Relay;
-use minikafka_tests::node::Target;
 use minikafka_tests::node::ports::free_port;
+use minikafka_tests::node::{LOOPBACK, Target};
 use minikafka_tests::wait::until;
 use serde_json::Value;
 
@@ -25,10 +25,10 @@ fn messages(result: &Value) -> Vec<&str> {
 
 fn an_unreachable_advertised_address_is_named(mode: Mode) {
     let mut cluster = Cluster::prepared(&[Target::Ours], &[Role::Combined], mode, &[]);
-    let (node, wrong) = (cluster.node(1), format!("127.0.0.1:{}", free_port()));
-    let (inner, controller) = (format!("INNER://127.0.0.1:{}", free_port()), node.controller_port());
+    let (node, wrong) = (cluster.node(1), format!("{LOOPBACK}:{}", free_port()));
+    let (inner, controller) = (format!("INNER://{LOOPBACK}:{}", free_port()), node.controller_port());
     let controller =
-        if mode == Mode::KRAFT { format!(",CONTROLLER://127.0.0.1:{controller}") } else { String::new() };
+        if mode == Mode::KRAFT { format!(",CONTROLLER://{LOOPBACK}:{controller}") } else { String::new() };
     node.set("listeners", Some(&format!("PLAINTEXT://{},{inner}{controller}", node.bootstrap())));
     node.set("advertised.listeners", Some(&format!("PLAINTEXT://{wrong},{inner}")));
     node.set(
@@ -119,11 +119,11 @@ fn brokers_that_advertise_one_address_to_each_other_allow_no_stop() {
     for (node, port) in cluster.nodes.iter().zip(ports) {
         let (client, controller) = (node.bootstrap(), node.controller_port());
         let listeners =
-            format!("PLAINTEXT://{client},INNER://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}");
+            format!("PLAINTEXT://{client},INNER://{LOOPBACK}:{port},CONTROLLER://{LOOPBACK}:{controller}");
         node.set("listeners", Some(&listeners));
         node.set(
             "advertised.listeners",
-            Some(&format!("PLAINTEXT://{client},INNER://127.0.0.1:{}", ports[0])),
+            Some(&format!("PLAINTEXT://{client},INNER://{LOOPBACK}:{}", ports[0])),
         );
         node.set(
             "listener.security.protocol.map",

@@ -80,7 +80,7 @@ fn a_copy_is_planned_for_one_disk_and_goes_to_it(mode: Mode) {
     assert!(second.join("2/archive-0").exists());
 }
 
-/// The recovery follows "A disk is full" in docs/operations.md.
+/// The recovery follows "A disk is full" in docs/recovery.md.
 fn a_copy_never_fills_a_shared_disk_and_a_second_disk_helps_if_something_else_does(mode: Mode) {
     let mut cluster = prepared(mode, 3, &[]);
     let (disk, _mounted) = mount(&cluster, "shared");
