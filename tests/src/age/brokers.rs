@@ -66,8 +66,9 @@ impl Brokers {
         let authority = Authority::new();
         let keystore = shown(&authority.issue("broker").store);
         let jaas = format!("{SCRAM_MODULE};");
+        let metrics = format!("http://{LOOPBACK}:0");
         let mut properties = vec![
-            ("metrics.listener", "http://127.0.0.1:0"),
+            ("metrics.listener", metrics.as_str()),
             ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL"),
             ("ssl.keystore.location", &keystore),
             ("ssl.keystore.password", STORE_PASSWORD),
