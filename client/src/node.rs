@@ -20,12 +20,20 @@ pub struct Node {
     pub rack: Option<String>,
 }
 
+impl Node {
+    /// `HOST:PORT` as in `bootstrap.servers`, with brackets around an IPv6 address.
+    pub fn address(&self) -> String {
+        let Self { host, port, .. } = self;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+}
+
 impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.id >= 0 {
-            write!(f, "node {} ({}:{})", self.id, self.host, self.port)
+            write!(f, "node {} ({})", self.id, self.address())
         } else {
-            write!(f, "{}:{}", self.host, self.port)
+            f.write_str(&self.address())
         }
     }
 }

@@ -147,7 +147,7 @@ async fn compare(contacts: &mut contact::Contacts, is_thorough: bool) -> Result<
 fn add_brokers(snapshot: &mut Snapshot, view: &View, mut contacts: contact::Contacts) {
     let listed = |node: &Node, state: BrokerState| Broker {
         state,
-        address: Some(contact::address(node)),
+        address: Some(node.address()),
         rack: node.rack.clone(),
         ..Broker::default()
     };
@@ -158,7 +158,7 @@ fn add_brokers(snapshot: &mut Snapshot, view: &View, mut contacts: contact::Cont
         let state = match contacts.failed.remove(id) {
             // Each broker describes only its own configuration.
             Some(error) if error.code() == Some(ErrorCode::INVALID_REQUEST) => BrokerState::Misadvertised(
-                format!("advertises {}, where another broker responds", contact::address(node)),
+                format!("advertises {}, where another broker responds", node.address()),
             ),
             Some(error) => BrokerState::Unreachable(error.to_string()),
             None => BrokerState::Unreachable("it has only just joined".to_owned()),

@@ -44,10 +44,6 @@ pub(super) struct Contact {
     controller: Option<Result<()>>,
 }
 
-pub(super) fn address(node: &Node) -> String {
-    format!("{}:{}", node.host, node.port)
-}
-
 /// Contacts the brokers that the bootstrap addresses list, and then any further ones that those list.
 pub(super) async fn with_all(admin: &Admin, is_thorough: bool) -> Result<Contacts> {
     let mut listed = discover(admin, is_thorough).await?;
@@ -114,7 +110,7 @@ async fn open(admin: &Admin, node: &Node, listed: &BTreeMap<i32, Node>) -> Resul
     };
 
     let others = admin.client().bootstrap_nodes().iter().filter(|other| {
-        listed.values().all(|node| address(node) != address(other))
+        listed.values().all(|node| node.address() != other.address())
             || error.code() == Some(ErrorCode::INVALID_REQUEST)
     });
     let tries = others.map(|other| async {
@@ -123,8 +119,8 @@ async fn open(admin: &Admin, node: &Node, listed: &BTreeMap<i32, Node>) -> Resul
         let mut contact = contact.filter(|contact| contact.gaps.is_empty() && !contact.is_cut_off())?;
         contact.broker.state = BrokerState::Misadvertised(format!(
             "responds at {}, but advertises {}",
-            address(other),
-            address(node)
+            other.address(),
+            node.address()
         ));
         Some(contact)
     });
@@ -226,7 +222,7 @@ impl Contact {
         let number = |name: &str| value(name)?.trim().parse().ok();
         let is_override = |entry: &&ConfigEntry| entry.source == DYNAMIC_BROKER_SOURCE;
         let broker = Broker {
-            address: Some(address(node)),
+            address: Some(node.address()),
             rack: node.rack.clone(),
             min_isr: number(MIN_ISR),
             unreachable_peers,
