@@ -180,7 +180,7 @@ struct Pending {
     last_offset: i64,
     deltas: Vec<MetadataDelta>,
     response: Option<(oneshot::Sender<DecidedResponse>, Response)>,
-    /// What the change log gets once the records are committed.
+    /// What the change log has got for these records.
     changes: Option<Changes>,
     /// When the records were appended, for the commit latency metric. `None` if this controller has appended
     /// none.
@@ -435,7 +435,7 @@ impl<S: MetadataStore> Controller<S> {
                 .any(|delta| !delta.changes.brokers.is_empty() || !delta.changes.partitions.is_empty());
 
             let last_offset = batch.last_offset;
-            let changes = Changes::of(Some(&Author::ZooKeeper), None, &deltas);
+            let changes = Changes::log(Some(&Author::ZooKeeper), None, &deltas);
             active.pending.push_back(Pending {
                 last_offset,
                 deltas,
@@ -599,9 +599,6 @@ impl<S: MetadataStore> Controller<S> {
                 self.setup.publisher.publish(delta);
             }
 
-            if let Some(changes) = pending.changes {
-                changes.log();
-            }
             if let Some(appended_at) = pending.appended_at {
                 self.setup.metrics.commits.add(appended_at.elapsed());
             }

@@ -95,9 +95,11 @@ pub(crate) fn call(
 impl Watch {
     fn begin(ctx: &Context, connection: &mut ConnectionState, header: &HeaderView, frame: &[u8]) -> Self {
         let client_id = header.client_id(frame).unwrap_or_default();
-        let counters = connection.counters(&ctx.metrics.clients, &client_id);
+        // ApiVersions comes before the login, so anybody could use up the counters with it.
+        let is_counted = header.api_key != ApiKey::API_VERSIONS;
+        let counters = is_counted.then(|| connection.counters(&ctx.metrics.clients, &client_id));
         let is_fetch = matches!(header.api_key, ApiKey::FETCH | ApiKey::SHARE_FETCH);
-        let fetcher = is_fetch.then(|| counters.clone());
+        let fetcher = counters.filter(|_| is_fetch).cloned();
 
         let line = is_logged().then(|| {
             Box::new(Line {

@@ -15,7 +15,6 @@ use protocol::{Principal, throttle};
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
 use crate::limits::client_quotas::{Muting, QuotaClient, QuotaKind};
-use crate::metrics::ClientCounters;
 
 /// The inter-broker APIs, which are exempt from all quotas.
 const INTER_BROKER_APIS: [i16; 7] = [
@@ -34,7 +33,6 @@ struct QuotaCharge {
     muting: Arc<Muting>,
     principal: Arc<Principal>,
     client_id: String,
-    counters: Arc<ClientCounters>,
     header: HeaderView,
     request_bytes: usize,
 }
@@ -54,13 +52,11 @@ pub(crate) fn call(
 
     // A request with a malformed header has no client id to charge. Pass it to `serve`, which rejects it.
     let Ok(header) = HeaderView::parse(frame) else { return serve(connection, frame, out) };
-    let client_id = header.client_id(frame).unwrap_or_default().into_owned();
     let charge = QuotaCharge {
         ctx: ctx.clone(),
         muting: connection.muting.clone(),
         principal: connection.principal.clone(),
-        counters: connection.counters(&ctx.metrics.clients, &client_id).clone(),
-        client_id,
+        client_id: header.client_id(frame).unwrap_or_default().into_owned(),
         header,
         request_bytes: frame.len(),
     };
@@ -173,7 +169,13 @@ impl QuotaCharge {
 
     /// Adds a request's throttle time to the client's metrics, and now and then logs it.
     fn report(&self, throttle_ms: u64) {
-        if throttle_ms > 0 && self.counters.throttled(throttle_ms, net::monotonic_ms()) {
+        if throttle_ms == 0 {
+            return;
+        }
+
+        let now_ms = net::monotonic_ms();
+        let counters = self.ctx.metrics.clients.counters(&self.principal.name, &self.client_id, now_ms);
+        if counters.throttled(throttle_ms, now_ms) {
             let request = versions::api(self.header.api_key).map_or("Unknown", |api| api.name);
             tracing::info!(
                 principal = %Quoted(&self.principal.to_string()),

@@ -1,4 +1,7 @@
-//! Prepares a decision's line in the [change log](metadata::change_log), which is written after the commit.
+//! Writes a decision's line to the [change log](metadata::change_log).
+//!
+//! The line comes before the commit. Another controller may commit the records if this process dies, and that
+//! one would not know their author.
 
 use metadata::MetadataDelta;
 use metadata::change_log::{self, Author};
@@ -12,8 +15,8 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    /// `None` for a decision without an author. Changes that were found in the store have no `event`.
-    pub(super) fn of(
+    /// Logs the changes. `None` for a decision without an author. Changes that were found in the store have no `event`.
+    pub(super) fn log(
         author: Option<&Author>,
         event: Option<&Event>,
         deltas: &[MetadataDelta],
@@ -29,13 +32,12 @@ impl Changes {
             }) => change_log::departures,
             _ => change_log::definitions,
         };
-        Some(Self { author, sentences: deltas.iter().flat_map(describe).collect() })
+        let sentences = Vec::from_iter(deltas.iter().flat_map(describe));
+        author.log(sentences.iter().cloned());
+        Some(Self { author, sentences })
     }
 
-    pub(super) fn log(self) {
-        self.author.log(self.sentences);
-    }
-
+    /// Repeats the line, to say that the records may never be committed.
     pub(super) fn log_unconfirmed(self) {
         self.author.log_unconfirmed(self.sentences);
     }

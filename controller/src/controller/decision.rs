@@ -180,7 +180,7 @@ impl<S: MetadataStore> Controller<S> {
             let deltas = active.tip.publish();
             active.pending.push_back(Pending {
                 last_offset,
-                changes: Changes::of(author.as_ref(), Some(event), &deltas),
+                changes: Changes::log(author.as_ref(), Some(event), &deltas),
                 deltas,
                 response: outgoing,
                 appended_at: wrote.then(Instant::now),

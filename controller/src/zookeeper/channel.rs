@@ -24,7 +24,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, Checked, Requester, Resource};
-use metadata::change_log::Author;
+use metadata::change_log::{Author, Quoted};
 use metadata::directory::LOST;
 use metadata::image::Endpoint;
 use metadata::zookeeper::znode::BrokerZnode;
@@ -35,12 +35,12 @@ use protocol::messages::{
     AlterClientQuotasRequest, AlterConfigsRequest, AlterUserScramCredentialsRequest,
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest,
     BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
-    ControlledShutdownRequest, CreateDelegationTokenRequest, ExpireDelegationTokenRequest,
-    IncrementalAlterConfigsRequest, RenewDelegationTokenRequest,
+    ControlledShutdownRequest, CreateDelegationTokenRequest, CreateTopicsRequest,
+    ExpireDelegationTokenRequest, IncrementalAlterConfigsRequest, RenewDelegationTokenRequest,
 };
-use protocol::request::RequestHeader;
+use protocol::request::{RequestHeader, parse_response_header};
 use protocol::versions::ApiKey;
-use protocol::{Decodable, Encodable, ErrorCode, Request};
+use protocol::{Decodable, Encodable, ErrorCode, Request, guard};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
@@ -230,12 +230,13 @@ impl ZkChannel {
     ) -> Result<EncodedResponse, Unavailable> {
         let Write { access, header, body, timeout } = write;
         let deadline = Instant::now() + timeout;
+        let before = (self.known)();
         let response = self.forward_to_controller(request, client, timeout).await?;
 
         let changed = acls::changed(header, body, &response.bytes).ok_or(Unavailable::Rejected)?;
         if !self.handle.metrics().is_active {
             // A controller on another node logs this broker as the author.
-            api::author(&access, header).log(acls::describe(header, &changed));
+            api::author(&access, header).log(acls::describe(header, &changed, &before));
         }
 
         let paths = acls::paths(&changed);
@@ -388,7 +389,15 @@ impl ZkChannel {
         client: Requester,
         timeout: Duration,
     ) -> Result<EncodedResponse, Unavailable> {
-        self.active.forward_authorized(request, client, timeout).await
+        let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Rejected)?;
+        let author = api::author(&Access::new(None, client.clone(), header.api_key), &header);
+        let response = self.active.forward_authorized(request, client, timeout).await?;
+
+        if header.api_key == ApiKey::CREATE_TOPICS && !self.handle.metrics().is_active {
+            // A controller on another node logs this broker as the author.
+            author.log(created_topics(&header, &response.bytes).unwrap_or_default());
+        }
+        Ok(response)
     }
 
     /// Passes a request to the controller in this process, whether or not that controller is the active one.
@@ -566,6 +575,16 @@ impl ZkChannel {
         let response = self.active.request(CONTROLLED_SHUTDOWN_VERSION, &request, timeout).await;
         response.is_ok_and(|response| response.error_code == 0 && response.remaining_partitions.is_empty())
     }
+}
+
+/// The sentences for the change log. `response` includes its header.
+fn created_topics(header: &RequestHeader, response: &Bytes) -> Option<Vec<String>> {
+    let version = header.api_version;
+    let (_, start) = parse_response_header(header.api_key, version, response).ok()?;
+    let topics = guard::decode_response::<CreateTopicsRequest>(version, response.slice(start..)).ok()?.topics;
+
+    let created = topics.iter().filter(|topic| topic.error_code == 0);
+    Some(created.map(|topic| format!("Created topic {}", Quoted(&topic.name))).collect())
 }
 
 fn decode<Q: Request + Decodable>(header: &RequestHeader, mut body: Bytes) -> Result<Q, Unavailable> {

@@ -5,7 +5,7 @@
 //!
 //! - No change is left out. The changes of one request share lines, so a large request does not flood the log.
 //! - No line has a password, a credential, or the value of a property that is not known to be harmless.
-//! - Text that a client has chosen is quoted, escaped and cut ([`Quoted`]).
+//! - Text that a client has chosen is quoted and escaped. Names are cut too ([`Quoted`]).
 
 mod describe;
 
@@ -18,7 +18,7 @@ use crate::authorizer::{Access, Requester};
 pub const LOGGER: &str = "minikafka.changes";
 /// A line ends with the change that takes it beyond this length. Docker splits lines at 16 KiB.
 const LINE_BYTES: usize = 8 * 1024;
-/// Longer names and values are cut. The longest name of a topic has 249 characters.
+/// Longer names are cut. The longest name of a topic has 249 characters.
 const TEXT_CHARS: usize = 256;
 
 /// Whether the change log is on.
@@ -110,7 +110,7 @@ fn lines(changes: impl IntoIterator<Item = String>) -> Vec<String> {
     lines
 }
 
-/// Shows a name or a value in quotes, so that it cannot pass for another part of the line.
+/// Shows a name in quotes, so that it cannot pass for another part of the line.
 #[derive(Clone, Copy, Debug)]
 pub struct Quoted<'a>(pub &'a str);
 

@@ -152,6 +152,11 @@ fn topics_and_records(admin: &mut Administered) {
     let grow = "kafka-topics --alter --topic t --partitions 2";
     admin.check(grow, "CreatePartitions", r#"Changed the partitions of topic "t" from 1 to 2."#);
 
+    for id in 1..=3 {
+        admin.wire(id).create_by_metadata(&format!("automatic-{id}"));
+        admin.expect("CreateTopics", &format!("Created topic \"automatic-{id}\""));
+    }
+
     let mut leader = admin.wire(1);
     until_accepted("the leader takes records", || leader.produce("t", 0, batch(&["x"; 9])).unwrap());
     let offsets = admin.file(r#"{"version":1,"partitions":[{"topic":"t","partition":0,"offset":2}]}"#);
@@ -234,7 +239,9 @@ fn users_and_permissions(admin: &mut Administered) {
             .with_host(text("*"))
             .with_operation(3)
             .with_permission_type(3);
-        admin.wire(id).call(3, &CreateAclsRequest::default().with_creations(vec![acl])).unwrap();
+        // The repetition changes nothing.
+        let request = CreateAclsRequest::default().with_creations(vec![acl]);
+        (0..2).for_each(|_| drop(admin.wire(id).call(3, &request).unwrap()));
         let created = format!(
             r#"Created the ACL ALLOW "User:reader-{id}" from host "*" to READ on LITERAL TOPIC "t"."#
         );
@@ -407,6 +414,23 @@ fn a_thousand_topics_are_all_named_in_a_few_lines() {
     let lines = lines_with(&node, "Created topic \"t", "Created topic \"last\"");
     assert_eq!(lines.concat().matches("Created topic").count(), 1_000);
     assert!(lines.len() <= 10, "{} lines", lines.len());
+}
+
+#[test]
+fn a_change_is_logged_before_it_can_be_committed() {
+    Need::Minikafka.require();
+    let cluster = Cluster::start(Target::Ours, &[Role::Combined; 3], Mode::KRAFT, &[]);
+    let leader = cluster.controller();
+    let mut wire = cluster.wire(leader);
+    wire.create_topic("t", 1).unwrap();
+
+    (1..=3).filter(|id| *id != leader).for_each(|id| cluster.node(id).freeze());
+    wire.send(4, &DeleteTopicsRequest::default().with_topic_names(vec![name("t")]).with_timeout_ms(60_000))
+        .unwrap();
+
+    // Without a majority, the controller resigns.
+    let lines = lines_with(cluster.node(leader), "Deleted topic", "Not confirmed: Deleted topic");
+    assert!(lines.len() == 2 && lines[0].contains("INFO Deleted topic"), "{lines:#?}");
 }
 
 #[test]

@@ -15,6 +15,9 @@ use super::{Intent, Outcome, Part, WHOLE};
 use crate::api::call::Client;
 use crate::context::Context;
 
+/// After this many commits in a row for one partition, a connection counts as a consumer's.
+const LOGGED_COMMITS: u32 = 3;
+
 /// The committed offsets of a group for these partitions, or for all.
 fn committed(ctx: &Context, group: &str, topics: Option<&[(&str, Vec<i32>)]>) -> BTreeMap<Part, i64> {
     let topics =
@@ -50,7 +53,7 @@ pub(crate) fn offset_commit(
         (topic.name.as_str(), Vec::from_iter(topic.partitions.iter().map(|asked| asked.partition_index)))
     });
     let old = committed(ctx, group, Some(&Vec::from_iter(topics)));
-    let is_consumer = ctx.metrics.committers.is_regular(client.peer, group, net::monotonic_ms());
+    let now_ms = net::monotonic_ms();
 
     let mut intent = Intent::of(client);
     for topic in &request.topics {
@@ -58,7 +61,8 @@ pub(crate) fn offset_commit(
             let index = asked.partition_index;
             let to = asked.committed_offset;
             let from = old.get(&(topic.name.to_string(), index)).copied();
-            let is_progress = is_consumer && from.is_none_or(|from| from < to);
+            let in_a_row = ctx.metrics.committers.count(client.peer, group, (&topic.name, index), now_ms);
+            let is_progress = in_a_row > LOGGED_COMMITS && from.is_none_or(|from| from < to);
             if is_progress || from == Some(to) {
                 continue;
             }
@@ -67,7 +71,9 @@ pub(crate) fn offset_commit(
             let name = partition(&topic.name, index);
             let change =
                 format!("Changed the offset of group {} for {name} from {from} to {to}", Quoted(group));
-            intent.add(&topic.name, index, change);
+            let notice =
+                if in_a_row == LOGGED_COMMITS { " (its further progress is not logged)" } else { "" };
+            intent.add(&topic.name, index, change + notice);
         }
     }
 

@@ -13,17 +13,27 @@ use crate::api::call::Client;
 use crate::context::Context;
 use crate::replica::stale_markers::MarkerConnection;
 
+/// The endings of the repartition topics of Kafka Streams, which deletes their records as it reads them.
+const PURGED_BY_STREAMS: [&str; 3] =
+    ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+
 pub(crate) fn delete_records(
     ctx: &Context,
     client: &Client,
     request: &DeleteRecordsRequest,
 ) -> Option<Completion<DeleteRecordsResponse>> {
     let mut intent = Intent::of(client);
-    for topic in &request.topics {
+    let is_purged = |name: &str| PURGED_BY_STREAMS.iter().any(|suffix| name.ends_with(suffix));
+    for topic in request.topics.iter().filter(|topic| !is_purged(&topic.name)) {
         for asked in &topic.partitions {
             let index = asked.partition_index;
             let Ok(replica) = ctx.replicas.by_name(&topic.name, index) else { continue };
             let start = replica.lock_unless_hung().map(|state| state.log.log_start_offset());
+            let target = if asked.offset < 0 { replica.high_watermark() } else { asked.offset };
+            if start.is_some_and(|start| start >= target) {
+                continue;
+            }
+
             let start = start.map_or("unknown".to_owned(), |offset| offset.to_string());
             let end =
                 if asked.offset < 0 { "the end".to_owned() } else { format!("offset {}", asked.offset) };

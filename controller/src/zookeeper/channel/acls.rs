@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use metadata::MetadataImage;
 use metadata::change_log::Acl;
 use metadata::zookeeper::znode::ResourcePattern;
 use protocol::messages::{CreateAclsRequest, DeleteAclsRequest};
@@ -59,8 +60,19 @@ pub(super) fn paths(entries: &[AccessControlEntryRecord]) -> Vec<String> {
     BTreeSet::from_iter(paths).into_iter().collect()
 }
 
-/// The sentences for the change log.
-pub(super) fn describe(header: &RequestHeader, entries: &[AccessControlEntryRecord]) -> Vec<String> {
-    let verb = if header.api_key == ApiKey::CREATE_ACLS { "Created" } else { "Deleted" };
-    entries.iter().map(|acl| format!("{verb} {}", Acl(acl))).collect()
+/// The sentences for the change log. Creating an entry that `before` has already is no change.
+pub(super) fn describe(
+    header: &RequestHeader,
+    entries: &[AccessControlEntryRecord],
+    before: &MetadataImage,
+) -> Vec<String> {
+    let names = entries.iter().map(|acl| Acl(acl).to_string());
+    if header.api_key == ApiKey::DELETE_ACLS {
+        return names.map(|acl| format!("Deleted {acl}")).collect();
+    }
+
+    let resources = BTreeSet::from_iter(entries.iter().map(|acl| &acl.resource_name));
+    let known = before.acls.values().filter(|acl| resources.contains(&acl.resource_name));
+    let known = BTreeSet::from_iter(known.map(|acl| Acl(acl).to_string()));
+    names.filter(|acl| !known.contains(acl)).map(|acl| format!("Created {acl}")).collect()
 }

@@ -122,7 +122,7 @@ fn configs(delta: &MetadataDelta, changes: &mut Vec<String>) {
         let old = delta.before().configs.of(resource);
         let new = delta.after().configs.of(resource);
         let owner = config_owner(resource);
-        if old == new && resource.kind == resource_type::BROKER {
+        if old == new && new.keys().any(|key| key.ends_with("store.location")) {
             changes.push(format!("Set the configuration of {owner} again, which reloads its certificates"));
         }
         for (key, from, to) in differences(&old, &new) {
@@ -159,7 +159,8 @@ fn config_value(resource: &ConfigResource, key: &str, value: Option<&String>) ->
     match value {
         None => "the default".to_owned(),
         Some(_) if definition.is_none_or(ConfigDef::is_sensitive) => "[hidden]".to_owned(),
-        Some(value) => Quoted(value).to_string(),
+        // The value is not cut, because the difference may be at its end.
+        Some(value) => format!("{value:?}"),
     }
 }
 
