@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use net::client::{ClientSecurity, Supplied};
+#[cfg(feature = "tls")]
+use net::tls::{TlsClient, TlsSettings};
 
 use crate::config::java_keys::DeferredErrors;
 
@@ -137,6 +139,26 @@ impl SecurityConfig {
             PEM_PROPERTIES.iter().try_for_each(|pem| pem.translate(&mut values))?;
         }
         ClientSecurity::read_with(&|key| values.get(key).cloned(), &self.supplied)
+    }
+
+    /// Loads the keystore and truststore once for all clients with this configuration, so that a server can
+    /// renew them through the returned handle. `None` without TLS.
+    #[doc(hidden)]
+    #[cfg(feature = "tls")]
+    pub fn share_tls(&mut self) -> Result<Option<TlsClient>, String> {
+        if self.protocol().ends_with("SSL") {
+            self.supplied.tls = self.read()?.tls().cloned();
+        }
+        Ok(self.supplied.tls.clone())
+    }
+
+    /// The TLS properties, under Java's or librdkafka's names.
+    #[doc(hidden)]
+    #[cfg(feature = "tls")]
+    pub fn tls_settings(&self) -> Result<TlsSettings, String> {
+        let mut values = self.values.clone();
+        PEM_PROPERTIES.iter().try_for_each(|pem| pem.translate(&mut values))?;
+        TlsSettings::read(&|key| values.get(key).cloned())
     }
 }
 

@@ -1,6 +1,8 @@
 //! TLS for listeners and outgoing connections, configured by Kafka's `ssl.*` properties.
 
+pub(crate) mod cause;
 pub mod java_options;
+pub(crate) mod keys;
 #[cfg(feature = "server")]
 mod listener;
 mod settings;
@@ -12,13 +14,15 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
+use rustls::ClientConnection;
 use rustls::pki_types::{InvalidDnsNameError, ServerName};
-use rustls::{ClientConfig, ClientConnection};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
+pub use self::keys::{CertificateInUse, Store, now_seconds};
 #[cfg(feature = "server")]
 pub use self::listener::{TlsListener, rehearse};
+use self::settings::Outgoing;
 pub use self::settings::{ClientAuth, TlsSettings};
 pub use self::small_file::read_small_file;
 pub use crate::Lookup;
@@ -27,7 +31,7 @@ use crate::transport::TlsStream;
 /// TLS for outgoing connections. Replacing its certificates affects all its clones.
 #[derive(Clone)]
 pub struct TlsClient {
-    config: Arc<RwLock<Arc<ClientConfig>>>,
+    config: Arc<RwLock<Outgoing>>,
 }
 
 impl fmt::Debug for TlsClient {
@@ -44,6 +48,11 @@ impl TlsClient {
     /// The keystore or truststore is unusable, or no supported protocol or cipher suite is enabled.
     pub fn new(settings: &TlsSettings) -> Result<Self, String> {
         Ok(Self { config: Arc::new(RwLock::new(settings::client(settings)?)) })
+    }
+
+    /// The client certificates with their chains, and the trusted CA that they lead to.
+    pub fn certificates(&self) -> Vec<CertificateInUse> {
+        self.config.read().keys.iter().flat_map(|keys| keys.in_use()).collect()
     }
 
     /// Reloads the certificates for new connections. TLS sessions that used the old certificates are not
@@ -76,9 +85,9 @@ impl TlsClient {
         let invalid_name =
             |error: InvalidDnsNameError| io::Error::other(rustls::Error::General(error.to_string()));
         let name = ServerName::try_from(host.to_owned()).map_err(invalid_name)?;
-        let config = self.config.read().clone();
+        let Outgoing { config, keys } = self.config.read().clone();
         let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
-        let mut stream = TlsStream::new(socket, tls.into());
+        let mut stream = TlsStream::new(socket, tls.into()).presenting(keys);
         stream.handshake().await?;
         Ok(stream)
     }
@@ -104,8 +113,10 @@ pub(crate) mod tests {
         let settings = settings.unwrap();
         let mut server = Arc::unwrap_or_clone(listener::server(&settings).unwrap().0);
         server.enable_secret_extraction = true;
-        let client =
-            ClientConnection::new(settings::client(&settings).unwrap(), "localhost".try_into().unwrap());
+        let client = ClientConnection::new(
+            settings::client(&settings).unwrap().config,
+            "localhost".try_into().unwrap(),
+        );
         (client.unwrap().into(), ServerConnection::new(Arc::new(server)).unwrap().into())
     }
 }

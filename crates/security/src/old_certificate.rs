@@ -4,7 +4,7 @@
 //! certificate, which has the host name only in its subject.
 
 use rustls_pki_types::{SignatureVerificationAlgorithm, TrustAnchor};
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
+use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
 
 use crate::der::{BIT_STRING, DerReader, SEQUENCE};
 
@@ -76,20 +76,6 @@ fn parts(certificate: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     Some((parts.expect(SEQUENCE)?.whole, parts.expect(SEQUENCE)?.content, bits(&mut parts)?))
 }
 
-/// Whether the subject's common name matches this host. As in Java, the common name is ignored if the
-/// certificate has a DNS subject alternative name.
-pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
-    let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
-    let Ok(others) = parsed.subject_alternative_name() else { return false };
-    let mut others = others.iter().flat_map(|others| &others.value.general_names);
-    if others.any(|name| matches!(name, GeneralName::DNSName(_) | GeneralName::Invalid(..))) {
-        return false;
-    }
-
-    let name = parsed.subject().iter_common_name().last().and_then(|name| name.as_str().ok());
-    name.is_some_and(|name| names_host(name, host))
-}
-
 /// Whether a trusted certificate may sign others. As in Java, it must be marked as a CA or be a version 1
 /// certificate.
 pub fn is_authority(certificate: &[u8]) -> bool {
@@ -100,25 +86,10 @@ pub fn is_authority(certificate: &[u8]) -> bool {
     })
 }
 
-/// The validity period of a certificate of any version, in seconds since the Unix epoch. Both ends are
-/// inclusive.
-pub fn validity(certificate: &[u8]) -> Option<(i64, i64)> {
-    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
-    Some((parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp()))
-}
-
 /// Whether a CA certificate has name constraints. Also returns true if it cannot be parsed.
 pub fn limits_names(certificate: &[u8]) -> bool {
     !X509Certificate::from_der(certificate)
         .is_ok_and(|(_, parsed)| matches!(parsed.name_constraints(), Ok(None)))
-}
-
-/// Whether `name` matches `host`. A leading wildcard matches exactly one label.
-fn names_host(name: &str, host: &str) -> bool {
-    match name.strip_prefix("*.") {
-        Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
-        None => name.eq_ignore_ascii_case(host),
-    }
 }
 
 /// Verifies a signature. `key` is the content of a SubjectPublicKeyInfo: the algorithm identifier, then the
@@ -155,14 +126,5 @@ mod tests {
         let (signed, _, of_authority) = parts(old.bytes).unwrap();
         let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms.all;
         assert!(!old.has_signed(signed, of_authority, algorithms));
-    }
-
-    #[test]
-    fn host_name_wildcard_matches_exactly_one_label() {
-        assert!(names_host("Kafka", "kafka") && names_host("*.example.org", "a.example.org"));
-        assert!(
-            !names_host("*.example.org", "example.org") && !names_host("*.example.org", "a.b.example.org")
-        );
-        assert!(!names_host("*", "kafka") && !names_host("kafka", "kafka.example.org"));
     }
 }

@@ -143,15 +143,22 @@ fn single_der() -> StoreError {
     StoreError::Malformed(why.to_owned())
 }
 
-/// Reads the private key of a JKS or PKCS12 keystore. If there are several keys, the first one with a
-/// certificate is used.
+/// Reads the private keys of a JKS or PKCS12 keystore that have a certificate. [`crate::key_choice`] says
+/// which of them to present.
 ///
 /// # Errors
 ///
 /// The store cannot be read, or it has no key.
-pub fn key_of_store(bytes: &[u8], passwords: Passwords<'_>) -> Result<KeyEntry, StoreError> {
-    let keys = read(bytes, passwords)?.keys.into_iter().collect::<Result<Vec<_>, _>>()?;
-    keys.into_iter().find(|entry| !entry.chain.is_empty()).ok_or(StoreError::NoKey)
+pub fn keys_of_store(bytes: &[u8], passwords: Passwords<'_>) -> Result<Vec<KeyEntry>, StoreError> {
+    let mut keys = read(bytes, passwords)?.keys.into_iter().collect::<Result<Vec<_>, _>>()?;
+    keys.retain(|entry| !entry.chain.is_empty());
+    if keys.is_empty() { Err(StoreError::NoKey) } else { Ok(keys) }
+}
+
+/// The first key of a keystore.
+#[cfg(test)]
+fn key_of_store(bytes: &[u8], passwords: Passwords<'_>) -> Result<KeyEntry, StoreError> {
+    keys_of_store(bytes, passwords).map(|mut keys| keys.remove(0))
 }
 
 /// Reads the certificates of a JKS or PKCS12 truststore.

@@ -25,7 +25,7 @@ use super::outgoing::Frame;
 use super::{Awaited, ClientError, ClientLimits, Outgoing, Queued, RequestWriter, Waiting};
 use crate::logging::pause::LogPause;
 #[cfg(feature = "tls")]
-use crate::tls::{TlsClient, TlsSettings};
+use crate::tls::{TlsClient, TlsSettings, cause::OutOfDate};
 use crate::transport::Transport;
 use crate::{Lookup, wall_ms};
 
@@ -53,6 +53,9 @@ pub struct Supplied {
     /// The crypto provider for connections to brokers.
     #[cfg(feature = "tls")]
     pub crypto_provider: Option<Arc<rustls::crypto::CryptoProvider>>,
+    /// Stores that are already loaded, and take the place of those in the properties.
+    #[cfg(feature = "tls")]
+    pub tls: Option<TlsClient>,
 }
 
 /// The TLS and SASL configuration of outgoing connections. `Debug` shows no secret.
@@ -168,6 +171,9 @@ impl Login {
 
 #[cfg(feature = "tls")]
 fn read_tls(get: Lookup<'_>, supplied: &Supplied) -> Result<TlsClient, String> {
+    if let Some(loaded) = &supplied.tls {
+        return Ok(loaded.clone());
+    }
     TlsClient::new(&TlsSettings::read(get)?.allowing_pipes().with_provider(supplied.crypto_provider.clone()))
 }
 
@@ -276,7 +282,9 @@ pub(super) async fn within<T>(
 pub(super) fn lost(error: &io::Error) -> ClientError {
     match error.get_ref() {
         #[cfg(feature = "tls")]
-        Some(inner) if inner.is::<rustls::Error>() => ClientError::Tls(inner.to_string()),
+        Some(inner) if inner.is::<rustls::Error>() || inner.is::<OutOfDate>() => {
+            ClientError::Tls(inner.to_string())
+        }
         Some(inner) if inner.is::<ListenerHasTls>() => ClientError::Tls(inner.to_string()),
         _ => ClientError::Disconnected,
     }

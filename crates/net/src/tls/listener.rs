@@ -10,11 +10,14 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ClientConnection, Connection, RootCertStore, ServerConfig, ServerConnection};
 use security::certificate_name;
+use security::key_usage::Purpose;
 use security::principal_rules::PrincipalRules;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use super::settings::{ClientAuth, TlsSettings, certified, client};
+use super::cause::explain;
+use super::keys::{CertificateInUse, Keys};
+use super::settings::{ClientAuth, TlsSettings, client};
 use super::trust::ClientTrust;
 use crate::transport::{TlsStream, wait_for_close};
 
@@ -25,15 +28,22 @@ pub struct TlsListener {
     rules: PrincipalRules,
 }
 
+#[derive(Clone)]
 struct Current {
     config: Arc<ServerConfig>,
-    identity: Identity,
+    keys: Arc<Keys>,
+}
+
+impl Current {
+    fn identity(&self) -> Identity {
+        Identity::of(self.keys.usual_certificate())
+    }
 }
 
 /// The subject and subject alternative names of a certificate. A replacement certificate must keep them,
 /// unless the configuration allows changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Identity {
+struct Identity {
     subject: Option<String>,
     alternative_names: Vec<Vec<u8>>,
 }
@@ -49,7 +59,7 @@ impl Identity {
 
 impl fmt::Debug for TlsListener {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TLS as {:?}", self.current.read().identity.subject)
+        write!(f, "TLS as {:?}", self.current.read().identity().subject)
     }
 }
 
@@ -60,8 +70,13 @@ impl TlsListener {
     ///
     /// The keystore or truststore is unusable, or no supported protocol or cipher suite is enabled.
     pub fn new(settings: &TlsSettings, rules: PrincipalRules) -> Result<Self, String> {
-        let (config, identity) = server(settings)?;
-        Ok(Self { current: RwLock::new(Current { config, identity }), rules })
+        let (config, keys) = server(settings)?;
+        Ok(Self { current: RwLock::new(Current { config, keys }), rules })
+    }
+
+    /// The certificates that the listener presents, and the trusted CA that they lead to.
+    pub fn certificates(&self) -> Vec<CertificateInUse> {
+        self.current.read().keys.in_use()
     }
 
     /// Reloads the certificates. They must cover the same names, unless `ssl.allow.dn.changes` or
@@ -86,9 +101,10 @@ impl TlsListener {
     }
 
     fn load_replacement(&self, settings: &TlsSettings) -> Result<Current, String> {
-        let (config, identity) = server(settings)?;
-        let current = self.current.read();
-        let old = &current.identity;
+        let (config, keys) = server(settings)?;
+        let new = Current { config, keys };
+        let identity = new.identity();
+        let old = self.current.read().identity();
         if identity.subject != old.subject && !settings.allows_other_subject {
             let (old, new) = (old.subject.as_deref(), identity.subject.as_deref());
             let [old, new] = [old, new].map(Option::unwrap_or_default);
@@ -101,7 +117,7 @@ impl TlsListener {
                 "Keystore SubjectAltNames do not match: the new certificate is missing names that the old one has".to_owned()
             );
         }
-        Ok(Current { config, identity })
+        Ok(new)
     }
 
     /// Runs the server side of the TLS handshake, for protocols other than Kafka's.
@@ -119,9 +135,9 @@ impl TlsListener {
     /// Runs the server side of the handshake. Also returns the client's principal name if it presented a
     /// certificate.
     pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(TlsStream, Option<String>)> {
-        let config = self.current.read().config.clone();
+        let Current { config, keys } = self.current.read().clone();
         let tls = ServerConnection::new(config).map_err(io::Error::other)?;
-        let mut stream = TlsStream::new(socket, tls.into());
+        let mut stream = TlsStream::new(socket, tls.into()).presenting(Some(keys));
         if let Err(error) = stream.handshake().await {
             if error.kind() == io::ErrorKind::InvalidData {
                 // Give the client time to read the alert, which has the reason.
@@ -145,14 +161,13 @@ impl TlsListener {
     }
 }
 
-/// Builds the configuration of a listener. Also returns the names in its certificate.
-pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Identity), String> {
+/// Builds the configuration of a listener. Also returns its keys.
+pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Arc<Keys>), String> {
     let provider = settings.provider()?;
     let missing = "a listener with TLS needs a certificate: set ssl.keystore.location";
-    let entry = settings.open_key_store()?.ok_or(missing)?;
-    let identity = Identity::of(entry.chain.first().ok_or(missing)?);
-    let own = certified(entry, &provider)?;
+    let entries = settings.open_key_store()?.ok_or(missing)?;
 
+    let mut authorities: Arc<[_]> = Arc::default();
     let clients: Arc<dyn ClientCertVerifier> = match settings.client_auth {
         ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
         _ if !settings.has_trust_store() && !super::java_options::has_trust_store()? => {
@@ -165,17 +180,19 @@ pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Ident
             let usual = WebPkiClientVerifier::builder_with_provider(trusted.roots.clone(), provider.clone());
             let mut all = RootCertStore::empty();
             all.add_parsable_certificates(trusted.certificates.iter().cloned());
+            authorities = trusted.certificates.clone();
             let is_required = client_auth == ClientAuth::Required;
             Arc::new(ClientTrust { trusted, is_required, hints: all.subjects(), usual: usual.build().ok() })
         }
     };
 
+    let keys = Keys::load(entries, Purpose::Server, &provider, &authorities)?;
     let config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&settings.versions()?)
         .map_err(|error| format!("ssl.cipher.suites: {error}"))?
         .with_client_cert_verifier(clients)
-        .with_cert_resolver(own);
-    Ok((Arc::new(config), identity))
+        .with_cert_resolver(keys.clone());
+    Ok((Arc::new(config), keys))
 }
 
 /// Checks that a node with the settings `from` could connect to one with the settings `to`, by running a
@@ -185,7 +202,7 @@ pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Ident
 ///
 /// A keystore or truststore is unusable, or one side rejects the other.
 pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
-    let (from, (to, _)) = (client(&from.without_name_check())?, server(to)?);
+    let (from, (to, _)) = (client(&from.without_name_check())?.config, server(to)?);
 
     let shake = || -> Result<(), Box<dyn std::error::Error>> {
         let mut sender = Connection::from(ClientConnection::new(from, ServerName::try_from("localhost")?)?);
@@ -198,7 +215,7 @@ pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
 
             let mut rest = bytes.as_slice();
             while !rest.is_empty() && receiver.read_tls(&mut rest)? > 0 {
-                receiver.process_new_packets()?;
+                receiver.process_new_packets().map_err(|error| explain(error, None))?;
             }
             std::mem::swap(&mut sender, &mut receiver);
         }

@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, SupportedProtocolVersion};
-use security::old_certificate::{OldCertificate, is_authority};
+use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
+use security::key_usage::Purpose;
+use security::lifetime::Lifetime;
+use security::old_certificate::is_authority;
 use security::stores::{self, KeyEntry, Passwords, StoreError};
 
+use super::keys::{CertificateInUse, Keys, now_seconds};
 use super::small_file::read_store;
 use super::trust::{ServerTrust, Trusted};
 use crate::Lookup;
@@ -152,9 +154,35 @@ impl TlsSettings {
         Self { crypto_provider, ..self }
     }
 
-    /// Loads this side's private key and certificates, if there is a keystore.
-    pub(super) fn open_key_store(&self) -> Result<Option<KeyEntry>, String> {
+    /// Loads this side's private keys and certificates, if there is a keystore.
+    pub(super) fn open_key_store(&self) -> Result<Option<Vec<KeyEntry>>, String> {
         self.key_store.as_ref().map(|store| store.open(self.allows_pipes)).transpose()
+    }
+
+    /// Checks that the keystore, if there is one, has a certificate that is valid now. A reload that nobody
+    /// has asked for must not replace a working certificate with any other. One that is already `in_use`
+    /// passes, so that it does not hold up the renewal of other files.
+    ///
+    /// # Errors
+    ///
+    /// The keystore is unusable, or all its certificates are expired or not yet valid.
+    pub fn check_validity(&self, in_use: &[CertificateInUse]) -> Result<(), String> {
+        let Some(entries) = self.open_key_store()? else { return Ok(()) };
+        let now = now_seconds();
+        let own: Vec<_> = entries.iter().filter_map(|entry| Lifetime::of(entry.chain.first()?)).collect();
+
+        let passes = |one: &Lifetime| one.is_valid(now) || in_use.iter().any(|used| used.lifetime == *one);
+        match own.iter().max_by_key(|one| (passes(one), one.not_after)) {
+            Some(best) if !passes(best) => Err(format!("the new {}", best.describe(now))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Lets a replacement certificate have another subject and other names.
+    #[cfg(feature = "server")]
+    #[must_use]
+    pub fn allowing_other_names(self) -> Self {
+        Self { allows_other_subject: true, allows_other_names: true, ..self }
     }
 
     /// Returns the enabled TLS versions.
@@ -335,10 +363,11 @@ impl KeyStore {
         }
     }
 
-    fn open(&self, allows_pipes: bool) -> Result<KeyEntry, String> {
+    fn open(&self, allows_pipes: bool) -> Result<Vec<KeyEntry>, String> {
         match self {
             Self::Texts { key, chain, key_password } => {
                 stores::key_of_pem(key.as_bytes(), chain.as_bytes(), key_password.as_deref())
+                    .map(|entry| vec![entry])
                     .map_err(|error| format!("ssl.keystore.key: {error}"))
             }
             Self::File { path, is_pem, password, key_password } => {
@@ -346,8 +375,8 @@ impl KeyStore {
                     .map_err(|error| format!("Failed to load SSL keystore {path}: {error}"))?;
                 let passwords = Passwords { store: password.as_deref(), key: key_password.as_deref() };
                 match is_pem {
-                    true => stores::key_of_pem(&bytes, &bytes, passwords.key),
-                    false => stores::key_of_store(&bytes, passwords),
+                    true => stores::key_of_pem(&bytes, &bytes, passwords.key).map(|entry| vec![entry]),
+                    false => stores::keys_of_store(&bytes, passwords),
                 }
                 .map_err(|error| store_error("keystore", path, &error))
             }
@@ -395,8 +424,16 @@ impl TrustStore {
     }
 }
 
+/// The configuration for outgoing connections.
+#[derive(Clone, Debug)]
+pub(super) struct Outgoing {
+    pub(super) config: Arc<ClientConfig>,
+    /// The client certificates.
+    pub(super) keys: Option<Arc<Keys>>,
+}
+
 /// Builds the configuration for outgoing connections.
-pub(super) fn client(settings: &TlsSettings) -> Result<Arc<ClientConfig>, String> {
+pub(super) fn client(settings: &TlsSettings) -> Result<Outgoing, String> {
     let provider = settings.provider()?;
     let TlsSettings { checks_name, accepts_any_server, .. } = *settings;
     let trusted = if accepts_any_server {
@@ -406,37 +443,26 @@ pub(super) fn client(settings: &TlsSettings) -> Result<Arc<ClientConfig>, String
         settings.trusted(checks_name)?
     };
 
+    let load = |entries| Keys::load(entries, Purpose::Client, &provider, &trusted.certificates);
+    let keys = settings.open_key_store()?.map(load).transpose()?;
+
     let trust = ServerTrust { trusted, checks_name, accepts_any_server };
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&settings.versions()?)
         .map_err(|error| format!("ssl.cipher.suites: {error}"))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(trust));
-    let config = match settings.open_key_store()? {
+    let config = match &keys {
         None => config.with_no_client_auth(),
-        Some(entry) => config.with_client_cert_resolver(certified(entry, &provider)?),
+        Some(keys) => config.with_client_cert_resolver(keys.clone()),
     };
-    Ok(Arc::new(config))
-}
-
-/// Loads a private key, and checks that it matches the certificate.
-pub(super) fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
-    let unusable = |error: Error| format!("the keystore's private key cannot be used: {error}");
-    let unknown = "the keystore's private key cannot be used: it must be RSA with 2048 to 8192 bits (not RSASSA-PSS), \
-         EC with the curve P-256, P-384 or P-521, or Ed25519";
-    let key = provider.key_provider.load_private_key(entry.key).map_err(|_| unknown)?;
-    let own = CertifiedKey::new(entry.chain, key);
-    match own.cert.first().and_then(|certificate| OldCertificate::parse(certificate)) {
-        Some(old) if own.key.public_key().as_deref() == Some(old.public_key()) => {}
-        Some(_) => return Err(unusable(InconsistentKeys::KeyMismatch.into())),
-        None => own.keys_match().map_err(unusable)?,
-    }
-    Ok(Arc::new(own.into()))
+    Ok(Outgoing { config: Arc::new(config), keys })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tls::keys::certified;
     use crate::tls::listener::server;
 
     fn read(pairs: &[(&str, &str)]) -> TlsSettings {

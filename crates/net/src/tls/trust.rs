@@ -3,8 +3,8 @@
 //! - A certificate that is itself in the truststore is trusted, even if it is marked as a CA.
 //!   `openssl req -x509` creates such certificates, and many setups use them for servers and clients. Only a
 //!   CA may sign other certificates.
-//! - Host name verification can be disabled (`ssl.endpoint.identification.algorithm`), and may match the
-//!   subject's common name.
+//! - Host names are matched by [`security::host_name`], unless `ssl.endpoint.identification.algorithm`
+//!   disables that.
 //! - A version 1 certificate is trusted if the truststore contains it or the CA that signed it.
 //! - Key usages are enforced: `keyCertSign` for CAs, and `digitalSignature` for the peer.
 //!   `anyExtendedKeyUsage` is accepted.
@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{
     WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
     verify_tls13_signature_with_raw_key,
@@ -22,8 +22,12 @@ use rustls::server::ParsedCertificate;
 #[cfg(feature = "server")]
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
+use security::host_name::{HostNames, is_host_name};
 use security::key_usage::{Chain, Purpose, check_purpose, may_sign_certificates};
-use security::old_certificate::{OldCertificate, has_common_name, limits_names, validity};
+use security::lifetime::Lifetime;
+use security::old_certificate::{OldCertificate, limits_names};
+
+use super::cause;
 
 /// The certificates of a truststore.
 #[derive(Clone, Debug)]
@@ -38,6 +42,24 @@ impl Trusted {
     /// Checks the issuer, validity period and key usage of a certificate. `verify_with_rustls` runs the
     /// standard validation, and is given only the intermediates that may sign certificates.
     fn check(
+        &self,
+        (certificate, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        purpose: Purpose,
+        now: UnixTime,
+        verify_with_rustls: impl FnOnce(&[CertificateDer<'_>]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let checked = self.validate((certificate, intermediates), purpose, now, verify_with_rustls);
+        checked.inspect_err(|error| {
+            let chain = intermediates.iter().map(AsRef::as_ref);
+            cause::note(
+                error,
+                std::iter::once(certificate.as_ref()).chain(chain),
+                now.as_secs().cast_signed(),
+            );
+        })
+    }
+
+    fn validate(
         &self,
         (certificate, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
         purpose: Purpose,
@@ -79,7 +101,8 @@ impl Trusted {
         };
 
         // These certificates were not validated by rustls, so their validity period is checked here.
-        let (not_before, not_after) = validity(certificate).ok_or(CertificateError::BadEncoding)?;
+        let Lifetime { not_before, not_after, .. } =
+            Lifetime::of(certificate).ok_or(CertificateError::BadEncoding)?;
         match now.as_secs().cast_signed() {
             now if now < not_before => Err(CertificateError::NotValidYet.into()),
             now if now > not_after => Err(CertificateError::Expired.into()),
@@ -143,17 +166,28 @@ impl ServerTrust {
     ) -> Result<(), Error> {
         // rustls checks name constraints only against the subject alternative names. The common name is
         // therefore accepted only if no CA has such constraints.
-        if let ServerName::DnsName(host) = name
-            && has_common_name(certificate, host.as_ref())
-            && self.trusted.roots.roots.iter().all(|authority| authority.name_constraints.is_none())
-            && !intermediates.iter().any(|authority| limits_names(authority))
-        {
+        let has_constraints = || {
+            self.trusted.roots.roots.iter().any(|authority| authority.name_constraints.is_some())
+                || intermediates.iter().any(|authority| limits_names(authority))
+        };
+        let mut names = HostNames::of(certificate);
+        if names.has_common_name() && has_constraints() {
+            names = names.without_common_name();
+        }
+
+        let host = name.to_str();
+        if names.matches(&host) {
             return Ok(());
         }
 
-        let parsed =
-            ParsedCertificate::try_from(certificate).map_err(|_| CertificateError::NotValidForName)?;
-        verify_server_name(&parsed, name)
+        // Such a name may well be in the certificate, so a list of the names would only confuse.
+        if matches!(name, ServerName::DnsName(_)) && !is_host_name(&host) {
+            return Err(certificate_error(
+                "as in Java, no certificate matches a host name with other characters than letters, digits and hyphens",
+            ));
+        }
+        Err(CertificateError::NotValidForNameContext { expected: name.to_owned(), presented: names.list() }
+            .into())
     }
 }
 

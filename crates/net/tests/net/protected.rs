@@ -133,10 +133,11 @@ fn sasl(max_session_ms: Option<i64>) -> SaslListener {
 
 async fn open(port: u16, keys: &[(&str, &str)]) -> Result<Connection, ClientError> {
     // The server's certificate signs itself, and the client takes it from the server's key store.
-    let server = security::stores::key_of_store(
+    let server = security::stores::keys_of_store(
         &std::fs::read(format!("{STORES}/server.jks")).unwrap(),
         security::stores::Passwords { store: Some("store-pw"), key: Some("key-pw") },
-    );
+    )
+    .map(|mut keys| keys.remove(0));
     let pem = format!(
         "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
         base64::Engine::encode(&base64::engine::general_purpose::STANDARD, &server.unwrap().chain[0])

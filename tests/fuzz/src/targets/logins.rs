@@ -7,7 +7,9 @@ use std::sync::{Arc, LazyLock};
 
 use protocol::records::{DelegationTokenRecord, UserScramCredentialRecord};
 use protocol::scram::{ScramMechanism, TokenLogin};
-use security::old_certificate::{OldCertificate, has_common_name, is_authority, validity};
+use security::host_name::HostNames;
+use security::lifetime::Lifetime;
+use security::old_certificate::{OldCertificate, is_authority};
 use security::principal_rules::PrincipalRules;
 use security::sasl::client::{parse_token_response, token_end_ms};
 use security::sasl::server::{
@@ -132,12 +134,12 @@ static NAMES: LazyLock<PrincipalRules> = LazyLock::new(|| {
 fn files(bytes: &[u8]) {
     let _ = (certificate_name::subject(bytes), certificate_name::alternative_names(bytes));
     let _ = (KeySet::parse(bytes), stores::key_of_pem(bytes, bytes, None));
-    let _ = (OldCertificate::parse(bytes).is_some(), has_common_name(bytes, "localhost"));
-    let _ = (is_authority(bytes), validity(bytes));
+    let _ = (OldCertificate::parse(bytes).is_some(), HostNames::of(bytes).matches("localhost"));
+    let _ = (is_authority(bytes), Lifetime::of(bytes).map(|lifetime| lifetime.describe(0)));
     let _ = stores::certificates_of_pem(bytes);
     if !bytes.starts_with(&[0x30]) || !asks_for_many_rounds(bytes) {
         let passwords = Passwords { store: Some("store-pw"), key: Some("key-pw") };
-        let _ = (stores::key_of_store(bytes, passwords), stores::certificates_of_store(bytes, None));
+        let _ = (stores::keys_of_store(bytes, passwords), stores::certificates_of_store(bytes, None));
     }
 }
 
