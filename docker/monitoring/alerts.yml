@@ -31,6 +31,15 @@ groups:
         expr: max_over_time(minikafka_log_dir_below_reserve[5m]) > 0
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.logDirectory }} on {{ $labels.instance }} rejects records until disk space is freed" }
+      # In its last 30 days and the last quarter of its life. Automatic renewal usually happens when a third is left.
+      - alert: KafkaCertificateExpiring
+        expr: minikafka_certificate_remaining_seconds < clamp_max(minikafka_certificate_lifetime_seconds / 4, 30 * 86400)
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.subject }} in the {{ $labels.store }} of {{ $labels.instance }} has {{ $value | humanizeDuration }} left" }
+      - alert: KafkaCertificateExpired
+        expr: minikafka_certificate_remaining_seconds{store="keystore"} < 0
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.subject }} has expired, so listener {{ $labels.listener }} of {{ $labels.instance }} gets no new connections" }
       # Choose the threshold for your traffic. A group that nobody uses any more matches until its offsets expire or are deleted.
       - alert: KafkaConsumerLag
         expr: |

@@ -3,4 +3,5 @@
 pub(crate) mod certificate_watcher;
 #[cfg(test)]
 mod effect_tests;
+pub(crate) mod renewal;
 pub(crate) mod typos;

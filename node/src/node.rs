@@ -44,6 +44,7 @@ use self::controller_role::{ControllerLink, ControllerService, LocalMetadata, re
 use self::stored_config::reachable_host;
 use self::zookeeper_mode::{Joined, Session};
 use crate::config::certificate_watcher::CertificateWatcher;
+use crate::config::renewal;
 use crate::declared;
 use crate::listener_security::NodeSecurity;
 use crate::log_dirs::OpenDirs;
@@ -140,7 +141,7 @@ pub(crate) fn run(
     config: NodeConfig,
     dirs: OpenDirs,
     cluster: Cluster,
-    watcher: Option<CertificateWatcher>,
+    watcher: CertificateWatcher,
     slot: Option<&Arc<Slot>>,
     stop: Option<CancellationToken>,
     declaration: Option<Declaration>,
@@ -179,7 +180,7 @@ struct NodeContext<'a> {
     control: &'a Handle,
     probe: Arc<Probe>,
     observer: Option<Observer>,
-    watcher: Option<CertificateWatcher>,
+    watcher: CertificateWatcher,
     slot: Option<&'a Arc<Slot>>,
     stop: Option<CancellationToken>,
     /// The file to apply once the broker is running.
@@ -218,7 +219,8 @@ async fn serve(
         None => limits::capacity(memory_limit),
     };
     let mut broker_config = broker_config(config, &dirs, &security, capacity);
-    watcher.iter().for_each(|watcher| watcher.start(&broker_config.stores));
+    let listeners = renewal::of_node(&broker_config.stores, watcher.watched());
+    watcher.start(listeners);
     let bound = bind_broker(&mut broker_config, slot).await?;
 
     let controller = match cluster {

@@ -12,6 +12,7 @@
 //! those down.
 
 mod broker_metrics;
+mod certificate_metrics;
 mod controller_metrics;
 mod coordination_metrics;
 mod health;
@@ -30,7 +31,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 use std::{fmt, io};
 
-use broker::Probe;
+use broker::{ListenerStores, Probe};
 use container::HEALTH_ADDRESS;
 use controller::{ControllerHandle, ControllerSnapshot};
 use metadata::config::node::NodeConfig;
@@ -123,6 +124,7 @@ pub(crate) struct Observed {
     /// Whether a check has found all replicas in sync.
     has_caught_up: AtomicBool,
     peer_access: OnceLock<PeerAccess>,
+    stores: OnceLock<Vec<ListenerStores>>,
     /// Whether a check has found that no peer rejects this node.
     is_accepted: AtomicBool,
 }
@@ -148,6 +150,7 @@ impl Observed {
             windows: Mutex::new(Windows::new(Totals::now(ControllerSnapshot::default()))),
             has_caught_up: AtomicBool::new(false),
             peer_access: OnceLock::new(),
+            stores: OnceLock::new(),
             is_accepted: AtomicBool::new(false),
         }
     }
@@ -168,6 +171,7 @@ impl Observed {
         let mut text = text::Text::default();
         process_metrics::write(&mut text, self.started);
         broker_metrics::write(&mut text, &self.probe);
+        certificate_metrics::write(&mut text, self.stores.get().map_or(&[], Vec::as_slice));
 
         let mut snapshot = ControllerSnapshot::default();
         if let Some(controller) = self.controller.get() {
@@ -242,6 +246,7 @@ impl Observer {
     ) {
         // This method is called only once, so `set` cannot fail.
         let _ = self.observed.peer_access.set(PeerAccess::new(config, security));
+        let _ = self.observed.stores.set(security.stores.clone());
         let _ = self.observed.controller.set(controller);
     }
 }

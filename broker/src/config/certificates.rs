@@ -1,14 +1,14 @@
 //! Reloads keystores and truststores at run time, for both incoming and outgoing connections.
 //!
 //! As in Kafka, any update of this node's dynamic configuration reloads them, even if no value changes. The
-//! files are checked for changes only if `certificate.reload.interval.ms` is set. Open connections keep the
+//! files are also checked for changes every `certificate.reload.interval.ms`. Open connections keep the
 //! old certificate.
 //!
 //! An unusable keystore or truststore is rejected, including one that would stop the brokers from connecting
 //! to each other. A client that requested new values gets an error. If only the file has changed, the reason
 //! is logged, as in Apache Kafka.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use metadata::config::listeners::SecurityProtocol;
 use metadata::config::{Layers, StaticConfig};
 use metadata::delta::MetadataDelta;
 use metadata::image::ConfigResource;
-use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
+use net::tls::{CertificateInUse, TlsClient, TlsListener, TlsSettings, rehearse};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -85,6 +85,13 @@ impl fmt::Debug for StoreSources {
 pub struct KeystoreError(String);
 
 impl ListenerStores {
+    /// The certificates of incoming and outgoing connections, each once.
+    pub fn certificates(&self) -> Vec<CertificateInUse> {
+        let incoming = self.incoming.iter().flat_map(|tls| tls.certificates());
+        let outgoing = self.outgoing.iter().flat_map(TlsClient::certificates);
+        incoming.chain(outgoing).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
     fn keys<'a>(&self, layers: &Layers<'a>) -> ListenerKeys<'a> {
         ListenerKeys::new(*layers, &self.name, self.protocol)
     }
@@ -154,40 +161,36 @@ impl ListenerStores {
         // Ignore the cluster-wide defaults, because certificates can only be set per node.
         let mut sources = self.sources.lock();
         sources.dynamic = delta.after().configs.of(&own).into_iter().collect();
-        self.reload(&with_own(sources.renewed.as_deref().unwrap_or(fixed), &sources.dynamic));
+        let name = &self.name;
+        match self.replace(&with_own(sources.renewed.as_deref().unwrap_or(fixed), &sources.dynamic)) {
+            Ok(()) => {
+                tracing::info!("Listener {name}: reloaded the keystore and truststore for new connections")
+            }
+            Err(error) => tracing::error!("Listener {name}: the old certificate stays in use: {error}"),
+        }
     }
 
-    /// Checks whether [`ListenerStores::renew`] would succeed. If `joins_nodes` is true, this also checks
-    /// that nodes can connect to each other with the new stores.
+    /// Checks whether [`ListenerStores::renew`] would succeed, with a certificate that is valid now. If
+    /// `joins_nodes` is true, this also checks that nodes can connect to each other with the new stores.
     ///
     /// # Errors
     /// The reason why the stores are unusable.
     pub fn check_renewal(&self, fixed: &StaticConfig, joins_nodes: bool) -> Result<(), KeystoreError> {
         let settings =
             self.validated_settings(&with_own(fixed, &self.sources.lock().dynamic)).map_err(KeystoreError)?;
+        settings.check_validity(&self.certificates()).map_err(KeystoreError)?;
         if joins_nodes { rehearse(&settings, &settings).map_err(KeystoreError) } else { Ok(()) }
     }
 
-    /// Reloads the stores with new values of the static `ssl.*` properties. Returns whether they are usable.
-    /// This blocks on file operations.
-    pub fn renew(&self, fixed: &Arc<StaticConfig>) -> bool {
+    /// Reloads the stores with new values of the static `ssl.*` properties. This blocks on file operations.
+    ///
+    /// # Errors
+    /// The reason why the stores are unusable.
+    pub fn renew(&self, fixed: Arc<StaticConfig>) -> Result<(), KeystoreError> {
         let mut sources = self.sources.lock();
-        let is_usable = self.reload(&with_own(fixed, &sources.dynamic));
-        if is_usable {
-            sources.renewed = Some(fixed.clone());
-        }
-        is_usable
-    }
-
-    fn reload(&self, layers: &Layers<'_>) -> bool {
-        let (name, result) = (&self.name, self.replace(layers));
-        match &result {
-            Ok(()) => {
-                tracing::info!("Listener {name}: reloaded the keystore and truststore for new connections")
-            }
-            Err(error) => tracing::error!("Listener {name}: the old certificate stays in use: {error}"),
-        }
-        result.is_ok()
+        self.replace(&with_own(&fixed, &sources.dynamic)).map_err(KeystoreError)?;
+        sources.renewed = Some(fixed);
+        Ok(())
     }
 }
 

@@ -56,6 +56,8 @@ kinds! {
     UnreachableBroker: Problem, "Brokers that do not respond";
     WrongAdvertisedAddress: Problem, "Brokers that advertise an address that does not lead to them from here",
         "Clients here cannot use them. Correct advertised.listeners, or connect to a listener that is meant for this network";
+    InvalidCertificate: Problem, "Certificates that are expired or not yet valid, so that new connections fail",
+        "Replace their files, which the nodes reload";
     FailedLogDir: Problem, "Failed log directories";
     FullDisk: Problem, "Log directories that are full or below log.dir.reserved.space, and take no records",
         "Delete records or topics, lower the retention, or enlarge the disk";
@@ -74,8 +76,9 @@ kinds! {
     NotAuthorized: Unknown, "The check is incomplete";
     Disagreement: Unknown, "Brokers whose metadata differs from the cluster's",
         "Check their connection to the controller or to ZooKeeper";
-    CutOff: Unknown, "Brokers that cannot reach a part of the cluster", "Check the network, the advertised listeners, and the ACLs of the brokers";
+    CutOff: Unknown, "Brokers that cannot reach a part of the cluster", "Check the network, the advertised listeners, and the certificates and ACLs of the brokers";
     UnknownNode: Unknown, "Nodes that are not part of the cluster";
+    ExpiringCertificate: Warning, "Certificates that are due for renewal";
     SmallQuorum: Warning, "Metadata cannot change while any controller is down, because there are fewer than three";
     NoSpareReplica: Warning, "Topics that are offline or reject writes during any restart, because they have no spare replica";
     NoInternalTopic: Warning, "Internal topics that cannot be created",
@@ -131,6 +134,7 @@ pub fn check(snapshot: &Snapshot, without: &BTreeSet<i32>) -> Vec<Finding> {
     let mut present = Subjects::default();
     check_nodes(snapshot, &mut present);
     check_agreement(snapshot, without, &mut present);
+    check_certificates(snapshot, &mut present);
     check_disks(snapshot, &mut present);
     check_internal_topics(snapshot, &mut present);
     check_partitions(snapshot, &mut present);
@@ -232,6 +236,17 @@ fn check_agreement(snapshot: &Snapshot, ignored: &BTreeSet<i32>, found: &mut Sub
             .collect();
         if !lost.is_empty() {
             found.add(Kind::CutOff, format!("{id} (cannot reach {})", list(lost)));
+        }
+    }
+}
+
+fn check_certificates(snapshot: &Snapshot, found: &mut Subjects) {
+    for (id, broker) in &snapshot.brokers {
+        for notice in &broker.certificates.invalid {
+            found.add(Kind::InvalidCertificate, format!("broker {id} ({notice})"));
+        }
+        for notice in &broker.certificates.expiring {
+            found.add(Kind::ExpiringCertificate, format!("broker {id} ({notice})"));
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use client::{Reassignment, TopicPartition};
-use protocol::diagnosis::{DirDetails, Peer};
+use protocol::diagnosis::{CertificateNotices, DirDetails, Peer};
 use protocol::messages::DescribeLogDirsResponse;
 use serde::Serialize;
 
@@ -64,6 +64,8 @@ pub struct Broker {
     pub internal_factors: BTreeMap<&'static str, usize>,
     /// The brokers and the ZooKeeper ensemble that it cannot reach.
     pub unreachable_peers: Vec<Peer>,
+    /// Its certificates that are invalid or about to expire.
+    pub certificates: CertificateNotices,
     /// Whether it fails to forward a request to the active controller, although other brokers can.
     pub has_lost_controller: bool,
     /// Where its metadata or its logs keep differing from the snapshot.
@@ -277,6 +279,7 @@ impl Broker {
             }
         });
         self.log_dirs = dirs.collect();
+        self.certificates = CertificateNotices::read(response);
     }
 
     /// The directory that has the log of this partition.

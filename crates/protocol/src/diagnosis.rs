@@ -16,11 +16,13 @@ const DEPTH_TAG: i32 = 20_000;
 const RESERVED_TAG: i32 = 20_000;
 const STRAYS_TAG: i32 = 20_001;
 const UNREACHABLE_TAG: i32 = 20_000;
+const INVALID_CERTIFICATES_TAG: i32 = 20_001;
+const EXPIRING_CERTIFICATES_TAG: i32 = 20_002;
 
 /// How much the broker is asked to add.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// The [`DirDetails`] of each directory.
+    /// The [`DirDetails`] of each directory, and the [`CertificateNotices`].
     Dirs = 0,
     /// Also the peers that the broker cannot reach. It tries each of them before it responds.
     Peers = 1,
@@ -66,6 +68,35 @@ impl DirDetails {
             reserved_bytes: u64::from_be_bytes(reserved),
             strays: strays.split_terminator('/').map(str::to_owned).collect(),
         })
+    }
+}
+
+/// The certificates of a broker that need attention, each described in one line. The broker judges them,
+/// because it has the clock that its peers are most likely to share.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CertificateNotices {
+    /// Those that peers reject, because they are expired or not yet valid.
+    pub invalid: Vec<String>,
+    /// Those that should be renewed.
+    pub expiring: Vec<String>,
+}
+
+impl CertificateNotices {
+    /// Adds the notices to a response.
+    pub fn write(&self, response: &mut DescribeLogDirsResponse) {
+        let lists = [(INVALID_CERTIFICATES_TAG, &self.invalid), (EXPIRING_CERTIFICATES_TAG, &self.expiring)];
+        for (tag, lines) in lists.into_iter().filter(|(_, lines)| !lines.is_empty()) {
+            response.unknown_tagged_fields.insert(tag, lines.join("\n").into());
+        }
+    }
+
+    /// The notices in a response.
+    pub fn read(response: &DescribeLogDirsResponse) -> Self {
+        let lines = |tag| {
+            let text = String::from_utf8_lossy(field(&response.unknown_tagged_fields, tag));
+            text.lines().map(str::to_owned).collect()
+        };
+        Self { invalid: lines(INVALID_CERTIFICATES_TAG), expiring: lines(EXPIRING_CERTIFICATES_TAG) }
     }
 }
 

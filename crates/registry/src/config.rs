@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::Client;
-use net::tls::TlsListener;
+use net::tls::{TlsClient, TlsListener, TlsSettings};
 use security::jaas::{self, JaasFile};
 
 use crate::access::{self, Access};
@@ -18,6 +18,7 @@ const BOOTSTRAP_SERVERS: &str = "kafkastore.bootstrap.servers";
 const TOPIC: &str = "kafkastore.topic";
 const REPLICAS: &str = "kafkastore.topic.replication.factor";
 const CLIENT_AUTHENTICATION: &str = "ssl.client.authentication";
+const RELOAD: &str = "ssl.keystore.reload";
 const PROTOCOL: &str = "kafkastore.security.protocol";
 const LOGIN: &str = "kafkastore.sasl.jaas.config";
 const LEVEL: &str = "schema.compatibility.level";
@@ -49,6 +50,16 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "The memory that the process may use. If unset, the container's limit or the machine's memory.",
     ),
     (CLIENT_AUTHENTICATION, "NONE", "Whether HTTPS clients need a certificate: NONE, REQUESTED or REQUIRED."),
+    (
+        RELOAD,
+        "true",
+        "Whether HTTPS listeners load their keystore and truststore again when the files change.",
+    ),
+    (
+        "certificate.reload.interval.ms",
+        "5000",
+        "How often to check those files, and the ones of kafkastore.ssl.*. Disabled if 0.",
+    ),
     (access::METHOD, "NONE", "BASIC requires a user name and a password."),
     (
         access::REALM,
@@ -96,6 +107,8 @@ pub struct Config {
     pub server: Server,
     /// How the registry connects to Kafka.
     pub client: client::Config,
+    /// The TLS stores of every client with that configuration. `None` without TLS.
+    pub client_tls: Option<TlsClient>,
     /// The addresses to listen on.
     pub listeners: Vec<Listener>,
     /// What the user should be told.
@@ -104,12 +117,16 @@ pub struct Config {
 
 /// An entry of `listeners`.
 pub struct Listener {
+    /// The name in front of the address, such as `https`.
+    pub name: String,
     /// The host name or address.
     pub host: String,
     /// The port.
     pub port: u16,
     /// `None` for plain HTTP.
     pub tls: Option<Arc<TlsListener>>,
+    /// `ssl.keystore.reload`.
+    pub reloads: bool,
 }
 
 impl Config {
@@ -161,11 +178,13 @@ impl Config {
             .split(',')
             .map(|text| listener(text, &properties))
             .collect::<Result<Vec<_>, _>>()?;
-        let (client, mut warnings) = client_config(&properties)?;
+        let (mut client, mut warnings) = client_config(&properties)?;
         let access = Access::new(&properties, jaas, &mut warnings)?;
 
         let has_tls = listeners.iter().any(|listener| listener.tls.is_some());
         check_protections(supplied, has_tls)?;
+
+        let client_tls = client.security.share_tls().map_err(|error| format!("kafkastore: {error}"))?;
 
         let is_used = |key: &str| {
             KEYS.iter()
@@ -188,6 +207,7 @@ impl Config {
         Ok(Self {
             server: Server { registry: registry(&properties, client.clone(), memory)?, access },
             client,
+            client_tls,
             listeners,
             warnings,
         })
@@ -261,24 +281,35 @@ fn listener(text: &str, properties: &BTreeMap<String, String>) -> Result<Listene
     let tls = match &*protocol.to_lowercase() {
         "http" => None,
         "https" => {
-            Some(tls(scheme, properties).map_err(|why| format!("{LISTENERS}: {}: {why}", text.trim()))?)
+            let tls = https_settings(scheme, properties).and_then(|settings| crate::http::tls(&settings));
+            Some(tls.map_err(|why| format!("{LISTENERS}: {}: {why}", text.trim()))?)
         }
         _ => return Err(invalid()),
     };
+
+    let reload = of_listener(scheme, RELOAD, properties).unwrap_or_default();
+    let reloads = reload.to_lowercase().parse();
     Ok(Listener {
+        name: scheme.to_owned(),
+        reloads: reloads.map_err(|_| format!("Invalid value {reload} for configuration {RELOAD}"))?,
         host: host.trim_matches(['[', ']']).to_owned(),
         port: port.parse().map_err(|_| invalid())?,
         tls,
     })
 }
 
-fn tls(listener: &str, properties: &BTreeMap<String, String>) -> Result<Arc<TlsListener>, String> {
-    let get = |key: &str| {
-        properties
-            .get(&format!("listener.name.{}.{key}", listener.to_lowercase()))
-            .or(properties.get(key))
-            .cloned()
-    };
+fn of_listener(listener: &str, key: &str, properties: &BTreeMap<String, String>) -> Option<String> {
+    let own = properties.get(&format!("listener.name.{}.{key}", listener.to_lowercase()));
+    own.or(properties.get(key)).map(|value| value.trim().to_owned())
+}
+
+/// The TLS settings of the listener with this name.
+///
+/// # Errors
+///
+/// A property is invalid.
+pub fn https_settings(listener: &str, properties: &BTreeMap<String, String>) -> Result<TlsSettings, String> {
+    let get = |key: &str| of_listener(listener, key, properties);
 
     // The second property is the older one, and a boolean. If they disagree, the stricter one applies.
     let values =
@@ -293,7 +324,7 @@ fn tls(listener: &str, properties: &BTreeMap<String, String>) -> Result<Arc<TlsL
             ));
         }
     };
-    crate::http::tls(&|key| if key == "ssl.client.auth" { Some(client_auth.to_owned()) } else { get(key) })
+    TlsSettings::read(&|key| if key == "ssl.client.auth" { Some(client_auth.to_owned()) } else { get(key) })
 }
 
 /// The name of a property for the Kafka client, if it is one.

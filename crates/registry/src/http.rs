@@ -15,7 +15,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use net::http::Stream;
-use net::tls::{Lookup, TlsListener, TlsSettings};
+use net::tls::{TlsListener, TlsSettings};
 use security::principal_rules::PrincipalRules;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -39,13 +39,13 @@ pub trait RequestHandler: Send + Sync {
     fn respond(&self, request: Request<Incoming>) -> BoxFuture<'_, Response<Bytes>>;
 }
 
-/// Reads the keystore that `ssl.*` properties name.
+/// Loads the keystore and truststore of a listener.
 ///
 /// # Errors
 ///
-/// A property is invalid, or a store cannot be used.
-pub fn tls(properties: Lookup<'_>) -> Result<Arc<TlsListener>, String> {
-    TlsListener::new(&TlsSettings::read(properties)?, PrincipalRules::default()).map(Arc::new)
+/// A store cannot be used.
+pub fn tls(settings: &TlsSettings) -> Result<Arc<TlsListener>, String> {
+    TlsListener::new(settings, PrincipalRules::default()).map(Arc::new)
 }
 
 /// Serves a site on a listener.

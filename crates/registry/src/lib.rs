@@ -35,7 +35,7 @@ mod wire;
 mod workers;
 
 pub use self::api::{MEDIA_TYPE, Request, Response, has_path};
-pub use self::config::{Config, KEYS, Listener};
+pub use self::config::{Config, KEYS, Listener, https_settings};
 pub use self::json::has_field;
 pub use self::limits::BODY_BYTES;
 pub use self::record::Reference;

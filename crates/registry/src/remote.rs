@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use net::http::Endpoint;
 use net::tls::{Lookup, TlsSettings};
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 
 use crate::api::{MEDIA_TYPE, Request, Response};
@@ -20,8 +21,16 @@ const DEFAULT_URL: &str = "http://localhost:8081";
 const TIMEOUT: Duration = Duration::from_secs(15);
 const RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 
-/// The instances of a registry, each with its `Authorization` header.
-pub struct Remote(Vec<(Endpoint, Option<String>)>);
+/// The instances of a registry.
+pub struct Remote(Vec<Instance>);
+
+struct Instance {
+    url: String,
+    /// It is replaced when the certificates are renewed.
+    endpoint: Mutex<Endpoint>,
+    /// The `Authorization` header.
+    authorization: Option<String>,
+}
 
 impl Remote {
     /// Reads `schema.registry.url` and the properties for the login and for TLS. It does not connect yet.
@@ -37,14 +46,31 @@ impl Remote {
         let instances = urls.split(',').map(|url| {
             let (url, user_info) = without_user_info(url.trim());
             let endpoint = Endpoint::new(&url, &tls, TIMEOUT).map_err(|why| format!("{URL}: {why}"))?;
-            Ok((endpoint, authorization(&get, user_info)?))
+            Ok(Instance {
+                url,
+                endpoint: Mutex::new(endpoint),
+                authorization: authorization(&get, user_info)?,
+            })
         });
         instances.collect::<Result<_, _>>().map(Self)
     }
 
+    /// Uses these certificates for the next requests.
+    ///
+    /// # Errors
+    ///
+    /// A store cannot be read.
+    pub fn renew(&self, tls: &TlsSettings) -> Result<(), String> {
+        for instance in &self.0 {
+            let renewed = Endpoint::new(&instance.url, tls, TIMEOUT)?;
+            *instance.endpoint.lock() = renewed;
+        }
+        Ok(())
+    }
+
     /// Whether any request carries credentials in its headers.
     pub fn has_login(&self) -> bool {
-        self.0.iter().any(|(_, authorization)| authorization.is_some())
+        self.0.iter().any(|instance| instance.authorization.is_some())
     }
 
     async fn send_to_any(
@@ -53,7 +79,8 @@ impl Remote {
     ) -> Result<Response, String> {
         let target = if query.is_empty() { path } else { format!("{path}?{query}") };
         let mut failure = String::new();
-        for (endpoint, authorization) in &self.0 {
+        for Instance { endpoint, authorization, .. } in &self.0 {
+            let endpoint = endpoint.lock().clone();
             let mut request = hyper::Request::builder()
                 .method(&*method)
                 .uri(&target)

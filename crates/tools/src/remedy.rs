@@ -64,7 +64,12 @@ pub(crate) fn of_code(code: ErrorCode) -> Option<&'static str> {
 
 /// The client reports TLS errors only as the text of its TLS library.
 fn of_tls(reason: &str) -> Option<&'static str> {
-    const REMEDIES: [(&str, &str); 4] = [
+    const REMEDIES: [(&str, &str); 6] = [
+        ("\" expired on ", "Renew that certificate."),
+        (
+            "\" is not valid before ",
+            "Check the clocks of this machine and of the one that issued the certificate.",
+        ),
         (
             "UnknownIssuer",
             "The client's truststore does not contain the CA that signed the broker's certificate.",
@@ -87,6 +92,7 @@ mod tests {
         let node = Arc::new(client::Node { id: -1, host: "a".to_owned(), port: 1, rack: None });
         let tls = |reason: &str| of(&Error::Tls { node: node.clone(), reason: reason.to_owned() });
         assert_eq!(tls("the listener has no TLS"), None);
+        assert!(tls("the peer's certificate \"CN=a\" expired on 2020-01-02").unwrap().contains("Renew"));
         assert!(tls("invalid peer certificate: UnknownIssuer").unwrap().contains("truststore"));
         assert_eq!(of(&Error::Authentication { node, reason: "the listener has no SASL".to_owned() }), None);
         let last = Arc::new(Error::Missing { what: String::new(), code: ErrorCode::NOT_CONTROLLER });

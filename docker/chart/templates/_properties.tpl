@@ -77,7 +77,6 @@ log.dir.reserved.space: 5%
 broker.rack: ${env:ZONE}
 replica.selector.class: org.apache.kafka.common.replica.RackAwareReplicaSelector
 {{- if .Values.tls.secretName }}
-certificate.reload.interval.ms: 5000
 ssl.allow.dn.changes: true
 {{- /* A node shows its certificate to any peer that asks, so this can be switched on one pod at a time. */}}
 {{- if not (or .Values.scram.secretName (include "minikafka.anonymous" .)) }}

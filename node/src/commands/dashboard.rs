@@ -8,11 +8,14 @@ use std::sync::Arc;
 use container::Pairs;
 use container::dashboard::Settings;
 use dashboard::{Remote, Standalone};
+use net::tls::{TlsListener, TlsSettings};
 use registry::Transport;
 use registry::http::Users;
 use settings::{properties, providers};
 
 use crate::cli::DashboardOptions;
+use crate::config::certificate_watcher::{CertificateWatcher, INTERVAL_KEY};
+use crate::config::renewal::{Https, KafkaClient, RegistryClient, Renewable};
 use crate::process::logging;
 use crate::process::signals::{Signals, Stop};
 
@@ -25,6 +28,12 @@ const NEEDS_PASSWORD: &str = "The dashboard has a login and other machines can c
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
+/// The properties of the two files before their placeholders were resolved, which each reload does again.
+struct Unresolved {
+    client: Pairs,
+    https: Pairs,
+}
+
 /// Runs the command.
 pub(crate) fn run(options: DashboardOptions) -> ExitCode {
     crate::process::heap::manage();
@@ -32,7 +41,9 @@ pub(crate) fn run(options: DashboardOptions) -> ExitCode {
     logging::log_release();
 
     let hosts = options.allow_host.clone();
-    match read(options).and_then(|settings| net::tasks::block_on(serve(settings, hosts))?) {
+    match read(options)
+        .and_then(|(settings, unresolved)| net::tasks::block_on(serve(settings, unresolved, hosts))?)
+    {
         Ok(stop) => ExitCode::from(stop.exit_code()),
         Err(error) => {
             tracing::error!(target: "minikafka", "{error}");
@@ -42,11 +53,14 @@ pub(crate) fn run(options: DashboardOptions) -> ExitCode {
 }
 
 /// Reads the settings from the image's environment variables, and overrides them with the options.
-fn read(options: DashboardOptions) -> Outcome<Settings> {
+fn read(options: DashboardOptions) -> Outcome<(Settings, Unresolved)> {
     let mut settings = Settings::of_image()?;
     settings.warnings.iter().for_each(|warning| tracing::warn!(target: "minikafka", "{warning}"));
 
-    settings.client.extend(options.command_config.map(read_properties).transpose()?.unwrap_or_default());
+    let client = options.command_config.map(read_properties).transpose()?.unwrap_or_default();
+    let https = options.https_config.map(read_properties).transpose()?;
+
+    settings.client.extend(resolved(client.clone())?);
     settings.client.extend(options.bootstrap_server.map(|servers| (SERVERS.to_owned(), servers)));
     settings.client.extend(options.schema_registry.map(|url| (REGISTRY_URL.to_owned(), url)));
     for (key, value) in dashboard::CLIENT_DEFAULTS.into_iter().chain([(SERVERS, "localhost:9092")]) {
@@ -56,19 +70,23 @@ fn read(options: DashboardOptions) -> Outcome<Settings> {
     let password = options
         .password_file
         .map(|path| read_password(&path).map_err(|why| format!("{}: {why}", path.display())));
-    Ok(Settings {
+    let settings = Settings {
         host: options.host.or(settings.host),
         port: options.port.or(settings.port),
         needs_no_password: options.no_password || settings.needs_no_password,
         is_read_only: options.read_only || settings.is_read_only,
         login: password.transpose()?.map(|password| (options.user, password)).or(settings.login),
-        https: options.https_config.map(read_properties).transpose()?.or(settings.https),
+        https: https.clone().map(resolved).transpose()?.or(settings.https),
         ..settings
-    })
+    };
+    Ok((settings, Unresolved { client, https: https.unwrap_or_default() }))
 }
 
 fn read_properties(path: impl AsRef<Path>) -> Outcome<Pairs> {
-    let mut pairs = properties::load(Some(path.as_ref()), std::iter::empty(), &[])?;
+    Ok(properties::load(Some(path.as_ref()), std::iter::empty(), &[])?)
+}
+
+fn resolved(mut pairs: Pairs) -> Outcome<Pairs> {
     providers::resolve(&mut pairs)?;
     Ok(pairs)
 }
@@ -88,10 +106,42 @@ pub(super) fn registry_of(properties: &Pairs) -> Outcome<Option<registry::Remote
     Ok(properties.contains_key(REGISTRY_URL).then(|| registry::Remote::new(&of_registry)).transpose()?)
 }
 
-fn connect(mut properties: Pairs, registry: Option<registry::Remote>) -> Outcome<Remote> {
+/// Loads the certificate for HTTPS, and starts watching it.
+fn https(properties: &Pairs, unresolved: Pairs) -> Result<Arc<TlsListener>, String> {
+    let watcher = CertificateWatcher::of(properties, unresolved)?;
+    let settings = |properties: &Pairs| TlsSettings::read(&|key| properties.get(key).cloned());
+    let tls = registry::http::tls(&settings(properties)?)?;
+
+    watcher.start(vec![Box::new(Https {
+        name: "HTTPS".to_owned(),
+        tls: tls.clone(),
+        settings,
+        reloads: true,
+    })]);
+    Ok(tls)
+}
+
+/// Creates the clients, and starts watching their certificates.
+fn connect(
+    mut properties: Pairs,
+    registry: Option<registry::Remote>,
+    watcher: CertificateWatcher,
+) -> Outcome<Remote> {
+    let mut watched: Vec<Box<dyn Renewable>> = Vec::new();
+    let registry = registry.map(Arc::new);
+    if let Some(client) = registry.clone().and_then(|remote| RegistryClient::new(remote, &properties)) {
+        watched.push(Box::new(client));
+    }
+
     properties.retain(|key, _| !REGISTRY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)));
-    let config = tools::client_with(&properties)?.config().clone();
-    Ok(Remote::new(config, registry.map(|registry| Arc::new(registry) as Arc<dyn Transport>))?)
+    properties.remove(INTERVAL_KEY);
+    let mut config = tools::client_with(&properties)?.config().clone();
+    if let Some(tls) = config.security.share_tls()? {
+        watched.push(Box::new(KafkaClient { tls, prefix: "" }));
+    }
+
+    watcher.start(watched);
+    Ok(Remote::new(config, registry.map(|registry| registry as Arc<dyn Transport>))?)
 }
 
 /// Whether the dashboard authenticates to Kafka or to the Schema Registry.
@@ -103,15 +153,16 @@ fn has_login(client: &Pairs, registry: Option<&registry::Remote>) -> bool {
         || registry.is_some_and(|registry| registry.has_login() || has("schema.registry.ssl.keystore."))
 }
 
-async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
+async fn serve(settings: Settings, unresolved: Unresolved, mut hosts: Vec<String>) -> Outcome<Stop> {
     let mut signals = Signals::new()?;
-    let tls = settings.https.map(|pairs| registry::http::tls(&|key| pairs.get(key).cloned())).transpose();
+    let tls = settings.https.map(|pairs| https(&pairs, unresolved.https)).transpose();
     let tls = tls.map_err(|why| format!("HTTPS: {why}"))?;
 
     let host = settings.host.unwrap_or_else(|| super::default_host().to_owned());
     let listener = net::Listener::bind(&host, settings.port.unwrap_or(8080)).await?;
     let address = listener.address();
     let is_open = settings.login.is_none() && !address.ip().is_loopback();
+    let watcher = CertificateWatcher::of(&settings.client, unresolved.client)?;
     let registry = registry_of(&settings.client)?;
     if is_open && has_login(&settings.client, registry.as_ref()) && !settings.needs_no_password {
         return Err(NEEDS_PASSWORD.into());
@@ -121,7 +172,7 @@ async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
     hosts.extend((host.contains('.') && host.parse::<std::net::IpAddr>().is_err()).then_some(host));
     let http_handler = Standalone {
         name: settings.name.unwrap_or_else(|| settings.client[SERVERS].clone()),
-        remote: Arc::new(connect(settings.client, registry)?),
+        remote: Arc::new(connect(settings.client, registry, watcher)?),
         is_read_only: settings.is_read_only,
         users: settings.login.map(|(user, password)| Users::one(&user, &password)),
         hosts,

@@ -97,7 +97,7 @@ pub(crate) fn run_translated(mut properties: BTreeMap<String, String>) -> ExitCo
     serving().map_or_else(|e| fail(&e), ExitCode::from)
 }
 
-fn serve(mut config: NodeConfig, watcher: Option<CertificateWatcher>) -> Result<u8, StartError> {
+fn serve(mut config: NodeConfig, watcher: CertificateWatcher) -> Result<u8, StartError> {
     let declaration = crate::declared::from_environment().map_err(StartError::Unsupported)?;
     let (dirs, cluster) = join(&mut config)?;
     Ok(node::run(config, dirs, cluster, watcher, None, None, declaration)?.exit_code())
@@ -119,7 +119,7 @@ pub(crate) fn join(config: &mut NodeConfig) -> Result<(OpenDirs, Cluster), Start
 }
 
 /// Resolves the config provider placeholders, and applies `metrics`, the value of `--metrics`. Returns the
-/// certificate watcher, if there is one, because it resolves the placeholders again on each reload.
+/// certificate watcher, because it resolves the placeholders again on each reload.
 ///
 /// # Errors
 ///
@@ -127,14 +127,14 @@ pub(crate) fn join(config: &mut NodeConfig) -> Result<(OpenDirs, Cluster), Start
 pub(crate) fn prepare(
     properties: &mut BTreeMap<String, String>,
     metrics: Option<&str>,
-) -> Result<Option<CertificateWatcher>, StartError> {
+) -> Result<CertificateWatcher, StartError> {
     properties.extend(metrics.map(|listeners| (observe::KEY.to_owned(), listeners.to_owned())));
     let unresolved = properties.clone();
     providers::resolve(properties).map_err(|e| ConfigError::Invalid(e.to_string()))?;
 
     let config = StaticConfig::new(properties.clone())?;
     observe::parse_listeners(config.original(observe::KEY).unwrap_or_default())?;
-    Ok(CertificateWatcher::of(&config, unresolved).map_err(ConfigError::Invalid)?)
+    Ok(CertificateWatcher::of(properties, unresolved).map_err(ConfigError::Invalid)?)
 }
 
 /// Validates the properties, and logs warnings about them.

@@ -1,5 +1,6 @@
 //! The optional response fields for `minikafka cluster`: reserved space, stray logs (logs on disk that the
-//! metadata no longer assigns to this broker), and the peers that this broker cannot reach.
+//! metadata no longer assigns to this broker), the peers that this broker cannot reach, and its
+//! certificates that are invalid or about to expire.
 //!
 //! The metadata does not reveal unreachable peers: a follower that cannot reach its leader stays in the ISR
 //! of an idle partition, and a broker that has lost its ZooKeeper connection stays registered until its
@@ -10,8 +11,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use net::tls::{Store, now_seconds};
 use protocol::ErrorCode;
-use protocol::diagnosis::{self, Depth, DirDetails, Peer};
+use protocol::diagnosis::{self, CertificateNotices, Depth, DirDetails, Peer};
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::{BrokerId, DescribeLogDirsResponse, FetchRequest, TopicName};
 use tokio::task::JoinSet;
@@ -29,13 +31,15 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct DiagnosisFields {
     replicas: Arc<ReplicaManager>,
     zookeeper: Option<ZkMetadata>,
+    certificates: CertificateNotices,
     unreachable: Option<Pin<Box<dyn Future<Output = Vec<Peer>> + Send>>>,
 }
 
 impl DiagnosisFields {
     pub(super) fn new(ctx: &Context, depth: Depth) -> Self {
         let unreachable = (depth == Depth::Peers).then(|| Box::pin(unreachable_peers(ctx)) as _);
-        Self { replicas: ctx.replicas.clone(), zookeeper: ctx.zk_metadata.clone(), unreachable }
+        let certificates = certificate_notices(ctx);
+        Self { replicas: ctx.replicas.clone(), zookeeper: ctx.zk_metadata.clone(), certificates, unreachable }
     }
 
     pub(super) async fn write(self, response: &mut DescribeLogDirsResponse) {
@@ -56,10 +60,27 @@ impl DiagnosisFields {
         }
 
         add_details(&self.replicas, &deleted, response).await;
+        self.certificates.write(response);
         if let Some(unreachable) = self.unreachable {
             diagnosis::write_unreachable(response, &unreachable.await);
         }
     }
+}
+
+fn certificate_notices(ctx: &Context) -> CertificateNotices {
+    let now = now_seconds();
+    let mut notices = CertificateNotices::default();
+    for listener in &ctx.config.stores {
+        for certificate in listener.certificates() {
+            // Java and minikafka still trust a CA in the truststore after it has expired.
+            let is_rejected = certificate.store == Store::Keystore && !certificate.lifetime.is_valid(now);
+            let list = if is_rejected { &mut notices.invalid } else { &mut notices.expiring };
+            list.extend(
+                certificate.notice(now).map(|notice| format!("listener {}: {notice}", listener.name)),
+            );
+        }
+    }
+    notices
 }
 
 /// Adds the reserved space and the stray logs (those no longer assigned to this broker) to each online

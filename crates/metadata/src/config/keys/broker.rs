@@ -36,7 +36,7 @@ const KEYS = [
         .does("Whether a request that auto-creates a topic gets its response when the topic is ready. If false, the first \
                response has a retriable error, as in Apache Kafka.")
         => auto_create_topics_wait_enable: bool,
-    long("certificate.reload.interval.ms").own().or("0").at_least(0)
+    long("certificate.reload.interval.ms").own().or("5000").at_least(0)
         .does("How often to check the keystore and truststore files, including those read by config providers, \
                and reload them if they have changed. Disabled if 0.")
         => certificate_reload_interval_ms: i64,
