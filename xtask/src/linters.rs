@@ -24,6 +24,7 @@ const EXEMPT_SCRIPTS: &[&str] = &[
 const JAVA: &[&str] = &[
     "crates/security/testdata/origins/Make.java",
     "crates/text/testdata/properties/Record.java",
+    "tests/clients/java/Handshakes.java",
     "tests/clients/java/WarmUp.java",
 ];
 
