@@ -70,6 +70,8 @@ pub struct BrokerConfig {
     pub to_brokers: ClientSecurity,
     /// The node's keystores and truststores, which can be reloaded at run time.
     pub stores: Vec<ListenerStores>,
+    /// The certificates for the connections to ZooKeeper, if they use TLS.
+    pub zookeeper_tls: Option<net::tls::TlsClient>,
     /// The static properties that the node was started with.
     pub properties: Arc<StaticConfig>,
     /// The limits of the machine.

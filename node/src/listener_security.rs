@@ -53,6 +53,8 @@ pub(crate) struct NodeSecurity {
     pub(crate) to_controllers: ClientSecurity,
     /// The TLS listeners that this node serves or connects to.
     pub(crate) stores: Vec<ListenerStores>,
+    /// For connections to ZooKeeper. They are open before the rest is read, so the caller sets this.
+    pub(crate) zookeeper: ::zookeeper::client::Security,
 }
 
 impl NodeSecurity {
@@ -92,6 +94,7 @@ impl NodeSecurity {
             )?,
             listeners,
             stores: Vec::new(),
+            zookeeper: Default::default(),
         };
         Ok(Self { stores: security.find_stores(config), ..security })
     }

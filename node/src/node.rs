@@ -47,6 +47,7 @@ use crate::config::certificate_watcher::CertificateWatcher;
 use crate::config::renewal;
 use crate::declared;
 use crate::listener_security::NodeSecurity;
+use crate::listener_security::zookeeper::ZooKeeperClient;
 use crate::log_dirs::OpenDirs;
 use crate::observe::{ObserveError, Observed, Observer};
 use crate::process::limits;
@@ -212,15 +213,15 @@ async fn serve(
         None => StopSignal::Signals(Signals::new()?),
     };
 
-    let security = read_security(config, &cluster)?;
+    let mut security = read_security(config, &cluster)?;
+    security.zookeeper = cluster.security();
     let memory_limit = limits::configured_memory(&config.properties);
     let capacity = match slot {
         Some(slot) => limits::shared_capacity(memory_limit, slot.cluster_size()),
         None => limits::capacity(memory_limit),
     };
     let mut broker_config = broker_config(config, &dirs, &security, capacity);
-    let listeners = renewal::of_node(&broker_config.stores, watcher.watched());
-    watcher.start(listeners);
+    watch_certificates(watcher, &security);
     let bound = bind_broker(&mut broker_config, slot).await?;
 
     let controller = match cluster {
@@ -310,6 +311,24 @@ async fn apply(
         declared::apply(&file, &client, None, declared::CONTAINER_TIMEOUT).await?;
     }
     declared::finish()
+}
+
+impl Cluster {
+    /// How the connections to ZooKeeper are protected.
+    fn security(&self) -> zookeeper::client::Security {
+        match self {
+            Self::KRaft => Default::default(),
+            Self::ZooKeeper(session) => session.security.clone(),
+        }
+    }
+}
+
+fn watch_certificates(watcher: CertificateWatcher, security: &NodeSecurity) {
+    let mut users = renewal::of_node(&security.stores, watcher.watched());
+    if security.zookeeper.has_tls() {
+        users.push(Box::new(ZooKeeperClient(security.zookeeper.clone())));
+    }
+    watcher.start(users);
 }
 
 /// Reads the TLS and SASL settings. In ZooKeeper mode, keystores and truststores that are configured
@@ -525,6 +544,7 @@ fn broker_config(
         authorizer: config.authorizer.clone(),
         to_brokers: security.to_brokers.clone(),
         stores: security.stores.clone(),
+        zookeeper_tls: security.zookeeper.tls_client().cloned(),
         properties: Arc::new(config.properties.clone()),
     }
 }

@@ -35,6 +35,7 @@ use broker::{ListenerStores, Probe};
 use container::HEALTH_ADDRESS;
 use controller::{ControllerHandle, ControllerSnapshot};
 use metadata::config::node::NodeConfig;
+use net::tls::TlsClient;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -125,6 +126,7 @@ pub(crate) struct Observed {
     has_caught_up: AtomicBool,
     peer_access: OnceLock<PeerAccess>,
     stores: OnceLock<Vec<ListenerStores>>,
+    zookeeper_tls: OnceLock<Option<TlsClient>>,
     /// Whether a check has found that no peer rejects this node.
     is_accepted: AtomicBool,
 }
@@ -151,6 +153,7 @@ impl Observed {
             has_caught_up: AtomicBool::new(false),
             peer_access: OnceLock::new(),
             stores: OnceLock::new(),
+            zookeeper_tls: OnceLock::new(),
             is_accepted: AtomicBool::new(false),
         }
     }
@@ -171,7 +174,8 @@ impl Observed {
         let mut text = text::Text::default();
         process_metrics::write(&mut text, self.started);
         broker_metrics::write(&mut text, &self.probe);
-        certificate_metrics::write(&mut text, self.stores.get().map_or(&[], Vec::as_slice));
+        let listeners = self.stores.get().map_or(&[][..], Vec::as_slice);
+        certificate_metrics::write(&mut text, listeners, self.zookeeper_tls.get().and_then(Option::as_ref));
 
         let mut snapshot = ControllerSnapshot::default();
         if let Some(controller) = self.controller.get() {
@@ -247,6 +251,7 @@ impl Observer {
         // This method is called only once, so `set` cannot fail.
         let _ = self.observed.peer_access.set(PeerAccess::new(config, security));
         let _ = self.observed.stores.set(security.stores.clone());
+        let _ = self.observed.zookeeper_tls.set(security.zookeeper.tls_client().cloned());
         let _ = self.observed.controller.set(controller);
     }
 }

@@ -194,6 +194,16 @@ impl ListenerStores {
     }
 }
 
+/// The certificates of each listener, and those for ZooKeeper under the name `zookeeper`. The name of a
+/// listener is in upper case, so it cannot be the same.
+pub fn certificates_by_listener<'a>(
+    listeners: &'a [ListenerStores],
+    zookeeper: Option<&TlsClient>,
+) -> Vec<(&'a str, Vec<CertificateInUse>)> {
+    let of_listeners = listeners.iter().map(|listener| (listener.name.as_str(), listener.certificates()));
+    of_listeners.chain(zookeeper.map(|tls| ("zookeeper", tls.certificates()))).collect()
+}
+
 /// Validates the keystores and truststores that a configuration change would use. `now` and `changed` are
 /// this node's dynamic properties before and after the change. Reads the files on a blocking thread.
 ///

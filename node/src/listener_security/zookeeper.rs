@@ -1,8 +1,11 @@
-//! Reads the TLS, SASL and ACL settings of a node's connections to ZooKeeper.
+//! Reads the TLS, SASL and ACL settings of a node's connections to ZooKeeper, and renews their certificates.
 
 use metadata::config::StaticConfig;
+use net::tls::{CertificateInUse, TlsClient, TlsSettings};
 use security::jaas;
 use zookeeper::client::{Security, SetAcl, Sources};
+
+use crate::config::renewal::{Properties, Renewable};
 
 /// This property comes from Bitnami's `KAFKA_ZOOKEEPER_PROTOCOL`.
 const PROTOCOL: &str = "zookeeper.protocol";
@@ -34,9 +37,68 @@ pub(crate) fn read(
     Err(format!("KAFKA_ZOOKEEPER_PROTOCOL={protocol} {missing}"))
 }
 
+/// A node's connections to ZooKeeper, as the certificate watcher sees them.
+pub(crate) struct ZooKeeperClient(pub(crate) Security);
+
+impl ZooKeeperClient {
+    fn settings(properties: &Properties) -> Result<TlsSettings, String> {
+        let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
+        let lookup = |key: &str| properties.get(key).cloned();
+        let sources = Sources { properties: &lookup, java_options: &java_options, jaas: &Default::default() };
+        Security::read_tls(&sources)
+    }
+}
+
+impl Renewable for ZooKeeperClient {
+    fn name(&self) -> String {
+        "Connections to ZooKeeper".to_owned()
+    }
+
+    fn certificates(&self) -> Vec<CertificateInUse> {
+        self.0.tls_client().map(TlsClient::certificates).unwrap_or_default()
+    }
+
+    fn check(&self, properties: &Properties) -> Result<(), String> {
+        Self::settings(properties)?.check_validity(&self.certificates())
+    }
+
+    fn renew(&self, properties: &Properties) -> Result<(), String> {
+        self.0.renew_tls(Self::settings(properties)?)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn renewed_client_certificate_replaces_the_one_in_the_properties() {
+        let with_certificate = |until: i32| -> Properties {
+            let key = rcgen::KeyPair::generate().unwrap();
+            let mut params = rcgen::CertificateParams::default();
+            params.not_after = rcgen::date_time_ymd(until, 1, 1);
+            let chain = params.self_signed(&key).unwrap().pem();
+            let trusted =
+                concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/security/testdata/origins/certificate.pem");
+            let pairs = [
+                ("client.enable", "true".to_owned()),
+                ("truststore.location", trusted.to_owned()),
+                ("keystore.type", "PEM".to_owned()),
+                ("keystore.key", key.serialize_pem()),
+                ("keystore.certificate.chain", chain),
+            ];
+            pairs.map(|(key, value)| (format!("zookeeper.ssl.{key}"), value)).into()
+        };
+        let security = read(&StaticConfig::new(with_certificate(2100)).unwrap(), "", SetAcl::Never).unwrap();
+        let client = ZooKeeperClient(security.clone());
+
+        assert!(client.check(&with_certificate(2020)).unwrap_err().contains("expired on 2020-01-01"));
+        client.renew(&with_certificate(2200)).unwrap();
+        let now = net::tls::now_seconds();
+        assert!(
+            security.tls_client().unwrap().certificates()[0].lifetime.describe(now).contains("2200-01-01")
+        );
+    }
 
     #[test]
     fn startup_fails_if_bitnamis_zookeeper_protocol_would_not_be_used() {

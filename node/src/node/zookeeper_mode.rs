@@ -57,6 +57,8 @@ pub(crate) struct Session {
     joining: Joining,
     zookeeper: ZooKeeperConfig,
     pub(super) stored: StoredConfig,
+    /// How the session's connections are protected.
+    pub(super) security: zookeeper::client::Security,
 }
 
 /// Connects to ZooKeeper, claims the log directories for that cluster, and sets the broker id in `config`.
@@ -68,8 +70,9 @@ pub(crate) fn join(
     let millis = |ms: u32| Duration::from_millis(ms.into());
     let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     let security = listener_security::zookeeper::read(&config.properties, &java_options, SetAcl::Never);
+    let security = security.map_err(ClusterError::Security)?;
     let ensemble = Ensemble {
-        security: security.map_err(ClusterError::Security)?,
+        security: security.clone(),
         connect: zookeeper.connect.clone(),
         session_timeout: millis(zookeeper.session_timeout_ms),
     };
@@ -104,7 +107,7 @@ pub(crate) fn join(
 
     // Read the dynamic properties early, because the listeners may need the keystores that they name.
     let stored = StoredConfig::find(id, &joining.read(vec![StoredConfig::path(id)])?).unwrap_or_default();
-    Ok((Session { joining, zookeeper: zookeeper.clone(), stored }, dirs))
+    Ok((Session { joining, zookeeper: zookeeper.clone(), stored, security }, dirs))
 }
 
 /// The parts of a running node that are specific to ZooKeeper mode.

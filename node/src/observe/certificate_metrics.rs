@@ -2,20 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use broker::ListenerStores;
-use net::tls::now_seconds;
+use broker::{ListenerStores, certificates_by_listener};
+use net::tls::{TlsClient, now_seconds};
 
 use super::text::{Kind, Text};
 
 /// Writes the families about certificates.
-pub(super) fn write(text: &mut Text, listeners: &[ListenerStores]) {
+pub(super) fn write(text: &mut Text, listeners: &[ListenerStores], zookeeper: Option<&TlsClient>) {
     // Two certificates can have the same labels. The one that expires first is the one to know about.
     let mut samples = BTreeMap::new();
-    for listener in listeners {
-        let mut certificates = listener.certificates();
+    for (listener, mut certificates) in certificates_by_listener(listeners, zookeeper) {
         certificates.sort_by_key(|one| one.lifetime.not_after);
         for one in certificates {
-            let key = (listener.name.as_str(), one.store.name(), one.lifetime.subject.clone());
+            let key = (listener, one.store.name(), one.lifetime.subject.clone());
             samples.entry(key).or_insert(one.lifetime);
         }
     }

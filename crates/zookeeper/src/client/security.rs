@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use net::tls::{Lookup, TlsClient, TlsSettings, read_small_file};
+use parking_lot::Mutex;
 use security::jaas::{self, JaasEntry, JaasFile};
 use security::java_options::system_properties;
 use security::sasl::digest_md5::Credentials;
@@ -59,14 +61,14 @@ pub struct Security {
 #[derive(Clone)]
 pub(super) struct Tls {
     client: TlsClient,
-    settings: TlsSettings,
+    settings: Arc<Mutex<TlsSettings>>,
 }
 
 impl Tls {
     /// Reads the stores again, as ZooKeeper's client does for each connection. While they are unusable, the
     /// old ones stay.
     pub(super) fn reloaded(&self) -> &TlsClient {
-        if let Err(error) = self.client.replace(&self.settings) {
+        if let Err(error) = self.client.replace(&self.settings.lock()) {
             tracing::warn!("The old certificates for ZooKeeper stay in use: {error}");
         }
         &self.client
@@ -99,11 +101,7 @@ impl Security {
     /// A keystore or truststore cannot be used, or the settings ask for a protection that the client would
     /// not have.
     pub fn read(sources: &Sources<'_>, default_acl: SetAcl) -> Result<Self, String> {
-        let mut settings = Settings {
-            sources,
-            system: system_properties(sources.java_options),
-            from_files: BTreeMap::new(),
-        };
+        let mut settings = Settings::of(sources);
 
         let tls = settings.is_true("zookeeper.ssl.client.enable").then(|| settings.tls()).transpose()?;
         let has_keystore = ["zookeeper.ssl.keystore.location", "zookeeper.ssl.keystore.key"]
@@ -132,6 +130,35 @@ impl Security {
     /// Whether connections use TLS.
     pub fn has_tls(&self) -> bool {
         self.tls.is_some()
+    }
+
+    /// The certificates of the connections, if they use TLS.
+    pub fn tls_client(&self) -> Option<&TlsClient> {
+        self.tls.as_ref().map(|tls| &tls.client)
+    }
+
+    /// Reads only the TLS settings, for [`Security::renew_tls`].
+    ///
+    /// # Errors
+    ///
+    /// The settings are invalid.
+    pub fn read_tls(sources: &Sources<'_>) -> Result<TlsSettings, String> {
+        let mut settings = Settings::of(sources);
+        settings.read_password_files();
+        TlsSettings::read(&|key| settings.as_listener_property(key))
+    }
+
+    /// Uses these settings for the new connections of all clones. It does nothing without TLS.
+    ///
+    /// # Errors
+    ///
+    /// A store is unusable. The old settings stay in use.
+    pub fn renew_tls(&self, settings: TlsSettings) -> Result<(), String> {
+        let Some(tls) = &self.tls else { return Ok(()) };
+        let mut current = tls.settings.lock();
+        tls.client.replace(&settings)?;
+        *current = settings;
+        Ok(())
     }
 
     /// Whether the client logs in with SASL.
@@ -169,7 +196,11 @@ struct Settings<'a> {
     from_files: BTreeMap<&'static str, String>,
 }
 
-impl Settings<'_> {
+impl<'a> Settings<'a> {
+    fn of(sources: &'a Sources<'a>) -> Self {
+        Self { sources, system: system_properties(sources.java_options), from_files: BTreeMap::new() }
+    }
+
     /// The value of a property, unless it is empty.
     fn get(&self, key: &str) -> Option<String> {
         let of_system = || {
@@ -212,7 +243,9 @@ impl Settings<'_> {
         }
 
         let settings = TlsSettings::read(&|key| self.as_listener_property(key));
-        let tls = settings.and_then(|settings| Ok(Tls { client: TlsClient::new(&settings)?, settings }));
+        let tls = settings.and_then(|settings| {
+            Ok(Tls { client: TlsClient::new(&settings)?, settings: Arc::new(Mutex::new(settings)) })
+        });
         tls.map_err(|error| format!("TLS to ZooKeeper: {error}").replace(" ssl.", " zookeeper.ssl."))
     }
 

@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::cluster::peers::Peers;
+use crate::config::certificates::certificates_by_listener;
 use crate::context::Context;
 use crate::metadata_cache::MetadataCache;
 use crate::metadata_source::zookeeper::ZkMetadata;
@@ -70,14 +71,14 @@ impl DiagnosisFields {
 fn certificate_notices(ctx: &Context) -> CertificateNotices {
     let now = now_seconds();
     let mut notices = CertificateNotices::default();
-    for listener in &ctx.config.stores {
-        for certificate in listener.certificates() {
+    for (listener, certificates) in
+        certificates_by_listener(&ctx.config.stores, ctx.config.zookeeper_tls.as_ref())
+    {
+        for certificate in certificates {
             // Java and minikafka still trust a CA in the truststore after it has expired.
             let is_rejected = certificate.store == Store::Keystore && !certificate.lifetime.is_valid(now);
             let list = if is_rejected { &mut notices.invalid } else { &mut notices.expiring };
-            list.extend(
-                certificate.notice(now).map(|notice| format!("listener {}: {notice}", listener.name)),
-            );
+            list.extend(certificate.notice(now).map(|notice| format!("listener {listener}: {notice}")));
         }
     }
     notices
