@@ -25,7 +25,7 @@ use storage::validate::{CompressionType, DEFAULT_MAX_DECOMPRESSED_BYTES, Validat
 use storage::{AppendOrigin, LogConfig, TopicPartition};
 use uuid::Uuid;
 
-use self::certificates::ListenerStores;
+use self::certificates::{ListenerStores, SourceTls};
 use crate::limits::connections::Capacity;
 pub use metadata::config::ReservedSpace;
 
@@ -70,8 +70,8 @@ pub struct BrokerConfig {
     pub to_brokers: ClientSecurity,
     /// The node's keystores and truststores, which can be reloaded at run time.
     pub stores: Vec<ListenerStores>,
-    /// The certificates for the connections to ZooKeeper, if they use TLS.
-    pub zookeeper_tls: Option<net::tls::TlsClient>,
+    /// The certificates for the connections to the metadata source, unless they belong to a listener.
+    pub source_tls: Option<SourceTls>,
     /// The static properties that the node was started with.
     pub properties: Arc<StaticConfig>,
     /// The limits of the machine.

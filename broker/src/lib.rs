@@ -53,7 +53,9 @@ pub use cluster::controller_channel::{
     ControllerCall, ControllerChannel, ControllerResponse, ControllerUnavailable, Origin,
 };
 pub use cluster::lifecycle::RegistrationError;
-pub use config::certificates::{KeystoreError, ListenerStores, StoreSources, certificates_by_listener};
+pub use config::certificates::{
+    KeystoreError, ListenerStores, SourceTls, StoreSources, certificates_by_listener,
+};
 pub use connection_state::ConnectionState;
 pub use coordinator::group;
 pub use dev::*;

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::ListenerStores;
+use broker::{ListenerStores, SourceTls};
 use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
@@ -97,6 +97,11 @@ impl NodeSecurity {
             zookeeper: Default::default(),
         };
         Ok(Self { stores: security.find_stores(config), ..security })
+    }
+
+    /// The certificates for ZooKeeper, if its connections use TLS.
+    pub(crate) fn source_tls(&self) -> Option<SourceTls> {
+        self.zookeeper.tls_client().map(|client| SourceTls { name: "zookeeper", client: client.clone() })
     }
 
     /// Returns the TLS and SASL settings of a listener.

@@ -544,7 +544,7 @@ fn broker_config(
         authorizer: config.authorizer.clone(),
         to_brokers: security.to_brokers.clone(),
         stores: security.stores.clone(),
-        zookeeper_tls: security.zookeeper.tls_client().cloned(),
+        source_tls: security.source_tls(),
         properties: Arc::new(config.properties.clone()),
     }
 }

@@ -31,11 +31,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 use std::{fmt, io};
 
-use broker::{ListenerStores, Probe};
+use broker::{ListenerStores, Probe, SourceTls};
 use container::HEALTH_ADDRESS;
 use controller::{ControllerHandle, ControllerSnapshot};
 use metadata::config::node::NodeConfig;
-use net::tls::TlsClient;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -126,7 +125,7 @@ pub(crate) struct Observed {
     has_caught_up: AtomicBool,
     peer_access: OnceLock<PeerAccess>,
     stores: OnceLock<Vec<ListenerStores>>,
-    zookeeper_tls: OnceLock<Option<TlsClient>>,
+    source_tls: OnceLock<Option<SourceTls>>,
     /// Whether a check has found that no peer rejects this node.
     is_accepted: AtomicBool,
 }
@@ -153,7 +152,7 @@ impl Observed {
             has_caught_up: AtomicBool::new(false),
             peer_access: OnceLock::new(),
             stores: OnceLock::new(),
-            zookeeper_tls: OnceLock::new(),
+            source_tls: OnceLock::new(),
             is_accepted: AtomicBool::new(false),
         }
     }
@@ -175,7 +174,7 @@ impl Observed {
         process_metrics::write(&mut text, self.started);
         broker_metrics::write(&mut text, &self.probe);
         let listeners = self.stores.get().map_or(&[][..], Vec::as_slice);
-        certificate_metrics::write(&mut text, listeners, self.zookeeper_tls.get().and_then(Option::as_ref));
+        certificate_metrics::write(&mut text, listeners, self.source_tls.get().and_then(Option::as_ref));
 
         let mut snapshot = ControllerSnapshot::default();
         if let Some(controller) = self.controller.get() {
@@ -251,7 +250,7 @@ impl Observer {
         // This method is called only once, so `set` cannot fail.
         let _ = self.observed.peer_access.set(PeerAccess::new(config, security));
         let _ = self.observed.stores.set(security.stores.clone());
-        let _ = self.observed.zookeeper_tls.set(security.zookeeper.tls_client().cloned());
+        let _ = self.observed.source_tls.set(security.source_tls());
         let _ = self.observed.controller.set(controller);
     }
 }

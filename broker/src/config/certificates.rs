@@ -194,14 +194,22 @@ impl ListenerStores {
     }
 }
 
-/// The certificates of each listener, and those for ZooKeeper under the name `zookeeper`. The name of a
-/// listener is in upper case, so it cannot be the same.
+/// The TLS of the connections to a metadata source that is not a Kafka node.
+#[derive(Clone, Debug)]
+pub struct SourceTls {
+    /// What reports show in place of a listener's name. Those are in upper case, so this must not be.
+    pub name: &'static str,
+    /// The certificates.
+    pub client: TlsClient,
+}
+
+/// The certificates of each listener, and those for the metadata source.
 pub fn certificates_by_listener<'a>(
     listeners: &'a [ListenerStores],
-    zookeeper: Option<&TlsClient>,
+    source: Option<&SourceTls>,
 ) -> Vec<(&'a str, Vec<CertificateInUse>)> {
     let of_listeners = listeners.iter().map(|listener| (listener.name.as_str(), listener.certificates()));
-    of_listeners.chain(zookeeper.map(|tls| ("zookeeper", tls.certificates()))).collect()
+    of_listeners.chain(source.map(|tls| (tls.name, tls.client.certificates()))).collect()
 }
 
 /// Validates the keystores and truststores that a configuration change would use. `now` and `changed` are

@@ -917,7 +917,7 @@ pub(crate) mod tests {
             authorizer: None,
             to_brokers: Default::default(),
             stores: Vec::new(),
-            zookeeper_tls: None,
+            source_tls: None,
             log_dirs: Default::default(),
             properties: Arc::new(metadata::config::StaticConfig::new(properties).unwrap()),
         };

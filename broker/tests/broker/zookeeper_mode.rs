@@ -263,7 +263,7 @@ fn config() -> BrokerConfig {
         authorizer: None,
         to_brokers: Default::default(),
         stores: Vec::new(),
-        zookeeper_tls: None,
+        source_tls: None,
         log_dirs: Default::default(),
         waits_for_auto_created_topics: true,
         properties: Arc::new(metadata::config::StaticConfig::new(properties).unwrap()),

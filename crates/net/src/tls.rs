@@ -2,7 +2,7 @@
 
 pub(crate) mod cause;
 pub mod java_options;
-pub(crate) mod keys;
+mod keys;
 #[cfg(feature = "server")]
 mod listener;
 mod settings;
@@ -87,7 +87,8 @@ impl TlsClient {
         let name = ServerName::try_from(host.to_owned()).map_err(invalid_name)?;
         let Outgoing { config, keys } = self.config.read().clone();
         let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
-        let mut stream = TlsStream::new(socket, tls.into()).presenting(keys);
+        let mut stream = TlsStream::new(socket, tls.into())
+            .explaining(move |error| cause::explain(error, keys.as_deref()));
         stream.handshake().await?;
         Ok(stream)
     }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use broker::{ListenerStores, certificates_by_listener};
-use net::tls::{TlsClient, now_seconds};
+use broker::{ListenerStores, SourceTls, certificates_by_listener};
+use net::tls::now_seconds;
 
 use super::text::{Kind, Text};
 
 /// Writes the families about certificates.
-pub(super) fn write(text: &mut Text, listeners: &[ListenerStores], zookeeper: Option<&TlsClient>) {
+pub(super) fn write(text: &mut Text, listeners: &[ListenerStores], source: Option<&SourceTls>) {
     // Two certificates can have the same labels. The one that expires first is the one to know about.
     let mut samples = BTreeMap::new();
-    for (listener, mut certificates) in certificates_by_listener(listeners, zookeeper) {
+    for (listener, mut certificates) in certificates_by_listener(listeners, source) {
         certificates.sort_by_key(|one| one.lifetime.not_after);
         for one in certificates {
             let key = (listener, one.store.name(), one.lifetime.subject.clone());

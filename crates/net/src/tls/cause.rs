@@ -43,7 +43,7 @@ pub(super) fn note<'a>(error: &Error, chain: impl Iterator<Item = &'a [u8]>, now
 }
 
 /// Converts an error of rustls. `own` has the keys that this side presents.
-pub(crate) fn explain(error: Error, own: Option<&Keys>) -> io::Error {
+pub(super) fn explain(error: Error, own: Option<&Keys>) -> io::Error {
     let cause = match &error {
         Error::AlertReceived(alert) => own.and_then(|own| of_own(*alert, own)),
         _ => REJECTED.take().filter(|_| is_about_dates(&error)),

@@ -62,7 +62,7 @@ pub fn now_seconds() -> i64 {
 
 /// The usable keys of a keystore.
 #[derive(Debug)]
-pub(crate) struct Keys(Vec<Key>);
+pub(super) struct Keys(Vec<Key>);
 
 #[derive(Debug)]
 struct Key {

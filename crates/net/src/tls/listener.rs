@@ -137,7 +137,8 @@ impl TlsListener {
     pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(TlsStream, Option<String>)> {
         let Current { config, keys } = self.current.read().clone();
         let tls = ServerConnection::new(config).map_err(io::Error::other)?;
-        let mut stream = TlsStream::new(socket, tls.into()).presenting(Some(keys));
+        let mut stream =
+            TlsStream::new(socket, tls.into()).explaining(move |error| explain(error, Some(&keys)));
         if let Err(error) = stream.handshake().await {
             if error.kind() == io::ErrorKind::InvalidData {
                 // Give the client time to read the alert, which has the reason.

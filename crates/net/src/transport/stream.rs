@@ -13,7 +13,6 @@ use std::future::poll_fn;
 use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 #[cfg(feature = "server")]
@@ -23,8 +22,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::pool;
-use crate::tls::cause::explain;
-use crate::tls::keys::Keys;
 
 /// The maximum number of bytes that a peer may send during the handshake. rustls alone would buffer 64 KiB
 /// for an unauthenticated peer. Java allows 32 KiB for each message.
@@ -46,8 +43,8 @@ pub(crate) struct TlsStream {
     allowance: usize,
     /// What is left of [`KEY_BYTES`]. At 0, the key is updated before more bytes are encrypted.
     key_bytes: u64,
-    /// This side's certificates, which may explain an alert of the peer.
-    own_keys: Option<Arc<Keys>>,
+    /// Converts an error of rustls, directly after the call that has returned it.
+    explain: Box<dyn Fn(rustls::Error) -> io::Error + Send + Sync>,
 }
 
 impl TlsStream {
@@ -59,13 +56,16 @@ impl TlsStream {
             unread: 0..0,
             allowance: HANDSHAKE_BYTES,
             key_bytes: KEY_BYTES,
-            own_keys: None,
+            explain: Box::new(|error| io::Error::new(io::ErrorKind::InvalidData, error)),
         }
     }
 
-    /// Records which keys this side presents.
-    pub(crate) fn presenting(self, own_keys: Option<Arc<Keys>>) -> Self {
-        Self { own_keys, ..self }
+    /// Sets how the errors of rustls are converted.
+    pub(crate) fn explaining(
+        self,
+        explain: impl Fn(rustls::Error) -> io::Error + Send + Sync + 'static,
+    ) -> Self {
+        Self { explain: Box::new(explain), ..self }
     }
 
     /// Runs the TLS handshake.
@@ -158,7 +158,7 @@ impl TlsStream {
             // Try to send the alert that tells the peer what is wrong. The alert is lost if the socket would
             // block.
             let _ = self.try_flush();
-            return Poll::Ready(Err(explain(error, self.own_keys.as_deref())));
+            return Poll::Ready(Err((self.explain)(error)));
         }
         if self.tls.wants_write() && !is_handshake {
             self.try_flush()?;

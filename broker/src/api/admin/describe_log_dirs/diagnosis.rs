@@ -72,7 +72,7 @@ fn certificate_notices(ctx: &Context) -> CertificateNotices {
     let now = now_seconds();
     let mut notices = CertificateNotices::default();
     for (listener, certificates) in
-        certificates_by_listener(&ctx.config.stores, ctx.config.zookeeper_tls.as_ref())
+        certificates_by_listener(&ctx.config.stores, ctx.config.source_tls.as_ref())
     {
         for certificate in certificates {
             // Java and minikafka still trust a CA in the truststore after it has expired.
