@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::ListenerStores;
+use broker::{ListenerStores, SourceTls};
 use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
@@ -53,6 +53,8 @@ pub(crate) struct NodeSecurity {
     pub(crate) to_controllers: ClientSecurity,
     /// The TLS listeners that this node serves or connects to.
     pub(crate) stores: Vec<ListenerStores>,
+    /// For connections to ZooKeeper. They are open before the rest is read, so the caller sets this.
+    pub(crate) zookeeper: ::zookeeper::client::Security,
 }
 
 impl NodeSecurity {
@@ -92,8 +94,14 @@ impl NodeSecurity {
             )?,
             listeners,
             stores: Vec::new(),
+            zookeeper: Default::default(),
         };
         Ok(Self { stores: security.find_stores(config), ..security })
+    }
+
+    /// The certificates for ZooKeeper, if its connections use TLS.
+    pub(crate) fn source_tls(&self) -> Option<SourceTls> {
+        self.zookeeper.tls_client().map(|client| SourceTls { name: "zookeeper", client: client.clone() })
     }
 
     /// Returns the TLS and SASL settings of a listener.

@@ -43,6 +43,8 @@ pub(crate) struct TlsStream {
     allowance: usize,
     /// What is left of [`KEY_BYTES`]. At 0, the key is updated before more bytes are encrypted.
     key_bytes: u64,
+    /// Converts an error of rustls, directly after the call that has returned it.
+    explain: Box<dyn Fn(rustls::Error) -> io::Error + Send + Sync>,
 }
 
 impl TlsStream {
@@ -54,7 +56,16 @@ impl TlsStream {
             unread: 0..0,
             allowance: HANDSHAKE_BYTES,
             key_bytes: KEY_BYTES,
+            explain: Box::new(|error| io::Error::new(io::ErrorKind::InvalidData, error)),
         }
+    }
+
+    /// Sets how the errors of rustls are converted.
+    pub(crate) fn explaining(
+        self,
+        explain: impl Fn(rustls::Error) -> io::Error + Send + Sync + 'static,
+    ) -> Self {
+        Self { explain: Box::new(explain), ..self }
     }
 
     /// Runs the TLS handshake.
@@ -147,7 +158,7 @@ impl TlsStream {
             // Try to send the alert that tells the peer what is wrong. The alert is lost if the socket would
             // block.
             let _ = self.try_flush();
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, error)));
+            return Poll::Ready(Err((self.explain)(error)));
         }
         if self.tls.wants_write() && !is_handshake {
             self.try_flush()?;
