@@ -15,7 +15,7 @@ import { href, load, place, redraw } from "./state.js";
  * @typedef {{user: string, client: string, requests: number, producedBytes: number, fetchedBytes: number,
  *   throttledMs: number}} Client
  * @typedef {{id: number, disks: {rows?: Disk[], error?: string}, configs: {rows?: Config[], error?: string},
- *   clients: Client[] | null}} Described
+ *   clients?: Client[]}} Described
  */
 
 const BROKER_MS = 2000;

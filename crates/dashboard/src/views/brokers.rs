@@ -15,6 +15,7 @@ pub(crate) struct BrokerView {
     id: i32,
     disks: Part<DiskView>,
     configs: Part<ConfigView>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     clients: Option<Vec<ClientTraffic>>,
 }
 
