@@ -23,14 +23,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::{ListenerStores, SourceTls};
+use broker::{ListenerStores, SourceTls, StoreSources};
 use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
 use metadata::config::{Layers, StaticConfig, Value};
 use net::client::{Backoff, ClientSecurity, Login};
 use net::http::Endpoint;
-use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
+use net::tls::{TlsClient, TlsListener, TlsSettings};
 use net::{Protection, SaslListener};
 use security::jaas::{self, JaasEntry, JaasFile};
 use security::principal_rules::PrincipalRules;
@@ -119,21 +119,18 @@ impl NodeSecurity {
             } else {
                 self.to_brokers.tls().filter(|_| *name == config.inter_broker_listener_name).cloned()
             };
-            let trusts_itself = || {
+            let sources = || {
                 let keys = ListenerKeys::new(Layers::of(&config.properties), name, protocol);
                 let settings = TlsSettings::read(&|key| keys.get(key).map(str::to_owned));
-                settings.and_then(|settings| rehearse(&settings, &settings)).is_ok()
+                settings.as_ref().map(StoreSources::starting_with).unwrap_or_default()
             };
-            let joins_brokers =
-                outgoing.is_some() && *name == config.inter_broker_listener_name && trusts_itself();
             (incoming.is_some() || outgoing.is_some()).then(|| ListenerStores {
                 name: name.clone(),
                 protocol,
                 is_controller_listener: config.controller_listener_names.contains(name),
                 incoming,
                 outgoing,
-                joins_brokers,
-                sources: Arc::default(),
+                sources: Arc::new(sources().into()),
             })
         };
         config.protocols.iter().filter_map(|(name, protocol)| of(name, *protocol)).collect()

@@ -324,7 +324,7 @@ impl Cluster {
 }
 
 fn watch_certificates(watcher: CertificateWatcher, security: &NodeSecurity) {
-    let mut users = renewal::of_node(&security.stores, watcher.watched());
+    let mut users = renewal::of_node(&security.stores);
     if security.zookeeper.has_tls() {
         users.push(Box::new(ZooKeeperClient(security.zookeeper.clone())));
     }

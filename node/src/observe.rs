@@ -210,7 +210,10 @@ impl Observer {
             match listener {
                 MetricsListener::Http { host, port } => {
                     let socket = bind(host, *port).map_err(failed)?;
-                    address = address.or(socket.local_addr().ok());
+                    // A socket for 0.0.0.0 reports itself as IPv6, because it serves both families.
+                    let as_given =
+                        |bound: SocketAddr| SocketAddr::new(host.parse().unwrap_or(bound.ip()), bound.port());
+                    address = address.or(socket.local_addr().ok().map(as_given));
                     runtime.spawn(http::serve(socket, observed, stop));
                 }
                 MetricsListener::Unix(path) => {

@@ -4,8 +4,8 @@
 //! files are also checked for changes every `certificate.reload.interval.ms`. Open connections keep the
 //! old certificate.
 //!
-//! An unusable keystore or truststore is rejected, including one that would stop the brokers from connecting
-//! to each other. A client that requested new values gets an error. If only the file has changed, the reason
+//! An unusable keystore or truststore is rejected, including one that would stop the nodes from connecting
+//! to each other. A client that has set its properties gets an error. If only the file has changed, the reason
 //! is logged, as in Apache Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ use metadata::config::listeners::SecurityProtocol;
 use metadata::config::{Layers, StaticConfig};
 use metadata::delta::MetadataDelta;
 use metadata::image::ConfigResource;
-use net::tls::{CertificateInUse, TlsClient, TlsListener, TlsSettings, rehearse};
+use net::tls::{CertificateInUse, TlsClient, TlsListener, TlsSettings, TrialNode};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -55,12 +55,6 @@ pub struct ListenerStores {
     pub incoming: Option<Arc<TlsListener>>,
     /// The TLS client with which this node connects to the same listener on other nodes.
     pub outgoing: Option<TlsClient>,
-    /// Whether a new keystore or truststore is accepted only if brokers can use it to connect to each other.
-    ///
-    /// This is true for the inter-broker listener, unless the stores that it started with fail that check
-    /// too. They may do so in a single-broker cluster, because a lone broker does not need to trust its own
-    /// certificate.
-    pub joins_brokers: bool,
     /// The properties that the stores are loaded from. All clones share them, and a reload holds the lock.
     pub sources: Arc<Mutex<StoreSources>>,
 }
@@ -71,6 +65,28 @@ pub struct ListenerStores {
 pub struct StoreSources {
     renewed: Option<Arc<StaticConfig>>,
     dynamic: BTreeMap<String, String>,
+    /// The stores that are in use, which stand for those of the other nodes. `None` if they cannot serve as
+    /// both a client's and a server's.
+    loaded: Option<TrialNode>,
+}
+
+impl StoreSources {
+    /// For a listener that has started with these settings.
+    pub fn starting_with(settings: &TlsSettings) -> Self {
+        Self { loaded: TrialNode::new(settings).ok(), ..Self::default() }
+    }
+}
+
+/// Why the stores are loaded, which decides what they are checked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    /// They were checked when a client set them. That may have been long ago, in several steps that have left
+    /// the static stores behind.
+    Stored,
+    /// A client asks for it.
+    Requested,
+    /// A file has changed, perhaps before it is complete.
+    Noticed,
 }
 
 impl fmt::Debug for StoreSources {
@@ -102,14 +118,34 @@ impl ListenerStores {
     }
 
     /// Returns the TLS settings, after checking that they work for incoming and outgoing connections.
-    fn validated_settings(&self, layers: &Layers<'_>) -> Result<TlsSettings, String> {
+    fn validated_settings(
+        &self,
+        loaded: Option<&TrialNode>,
+        layers: &Layers<'_>,
+        occasion: Occasion,
+    ) -> Result<TlsSettings, String> {
         let settings = self.settings(layers)?;
         self.incoming.iter().try_for_each(|tls| tls.check(&settings))?;
         if self.outgoing.is_some() {
             TlsClient::new(&settings)?;
         }
-        if self.joins_brokers {
-            rehearse(&settings, &settings)?;
+        if occasion != Occasion::Stored {
+            settings.check_validity(&self.certificates())?;
+        }
+
+        // Stores that do not trust themselves, or have expired, say nothing about what peers accept.
+        let Some(old) = loaded.filter(|old| old.connect(old).is_ok()) else { return Ok(settings) };
+        match (self.outgoing.is_some(), occasion) {
+            (true, Occasion::Stored) => check_between_nodes(&settings, None)?,
+            (true, _) => check_between_nodes(&settings, Some(old))?,
+            (false, Occasion::Noticed) => {
+                let new = TrialNode::new(&settings)?;
+                let why = |error| {
+                    format!("unlike the old one, it does not lead to a CA of the truststore: {error}")
+                };
+                new.connect(&new).map_err(why)?;
+            }
+            (false, _) => {}
         }
         Ok(settings)
     }
@@ -129,25 +165,27 @@ impl ListenerStores {
             .find(|correct| correct != name && correct.eq_ignore_ascii_case(name))
     }
 
-    /// Validates the stores in the `changed` configuration. This blocks on file operations.
-    fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
-        let new = self.validated_settings(changed)?;
-
-        // The other brokers still use certificates like the old ones, so a broker with the new stores must be
-        // able to connect to one with the old stores, and vice versa. Skip this check if the old files are
-        // missing or damaged.
-        match self.settings(now) {
-            Ok(old) if self.joins_brokers && rehearse(&old, &old).is_ok() => {
-                rehearse(&old, &new).and_then(|()| rehearse(&new, &old))
-            }
-            _ => Ok(()),
-        }
+    fn replace(
+        &self,
+        loaded: &mut Option<TrialNode>,
+        layers: &Layers<'_>,
+        occasion: Occasion,
+    ) -> Result<(), String> {
+        let settings = self.validated_settings(loaded.as_ref(), layers, occasion)?;
+        self.incoming.iter().try_for_each(|tls| tls.replace(&settings))?;
+        self.outgoing.iter().try_for_each(|tls| tls.replace(&settings))?;
+        *loaded = TrialNode::new(&settings).ok();
+        Ok(())
     }
 
-    fn replace(&self, layers: &Layers<'_>) -> Result<(), String> {
-        let settings = self.validated_settings(layers)?;
-        self.incoming.iter().try_for_each(|tls| tls.replace(&settings))?;
-        self.outgoing.iter().try_for_each(|tls| tls.replace(&settings))
+    /// The paths of the stores that are set dynamically.
+    pub fn dynamic_paths(&self) -> Vec<String> {
+        let dynamic = &self.sources.lock().dynamic;
+        dynamic
+            .iter()
+            .filter(|(key, _)| key.ends_with("store.location"))
+            .map(|(_, path)| path.clone())
+            .collect()
     }
 
     /// Reloads the stores if `delta` changes this node's dynamic configuration. If the dynamic values were
@@ -159,10 +197,18 @@ impl ListenerStores {
         }
 
         // Ignore the cluster-wide defaults, because certificates can only be set per node.
-        let mut sources = self.sources.lock();
-        sources.dynamic = delta.after().configs.of(&own).into_iter().collect();
+        let StoreSources { renewed, dynamic, loaded } = &mut *self.sources.lock();
+        let fixed = renewed.as_deref().unwrap_or(fixed);
+        let before = std::mem::replace(dynamic, delta.after().configs.of(&own).into_iter().collect());
+        let layers = with_own(fixed, dynamic);
+        let has_new_values = self.is_changed(&with_own(fixed, &before), &layers);
+
         let name = &self.name;
-        match self.replace(&with_own(sources.renewed.as_deref().unwrap_or(fixed), &sources.dynamic)) {
+        match self.replace(
+            loaded,
+            &layers,
+            if has_new_values { Occasion::Stored } else { Occasion::Requested },
+        ) {
             Ok(()) => {
                 tracing::info!("Listener {name}: reloaded the keystore and truststore for new connections")
             }
@@ -170,16 +216,14 @@ impl ListenerStores {
         }
     }
 
-    /// Checks whether [`ListenerStores::renew`] would succeed, with a certificate that is valid now. If
-    /// `joins_nodes` is true, this also checks that nodes can connect to each other with the new stores.
+    /// Checks whether [`ListenerStores::renew`] would succeed.
     ///
     /// # Errors
     /// The reason why the stores are unusable.
-    pub fn check_renewal(&self, fixed: &StaticConfig, joins_nodes: bool) -> Result<(), KeystoreError> {
-        let settings =
-            self.validated_settings(&with_own(fixed, &self.sources.lock().dynamic)).map_err(KeystoreError)?;
-        settings.check_validity(&self.certificates()).map_err(KeystoreError)?;
-        if joins_nodes { rehearse(&settings, &settings).map_err(KeystoreError) } else { Ok(()) }
+    pub fn check_renewal(&self, fixed: &StaticConfig) -> Result<(), KeystoreError> {
+        let StoreSources { dynamic, loaded, .. } = &*self.sources.lock();
+        let checked = self.validated_settings(loaded.as_ref(), &with_own(fixed, dynamic), Occasion::Noticed);
+        checked.map(drop).map_err(KeystoreError)
     }
 
     /// Reloads the stores with new values of the static `ssl.*` properties. This blocks on file operations.
@@ -187,11 +231,23 @@ impl ListenerStores {
     /// # Errors
     /// The reason why the stores are unusable.
     pub fn renew(&self, fixed: Arc<StaticConfig>) -> Result<(), KeystoreError> {
-        let mut sources = self.sources.lock();
-        self.replace(&with_own(&fixed, &sources.dynamic)).map_err(KeystoreError)?;
-        sources.renewed = Some(fixed);
+        let StoreSources { renewed, dynamic, loaded } = &mut *self.sources.lock();
+        self.replace(loaded, &with_own(&fixed, dynamic), Occasion::Noticed).map_err(KeystoreError)?;
+        *renewed = Some(fixed);
         Ok(())
     }
+}
+
+/// Checks that nodes with the new stores can connect to each other, and to nodes that still have the `old` ones.
+fn check_between_nodes(settings: &TlsSettings, old: Option<&TrialNode>) -> Result<(), String> {
+    let new = &TrialNode::new(settings)?;
+    let why =
+        |error| format!("brokers could not connect to each other with this keystore and truststore: {error}");
+    new.connect(new).map_err(why)?;
+
+    let Some(old) = old else { return Ok(()) };
+    let advice = "To change the CA, first add the new one to the truststores of all nodes";
+    old.connect(new).and_then(|()| new.connect(old)).map_err(|error| format!("{}. {advice}", why(error)))
 }
 
 /// The TLS of the connections to a metadata source that is not a Kafka node.
@@ -213,7 +269,7 @@ pub fn certificates_by_listener<'a>(
 }
 
 /// Validates the keystores and truststores that a configuration change would use. `now` and `changed` are
-/// this node's dynamic properties before and after the change. Reads the files on a blocking thread.
+/// this node's dynamic properties before and after the change, which sets the `named` ones. Reads the files on a blocking thread.
 ///
 /// # Errors
 /// The reason why a listener cannot use its new stores.
@@ -222,8 +278,10 @@ pub(crate) async fn check(
     fixed: &Arc<StaticConfig>,
     now: BTreeMap<String, String>,
     changed: BTreeMap<String, String>,
+    named: &[String],
 ) -> Result<(), String> {
-    let (affected, fixed) = (affected(listeners, fixed, &now, &changed)?, fixed.clone());
+    let affected = affected(listeners, fixed, &now, &changed, named)?;
+    let fixed = fixed.clone();
     if affected.is_empty() {
         return Ok(());
     }
@@ -235,8 +293,14 @@ pub(crate) async fn check(
         let checked = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             affected.iter().try_for_each(|listener| {
-                let fixed = listener.sources.lock().renewed.clone().unwrap_or_else(|| fixed.clone());
-                let checked = listener.check(&with_own(&fixed, &now), &with_own(&fixed, &changed));
+                // The lock is not held while files are read, because a client may name one that hangs.
+                let (renewed, loaded) = {
+                    let sources = listener.sources.lock();
+                    (sources.renewed.clone(), sources.loaded.clone())
+                };
+                let layers = with_own(renewed.as_ref().unwrap_or(&fixed), &changed);
+                let checked =
+                    listener.validated_settings(loaded.as_ref(), &layers, Occasion::Requested).map(drop);
                 checked.map_err(|error| format!("Invalid dynamic configuration: {}: {error}", listener.name))
             })
         });
@@ -256,6 +320,7 @@ fn affected(
     fixed: &StaticConfig,
     now: &BTreeMap<String, String>,
     changed: &BTreeMap<String, String>,
+    named: &[String],
 ) -> Result<Vec<ListenerStores>, String> {
     let (before, after) = (with_own(fixed, now), with_own(fixed, changed));
     for name in changed.keys().filter(|name| !now.contains_key(*name)) {
@@ -263,7 +328,14 @@ fn affected(
             return Err(format!("Changing {name} has no effect here: the correct name is {correct}."));
         }
     }
-    Ok(listeners.iter().filter(|listener| listener.is_changed(&before, &after)).cloned().collect())
+
+    // Setting a property to its current value is how a client asks for a reload.
+    let is_affected = |listener: &&ListenerStores| {
+        let keys = listener.keys(&after);
+        listener.is_changed(&before, &after)
+            || RELOADABLE_KEYS.iter().any(|key| named.contains(&keys.name_of(key)))
+    };
+    Ok(listeners.iter().filter(is_affected).cloned().collect())
 }
 
 fn with_own<'a>(fixed: &'a StaticConfig, own: &'a BTreeMap<String, String>) -> Layers<'a> {

@@ -7,6 +7,8 @@ mod keys;
 mod listener;
 mod settings;
 mod small_file;
+#[cfg(feature = "server")]
+mod trial;
 mod trust;
 
 use std::fmt;
@@ -21,10 +23,12 @@ use tokio::net::TcpStream;
 
 pub use self::keys::{CertificateInUse, Store, now_seconds};
 #[cfg(feature = "server")]
-pub use self::listener::{TlsListener, rehearse};
+pub use self::listener::TlsListener;
 use self::settings::Outgoing;
 pub use self::settings::{ClientAuth, TlsSettings};
 pub use self::small_file::read_small_file;
+#[cfg(feature = "server")]
+pub use self::trial::TrialNode;
 pub use crate::Lookup;
 use crate::transport::TlsStream;
 

@@ -15,8 +15,8 @@ use crate::lifetime::Lifetime;
 pub struct Candidate {
     /// The key's own certificate.
     pub own: Lifetime,
-    /// The rest of the chain.
-    pub authorities: Vec<Lifetime>,
+    /// The CAs of the chain that lead up from it. A bundle may have others, which no peer looks at.
+    authorities: Vec<Lifetime>,
     /// The DER-encoded issuer of each certificate of the chain.
     issuers: Vec<Vec<u8>>,
     names: HostNames,
@@ -46,16 +46,21 @@ pub struct Flaws {
 impl Candidate {
     /// `None` if the first certificate is missing or cannot be parsed.
     pub fn of(chain: &[CertificateDer<'_>], purpose: Purpose) -> Option<Self> {
-        let (own, authorities) = chain.split_first()?;
+        let own = chain.first()?;
         let parsed = chain.iter().filter_map(|one| X509Certificate::from_der(one).ok());
         Some(Self {
             own: Lifetime::of(own)?,
-            authorities: authorities.iter().filter_map(|one| Lifetime::of(one)).collect(),
+            authorities: issuers_in(chain),
             issuers: parsed.map(|(_, one)| one.issuer().as_raw().to_vec()).collect(),
             names: HostNames::of(own),
             purpose,
             suits_purpose: check_purpose(own, purpose).is_ok(),
         })
+    }
+
+    /// The certificates that must be valid for the key to work.
+    pub fn chain(&self) -> impl Iterator<Item = &Lifetime> {
+        std::iter::once(&self.own).chain(&self.authorities)
     }
 
     /// Judges the key at the time `now`, in seconds since the Unix epoch.
@@ -71,12 +76,17 @@ impl Candidate {
 
     /// Whether this key takes over without a gap when `other` expires.
     pub fn succeeds(&self, other: &Self) -> bool {
+        self.covers(other) && self.own.is_valid(other.own.not_after + 1)
+    }
+
+    /// Whether this key can stand in for `other`.
+    pub fn covers(&self, other: &Self) -> bool {
         // A client is known by its subject, and a server by its host names.
         let has_same_identity = match self.purpose {
             Purpose::Client => self.own.subject == other.own.subject,
             Purpose::Server => self.names.includes(&other.names),
         };
-        has_same_identity && self.suits_purpose && self.own.is_valid(other.own.not_after + 1)
+        has_same_identity && self.suits_purpose
     }
 
     /// The CA among `trusted` that the chain leads to. Of several with its name, the one that lasts longest.
@@ -88,5 +98,27 @@ impl Candidate {
         };
         let anchors = trusted.iter().filter(is_issuer).filter_map(|one| Lifetime::of(one));
         anchors.max_by_key(|anchor| anchor.not_after)
+    }
+}
+
+/// The issuer of the first certificate, the issuer of that one, and so on. Of several with one name, the one
+/// that lasts longest.
+fn issuers_in(chain: &[CertificateDer<'_>]) -> Vec<Lifetime> {
+    let parsed =
+        chain.iter().filter_map(|one| Some((X509Certificate::from_der(one).ok()?.1, Lifetime::of(one)?)));
+    let mut unused = Vec::from_iter(parsed);
+    let mut issuers = Vec::new();
+    let Some(mut wanted) = unused.first().map(|(own, _)| own.issuer().as_raw().to_vec()) else {
+        return issuers;
+    };
+    unused.remove(0);
+
+    loop {
+        let named = unused.extract_if(.., |(one, _)| one.subject().as_raw() == wanted);
+        let Some((issuer, lifetime)) = named.max_by_key(|(_, lifetime)| lifetime.not_after) else {
+            return issuers;
+        };
+        wanted = issuer.issuer().as_raw().to_vec();
+        issuers.push(lifetime);
     }
 }

@@ -40,10 +40,11 @@ struct Contents {
 }
 
 impl Contents {
-    fn read(mut properties: Properties) -> Self {
+    fn read(mut properties: Properties, other_paths: &BTreeSet<String>) -> Self {
         properties.retain(|key, _| key.contains("ssl."));
         let paths = properties.iter().filter(|(key, _)| key.ends_with(".location"));
-        let files = paths.map(|(_, path)| read_small_file(path.trim()).ok()).collect();
+        let paths = paths.map(|(_, path)| path).chain(other_paths);
+        let files = paths.map(|path| read_small_file(path.trim()).ok()).collect();
         Self { properties, files }
     }
 }
@@ -80,15 +81,10 @@ impl CertificateWatcher {
         Ok(Self {
             interval: (interval_ms > 0).then(|| Duration::from_millis(interval_ms.unsigned_abs())),
             unresolved,
-            loaded: Contents::read(properties.clone()),
+            loaded: Contents::read(properties.clone(), &BTreeSet::new()),
             warnings: Reminders::default(),
             errors: Reminders::default(),
         })
-    }
-
-    /// The TLS properties that are loaded, unless reloading is disabled.
-    pub(crate) fn watched(&self) -> Option<&Properties> {
-        self.interval.map(|_| &self.loaded.properties)
     }
 
     /// Watches until the current runtime shuts down. Without TLS, there is no task.
@@ -105,7 +101,9 @@ impl CertificateWatcher {
             let check = tokio::task::spawn_blocking(move || {
                 let error = self.interval.and_then(|_| self.reload_if_changed(&users).err());
                 for error in self.errors.due(error.into_iter().collect(), now_seconds()) {
-                    tracing::error!("The old certificate stays in use: {error}");
+                    tracing::error!(
+                        "The old certificate stays in use, for all listeners and connections: {error}"
+                    );
                 }
                 self.warn(&users);
                 (self, users)
@@ -131,13 +129,15 @@ impl CertificateWatcher {
     fn reload_if_changed(&mut self, users: &[Box<dyn Renewable>]) -> Result<(), String> {
         let mut provided = self.unresolved.clone();
         providers::resolve(&mut provided).map_err(|error| error.to_string())?;
-        let contents = Contents::read(self.loaded.properties.clone().into_iter().chain(provided).collect());
+        let properties = self.loaded.properties.clone().into_iter().chain(provided).collect();
+        let contents =
+            Contents::read(properties, &users.iter().flat_map(|user| user.other_paths()).collect());
         if contents == self.loaded {
             return Ok(());
         }
 
-        // Check all before renewing any. Only the check of a listener between nodes includes a trial
-        // handshake, which detects an untrusted certificate. The other listeners would load it unnoticed.
+        // Check all before renewing any. Not every user can tell that a certificate is untrusted, and those
+        // that cannot would load it unnoticed.
         for user in users.iter().filter(|user| user.reloads()) {
             user.check(&contents.properties).map_err(|error| format!("{}: {error}", user.name()))?;
         }

@@ -22,6 +22,11 @@ pub(crate) trait Renewable: Send {
         true
     }
 
+    /// The files that it uses although the properties do not name them.
+    fn other_paths(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Checks that the stores in these TLS properties are usable, and that their certificate is valid.
     fn check(&self, properties: &Properties) -> Result<(), String>;
 
@@ -30,22 +35,11 @@ pub(crate) trait Renewable: Send {
 }
 
 /// A listener of a node, and the node's connections to the same listener of others.
-struct NodeListener {
-    stores: ListenerStores,
-    /// Whether nodes could connect to each other on this listener at startup. If so, new certificates are
-    /// accepted only if nodes can still connect with them.
-    joins_nodes: bool,
-}
+struct NodeListener(ListenerStores);
 
-/// The listeners of a node. `loaded` has their TLS properties, unless reloading is disabled.
-pub(crate) fn of_node(listeners: &[ListenerStores], loaded: Option<&Properties>) -> Vec<Box<dyn Renewable>> {
-    let renewable = |stores: &ListenerStores| -> Box<dyn Renewable> {
-        let mut listener = NodeListener { stores: stores.clone(), joins_nodes: true };
-        listener.joins_nodes = stores.joins_brokers
-            || (stores.outgoing.is_some() && loaded.is_some_and(|loaded| listener.check(loaded).is_ok()));
-        Box::new(listener)
-    };
-    listeners.iter().map(renewable).collect()
+/// The listeners of a node.
+pub(crate) fn of_node(listeners: &[ListenerStores]) -> Vec<Box<dyn Renewable>> {
+    listeners.iter().map(|stores| Box::new(NodeListener(stores.clone())) as _).collect()
 }
 
 fn static_config(properties: &Properties) -> Result<StaticConfig, String> {
@@ -54,20 +48,24 @@ fn static_config(properties: &Properties) -> Result<StaticConfig, String> {
 
 impl Renewable for NodeListener {
     fn name(&self) -> String {
-        format!("Listener {}", self.stores.name)
+        format!("Listener {}", self.0.name)
     }
 
     fn certificates(&self) -> Vec<CertificateInUse> {
-        self.stores.certificates()
+        self.0.certificates()
+    }
+
+    fn other_paths(&self) -> Vec<String> {
+        self.0.dynamic_paths()
     }
 
     fn check(&self, properties: &Properties) -> Result<(), String> {
-        let checked = self.stores.check_renewal(&static_config(properties)?, self.joins_nodes);
+        let checked = self.0.check_renewal(&static_config(properties)?);
         checked.map_err(|error| error.to_string())
     }
 
     fn renew(&self, properties: &Properties) -> Result<(), String> {
-        self.stores.renew(Arc::new(static_config(properties)?)).map_err(|error| error.to_string())
+        self.0.renew(Arc::new(static_config(properties)?)).map_err(|error| error.to_string())
     }
 }
 

@@ -196,6 +196,78 @@ fn working_certificate_is_not_replaced_by_one_that_is_not_valid_yet() {
 }
 
 #[test]
+fn working_certificate_is_not_replaced_by_one_whose_chain_is_incomplete_or_expired() {
+    let files = Files::new();
+    let secured = start(&files, local("node"), &[QUICK_RELOAD]);
+
+    let old_authority = authority("middle").expired().signed_by(&files.root);
+    files.write("node.pem", local("node").signed_by(&old_authority).pem());
+    assert_logged(secured.node.output(), &["old certificate stays in use", "\"CN=middle\" expired"]);
+    files.write("node.pem", local("node").signed_by(&authority("absent").self_signed()).pem());
+    assert_logged(secured.node.output(), &["old certificate stays in use", "does not lead to a CA"]);
+    assert!(secured.list_topics(&files.client("")).0);
+}
+
+#[test]
+fn node_changes_its_ca_only_after_its_peers_can_trust_it() {
+    let files = Files::new();
+    let secured = start(&files, local("node"), &[QUICK_RELOAD, ("inter.broker.listener.name", "SSL")]);
+    let next = authority("next").self_signed();
+    let both = files.root.chain_pem() + &next.chain_pem();
+
+    // The node cannot see these two steps apart, as if they had come at once.
+    files.write("node.pem", local("node").signed_by(&next).pem());
+    files.write("root.pem", &both);
+    assert_logged(secured.node.output(), &["old certificate stays in use", "first add the new one"]);
+
+    files.issue("node.pem", local("node"));
+    assert_logged(secured.node.output(), &["Listener SSL: reloaded"]);
+    files.write("node.pem", local("node").valid(-DAY, 200 * DAY).signed_by(&next).pem());
+    wait_for("the new CA's certificate is in use", || secured.days_left("keystore", "CN=node") == 200);
+}
+
+#[test]
+fn keystore_that_is_set_dynamically_is_watched_and_setting_it_again_reports_a_bad_file() {
+    let files = Files::new();
+    let secured = start(&files, local("node"), &[QUICK_RELOAD]);
+    let path = files.issue("dynamic.pem", local("node"));
+    let set = format!(
+        "kafka-configs --bootstrap-server {} --alter --broker 1 --add-config listener.name.ssl.ssl.keystore.location={path}",
+        secured.node.bootstrap()
+    );
+    assert!(run(&set).0);
+
+    files.issue("dynamic.pem", local("node").valid(-DAY, 200 * DAY));
+    wait_for("the renewed certificate is in use", || secured.days_left("keystore", "CN=node") == 200);
+    files.issue("dynamic.pem", local("node").premature());
+    let (is_set, said) = run(&set);
+    assert!(!is_set && said.contains("is not valid before"), "{said}");
+}
+
+#[test]
+fn only_certificates_that_a_handshake_needs_are_reported() {
+    let files = Files::new();
+    let reported = |kind: &str, path: String| {
+        let settings = TlsSettings::read(&|key| match (key, kind) {
+            ("ssl.keystore.type", _) => Some(kind.to_owned()),
+            ("ssl.keystore.location", _) => Some(path.clone()),
+            ("ssl.keystore.password", "PKCS12") => Some(PASSWORD.to_owned()),
+            _ => None,
+        });
+        let listener = TlsListener::new(&settings.unwrap(), PrincipalRules::default()).unwrap();
+        listener.certificates().into_iter().map(|one| one.lifetime.subject).collect::<Vec<_>>().join(" ")
+    };
+
+    let bundle =
+        local("node").signed_by(&files.root).pem() + &authority("old").expired().self_signed().chain_pem();
+    assert!(!reported("PEM", files.write("node.pem", bundle)).contains("CN=old"));
+
+    let keys = [local("inside"), draft("outside", &["outside.test"]).expired()];
+    let keys = pkcs12(&keys.map(|draft| draft.signed_by(&files.root)));
+    assert!(reported("PKCS12", files.write("node.p12", keys)).contains("CN=outside"));
+}
+
+#[test]
 fn expired_certificate_of_one_listener_does_not_hold_up_the_renewal_of_other_files() {
     let files = Files::new();
     let secured = start(&files, local("node").expired(), &[QUICK_RELOAD]);

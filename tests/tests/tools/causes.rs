@@ -120,17 +120,17 @@ fn produce(node: &Node, topic: &str, options: &[&str]) -> Ran {
 }
 
 #[test]
-fn a_producer_fails_without_waiting_if_its_topic_cannot_be_created() {
+fn a_producer_says_at_once_that_its_topic_cannot_be_created() {
     let node = Node::fresh(Target::Ours, &[("auto.create.topics.enable", "false")]);
-    for (topic, cause) in
-        [("t", "cannot be created: auto.create.topics.enable is false"), ("a b", "Invalid topics")]
-    {
-        let ran = produce(&node, topic, &[]);
-        assert!(ran.code == 1 && ran.text.contains(cause) && !ran.text.contains("60000"), "{ran:?}");
-    }
+    let ran = produce(&node, "a b", &[]);
+    assert!(ran.code == 1 && ran.text.contains("Invalid topics") && !ran.text.contains("60000"), "{ran:?}");
 
+    // Another container may be about to create it.
     let ran = produce(&node, "t", &["--max-block-ms", "5000"]);
-    assert!(ran.code == 1 && ran.text.contains("Waiting up to 5000 ms for topic t"), "{ran:?}");
+    assert!(
+        ran.code == 1 && ran.text.contains("not been created: auto.create.topics.enable is false"),
+        "{ran:?}"
+    );
 }
 
 #[test]

@@ -28,8 +28,8 @@ pub(crate) enum Validation {
     /// Forward the resource to the controller.
     Forward,
     /// Forward the resource if the listeners can use the keystores and truststores that these properties
-    /// specify.
-    CheckKeystores(BTreeMap<String, String>),
+    /// specify. `named` lists those that the request sets.
+    CheckKeystores { properties: BTreeMap<String, String>, named: Vec<String> },
     /// The resource is a broker logger, and this broker has already applied the change. Logger levels are not
     /// persisted, so the controller is not involved.
     Done,
@@ -88,7 +88,7 @@ pub(crate) fn screen_incremental(
 
         // The request has only the changes. For a broker resource, apply them to the current properties, and
         // validate the result.
-        check_resource(image, broker, resources[i], |current| {
+        check_resource(image, broker, resources[i], &alterations, |current| {
             let changes = alter::incremental(ResourceType::Broker, current, &alterations)?;
             Ok(alter::merged(current, &changes))
         })
@@ -117,7 +117,7 @@ pub(crate) fn screen_legacy(
         alter::check_form(&alterations)?;
 
         // This API replaces all properties of a resource, so the current ones are ignored.
-        check_resource(image, broker, resources[i], |_| {
+        check_resource(image, broker, resources[i], &alterations, |_| {
             Ok(properties.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect())
         })
     })
@@ -161,6 +161,7 @@ fn check_resource(
     image: &MetadataImage,
     ValidationContext { node_id, fixed, .. }: ValidationContext<'_>,
     (code, name): (i8, &str),
+    alterations: &[Alteration<'_>],
     new_properties: impl FnOnce(&dyn Overrides) -> Result<BTreeMap<String, String>, ConfigError>,
 ) -> Result<Validation, ConfigError> {
     match ResourceType::from_code(code) {
@@ -180,7 +181,11 @@ fn check_resource(
 
             // An empty name means the cluster-wide defaults. Keystores cannot be set there, so no files need
             // checking.
-            Ok(if name.is_empty() { Validation::Forward } else { Validation::CheckKeystores(new_properties) })
+            if name.is_empty() {
+                return Ok(Validation::Forward);
+            }
+            let named = alterations.iter().map(|alteration| alteration.name.to_owned()).collect();
+            Ok(Validation::CheckKeystores { properties: new_properties, named })
         }
         Some(ResourceType::BrokerLogger) | None => {
             Err(ConfigError::Request(format!("Unknown resource type {code}")))
@@ -256,7 +261,7 @@ mod tests {
         ]);
         let refusal = |validation| match validation {
             Validation::Rejected(code, message) => Some((code, message)),
-            Validation::Forward | Validation::Done | Validation::CheckKeystores(_) => None,
+            Validation::Forward | Validation::Done | Validation::CheckKeystores { .. } => None,
         };
         let screened: Screened =
             screen_incremental(&image, broker, &request).into_iter().map(refusal).collect();

@@ -58,8 +58,8 @@ impl ConfigChanges {
                 Validation::Forward => None,
                 Validation::Done => Some((ErrorCode::NONE.code(), String::new())),
                 Validation::Rejected(code, message) => Some((code, message)),
-                Validation::CheckKeystores(changed) => {
-                    let checked = self.check_listeners(changed).await;
+                Validation::CheckKeystores { properties, named } => {
+                    let checked = self.check_listeners(properties, &named).await;
                     checked.err().map(|reason| (ErrorCode::INVALID_REQUEST.code(), reason))
                 }
             });
@@ -69,7 +69,11 @@ impl ConfigChanges {
 
     /// Checks that no other broker advertises this broker's new addresses, and that the listeners can use the
     /// new keystores and truststores.
-    async fn check_listeners(&self, changed: BTreeMap<String, String>) -> Result<(), String> {
+    async fn check_listeners(
+        &self,
+        changed: BTreeMap<String, String>,
+        named: &[String],
+    ) -> Result<(), String> {
         let (image, node_id, fixed) =
             (self.metadata.image(), self.settings.node_id, &self.settings.properties);
         advertised::check(
@@ -79,7 +83,7 @@ impl ConfigChanges {
         )?;
 
         let current = alter::merged(&image.configs.of(&ConfigResource::broker(node_id)), &[]);
-        certificates::check(&self.listeners, fixed, current, changed).await
+        certificates::check(&self.listeners, fixed, current, changed, named).await
     }
 
     /// If `advertised.listeners` has changed, waits until Metadata responses have the new addresses. Test

@@ -120,15 +120,17 @@ impl Keys {
         self.best(Wanted::default(), &[]).certified.cert.first().map_or(&[], |own| own)
     }
 
-    /// The certificates whose end would be noticed. That leaves out a key which is never chosen, and one
+    /// The certificates whose end would be noticed. That leaves out a key for which a better one stands in, and one
     /// whose successor is already in the keystore.
     pub(super) fn in_use(&self) -> Vec<CertificateInUse> {
         let now = now_seconds();
         let flaws = |key: &Key| key.candidate.flaws(Wanted::default(), now);
-        let fewest_flaws = self.0.iter().map(flaws).min();
+        let is_replaced = |key: &Key| {
+            self.0.iter().any(|other| flaws(other) < flaws(key) && other.candidate.covers(&key.candidate))
+        };
 
         let mut found = Vec::new();
-        for mut key in self.0.iter().filter(|key| Some(flaws(key)) == fewest_flaws) {
+        for mut key in self.0.iter().filter(|key| !is_replaced(key)) {
             // Each successor expires later, so this ends.
             while key.candidate.own.not_after >= now
                 && let Some(next) = self.0.iter().find(|next| next.candidate.succeeds(&key.candidate))
@@ -136,7 +138,7 @@ impl Keys {
                 key = next;
             }
 
-            let chain = || std::iter::once(&key.candidate.own).chain(&key.candidate.authorities);
+            let chain = || key.candidate.chain();
             let anchor = key.anchor.iter().filter(|anchor| chain().all(|one| one != *anchor));
             let held = |store| move |one: &Lifetime| CertificateInUse { store, lifetime: one.clone() };
             found.extend(chain().map(held(Store::Keystore)).chain(anchor.map(held(Store::Truststore))));

@@ -5,10 +5,9 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use rustls::pki_types::ServerName;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::{ClientConnection, Connection, RootCertStore, ServerConfig, ServerConnection};
+use rustls::{RootCertStore, ServerConfig, ServerConnection};
 use security::certificate_name;
 use security::key_usage::Purpose;
 use security::principal_rules::PrincipalRules;
@@ -17,7 +16,7 @@ use tokio::net::TcpStream;
 
 use super::cause::explain;
 use super::keys::{CertificateInUse, Keys};
-use super::settings::{ClientAuth, TlsSettings, client};
+use super::settings::{ClientAuth, TlsSettings};
 use super::trust::ClientTrust;
 use crate::transport::{TlsStream, wait_for_close};
 
@@ -194,36 +193,4 @@ pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Arc<K
         .with_client_cert_verifier(clients)
         .with_cert_resolver(keys.clone());
     Ok((Arc::new(config), keys))
-}
-
-/// Checks that a node with the settings `from` could connect to one with the settings `to`, by running a
-/// handshake in memory. Host names are not verified.
-///
-/// # Errors
-///
-/// A keystore or truststore is unusable, or one side rejects the other.
-pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
-    let (from, (to, _)) = (client(&from.without_name_check())?.config, server(to)?);
-
-    let shake = || -> Result<(), Box<dyn std::error::Error>> {
-        let mut sender = Connection::from(ClientConnection::new(from, ServerName::try_from("localhost")?)?);
-        let mut receiver = Connection::from(ServerConnection::new(to)?);
-        while sender.wants_write() {
-            let mut bytes: Vec<u8> = Vec::new();
-            while sender.wants_write() {
-                sender.write_tls(&mut bytes)?;
-            }
-
-            let mut rest = bytes.as_slice();
-            while !rest.is_empty() && receiver.read_tls(&mut rest)? > 0 {
-                receiver.process_new_packets().map_err(|error| explain(error, None))?;
-            }
-            std::mem::swap(&mut sender, &mut receiver);
-        }
-        Ok(())
-    };
-
-    shake().map_err(|error| {
-        format!("brokers could not connect to each other with this keystore and truststore: {error}")
-    })
 }

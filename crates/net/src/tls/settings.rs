@@ -6,6 +6,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
+use security::key_choice::Candidate;
 use security::key_usage::Purpose;
 use security::lifetime::Lifetime;
 use security::old_certificate::is_authority;
@@ -169,12 +170,17 @@ impl TlsSettings {
     pub fn check_validity(&self, in_use: &[CertificateInUse]) -> Result<(), String> {
         let Some(entries) = self.open_key_store()? else { return Ok(()) };
         let now = now_seconds();
-        let own: Vec<_> = entries.iter().filter_map(|entry| Lifetime::of(entry.chain.first()?)).collect();
+        let passes = |one: &&Lifetime| one.is_valid(now) || in_use.iter().any(|used| used.lifetime == **one);
 
-        let passes = |one: &Lifetime| one.is_valid(now) || in_use.iter().any(|used| used.lifetime == *one);
-        match own.iter().max_by_key(|one| (passes(one), one.not_after)) {
-            Some(best) if !passes(best) => Err(format!("the new {}", best.describe(now))),
-            _ => Ok(()),
+        // One key with a valid chain is enough.
+        let candidates = entries.iter().filter_map(|entry| Candidate::of(&entry.chain, Purpose::Server));
+        let flaws = candidates.map(|key| key.chain().find(|one| !passes(one)).cloned());
+        match flaws
+            .collect::<Option<Vec<_>>>()
+            .and_then(|flaws| flaws.into_iter().max_by_key(|one| one.not_after))
+        {
+            Some(flaw) => Err(format!("the new {}", flaw.describe(now))),
+            None => Ok(()),
         }
     }
 

@@ -116,8 +116,6 @@ struct Task {
     serializers: Option<Serializers>,
     /// Whether each record waits for the result of the one before.
     in_step: bool,
-    /// Whether the user has chosen how long to wait for the topic.
-    has_max_block: bool,
 }
 
 impl Task {
@@ -146,14 +144,12 @@ impl Task {
         };
 
         let properties = user_properties(&options)?;
-        let has_max_block = options.has("max-block-ms") || properties.contains_key("max.block.ms");
         let client = connect::connect(&producer_properties(&options, properties)?)?;
         Ok(Self {
             format: LineFormat::new(&format)?,
             producer: client.producer()?,
             topic: options.text("topic")?.to_owned(),
             in_step: options.has("sync"),
-            has_max_block,
             serializers,
             client,
         })
@@ -260,7 +256,7 @@ impl Task {
             return self.send_line(text, progress).await;
         }
 
-        let hopeless = Box::pin(missing_topic::watch(&self.client, &self.topic, self.has_max_block));
+        let hopeless = Box::pin(missing_topic::watch(&self.client, &self.topic));
         let sent = tokio::select! {
             biased;
             sent = self.send_line(text, progress) => sent?,

@@ -17,23 +17,23 @@ const LOGGER: &str = "org.apache.kafka.tools.ConsoleProducer";
 
 /// Why a topic is missing.
 enum Obstacle {
-    /// Somebody must create the topic, or change a setting.
+    /// The name or the permissions rule the topic out.
     Lasting(String),
-    /// It may go away, for example when more brokers have started.
+    /// It may go away, when more brokers have started or when somebody else creates the topic.
     Passing(String),
 }
 
-/// Runs beside the first send, and returns only if the topic cannot be created. If the obstacle may pass, or if
-/// the user wants to wait, it prints a warning instead.
-pub(super) async fn watch(client: &Client, topic: &str, wants_to_wait: bool) -> Exception {
+/// Runs beside the first send, and returns only if the topic cannot be created. If the obstacle may pass, it
+/// prints a warning instead.
+pub(super) async fn watch(client: &Client, topic: &str) -> Exception {
     tokio::time::sleep(GRACE_PERIOD).await;
 
     match obstacle(&client.admin(), topic).await {
-        Some(Obstacle::Lasting(why)) if !wants_to_wait => {
+        Some(Obstacle::Lasting(why)) => {
             let message = format!("Topic {topic} does not exist, and cannot be created: {why}");
             return Exception::of_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(&message));
         }
-        Some(Obstacle::Lasting(why) | Obstacle::Passing(why)) => {
+        Some(Obstacle::Passing(why)) => {
             let limit_ms = client.config().max_block.as_millis();
             let message =
                 format!("Waiting up to {limit_ms} ms for topic {topic}, which has not been created: {why}");
@@ -60,7 +60,7 @@ async fn obstacle(admin: &Admin, topic: &str) -> Option<Obstacle> {
     }
 
     if is_auto_creation_off(admin).await == Some(true) {
-        return Some(Obstacle::Lasting(format!(
+        return Some(Obstacle::Passing(format!(
             "{AUTO_CREATE} is false. Create it with kafka-topics --create"
         )));
     }
