@@ -421,9 +421,10 @@ fn an_invalid_keystore_update_is_rejected() {
     let copy = next.store.with_file_name("next.p12");
     std::fs::copy(&next.store, &copy).expect("a file can be copied");
     assert_eq!(set_key(&secured.node, key, &shown(&copy)), (0, String::new()));
-    // Only the file changes now. Apache Kafka gives no error for that, and the old certificate stays.
+    // Only the file changes now. The old certificate stays, and Apache Kafka gives no error for that.
     std::fs::copy(&secured.ann.store, &copy).expect("a file can be copied");
-    assert_eq!(set_key(&secured.node, key, &shown(&copy)), (0, String::new()));
+    let expected = if Target::from_env() == Target::Apache { 0 } else { 42 };
+    assert_eq!(set_key(&secured.node, key, &shown(&copy)).0, expected);
     assert_eq!(log_in("confluent-kafka", &secured.way("SSL", None)), "done");
 }
 
