@@ -23,7 +23,7 @@ use crate::http::JSON;
 use crate::problem::Problem;
 use crate::source::Source;
 use crate::views::records::shown::{self, ShownQuery};
-use crate::views::{brokers, counts, groups, overview, sizes, topics};
+use crate::views::{brokers, counts, groups, overview, replicas, sizes, topics};
 
 /// The start of the paths of these routes.
 pub const PATH: &str = "/page/api/";
@@ -100,9 +100,10 @@ async fn view(
         "topics" => to_json(topics::list(source).await?),
         "topic" => to_json(topics::describe(source, &take("topic")).await?),
         "sizes" => to_json(sizes::measure_all(source).await?),
+        "replicas" => to_json(replicas::of_topic(source, &take("topic")).await?),
         "broker" => to_json(brokers::describe(source, &take("id")).await?),
         "counts" => to_json(counts::count_all(source).await?),
-        "groups" => to_json(groups::list(source).await?),
+        "groups" => to_json(groups::for_dashboard(source).await?),
         "acls" => to_json(source.acls().await?.map(|acls| Value::from_iter(acls.iter().map(acl)))),
         "records" => {
             let (shown, paging) =

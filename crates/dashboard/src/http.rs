@@ -40,6 +40,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/page/scan.js", SCRIPT, include_str!("../web/scan.js")),
     ("/page/schemas.js", SCRIPT, include_str!("../web/schemas.js")),
     ("/page/state.js", SCRIPT, include_str!("../web/state.js")),
+    ("/page/table.js", SCRIPT, include_str!("../web/table.js")),
     ("/page/topic-forms.js", SCRIPT, include_str!("../web/topic-forms.js")),
     ("/page/topic-table.js", SCRIPT, include_str!("../web/topic-table.js")),
     ("/page/topics.js", SCRIPT, include_str!("../web/topics.js")),

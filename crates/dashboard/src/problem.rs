@@ -60,7 +60,14 @@ impl std::error::Error for Problem {}
 impl From<client::Error> for Problem {
     fn from(error: client::Error) -> Self {
         let is_denied = error.code().is_some_and(|code| code.name().ends_with("AUTHORIZATION_FAILED"));
-        Self::new(if is_denied { 403 } else { 502 }, error.to_string())
+        let detail = match error {
+            // Which request went to which node is of no use to somebody who looks at a page.
+            client::Error::Refused { code, message, .. } => {
+                message.filter(|text| !text.is_empty()).unwrap_or_else(|| code.message().to_owned())
+            }
+            error => error.to_string(),
+        };
+        Self::new(if is_denied { 403 } else { 502 }, detail)
     }
 }
 

@@ -14,7 +14,7 @@ use operations::Snapshot;
 use registry::{Decoded, Request, Response, Schemas, Style, Transport};
 
 use crate::problem::Problem;
-use crate::source::{Change, ClientTraffic, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
+use crate::source::{Change, ClientTraffic, Decode, GroupStates, LogDirs, Logs, Source, SourceFuture};
 
 /// Client properties with which a dead broker delays the page only briefly, and leaves time to ask another
 /// one.
@@ -134,7 +134,7 @@ impl Source for Remote {
         None
     }
 
-    fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>> {
+    fn group_states(&self) -> SourceFuture<'_, GroupStates> {
         Box::pin(async { Ok(groups::read_all(&self.admin).await?) })
     }
 
@@ -146,14 +146,7 @@ impl Source for Remote {
         Box::pin(async {
             match self.admin.describe_acls(&AclFilter::default()).await {
                 Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => Ok(None),
-                // Apache Kafka's message is a dump of the request.
-                Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
-                    Err(Problem::new(
-                        403,
-                        "Access denied: this login lacks the DESCRIBE permission on the cluster",
-                    ))
-                }
-                described => Ok(Some(described?)),
+                described => Ok(Some(described.map_err(|error| name_permission(error, "DESCRIBE"))?)),
             }
         })
     }

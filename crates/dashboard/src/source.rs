@@ -15,7 +15,7 @@ use registry::{Decoded, Style, Transport};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-pub use self::change::Change;
+pub use self::change::{Change, account};
 use crate::log::Log;
 use crate::problem::Problem;
 
@@ -51,8 +51,8 @@ pub trait Source: Transport {
     /// The traffic of a broker's clients. `None` if the source cannot tell: no Kafka request returns it.
     fn clients(&self, broker: i32) -> Option<Vec<ClientTraffic>>;
 
-    /// All groups, sorted by id.
-    fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>>;
+    /// All groups.
+    fn group_states(&self) -> SourceFuture<'_, GroupStates>;
 
     /// What the health of the cluster is judged by.
     fn survey(&self) -> SourceFuture<'_, Snapshot>;
@@ -85,6 +85,14 @@ pub struct ClientTraffic {
     pub throttled_ms: u64,
 }
 
+/// The groups that a source can list.
+pub struct GroupStates {
+    /// Sorted by id.
+    pub groups: Vec<GroupState>,
+    /// Why there may be others.
+    pub gap: Option<String>,
+}
+
 /// What a coordinator knows about a group.
 #[derive(Default)]
 pub struct GroupState {
@@ -106,6 +114,8 @@ pub struct GroupState {
     pub former_topics: BTreeSet<String>,
     /// The committed offsets, or the start offsets of a share group. `None` if they are unknown.
     pub committed: Option<BTreeMap<TopicPartition, i64>>,
+    /// Why the members or the offsets are unknown.
+    pub why_unknown: Option<String>,
     /// The lags that the coordinators of a share group report.
     pub share_lags: BTreeMap<TopicPartition, i64>,
 }

@@ -7,5 +7,6 @@ pub mod groups;
 pub(crate) mod overview;
 pub mod record;
 pub mod records;
+pub(crate) mod replicas;
 pub(crate) mod sizes;
 pub mod topics;

@@ -1,8 +1,9 @@
 // The table of ACLs.
 
 import { read } from "./api.js";
-import { byId, empty, field, table, update } from "./dom.js";
+import { byId, empty, field, update } from "./dom.js";
 import { redraw } from "./state.js";
+import { table } from "./table.js";
 
 const HEADS = ["Principal", "Permission", "Operation", "Resource", "Name", "Pattern", "Host"];
 
@@ -17,7 +18,8 @@ export function drawAcls() {
   if (!acls) return update(byId("acl-list"), acls === null && empty("The cluster has no authorizer."));
   const words = field("acl-filter").value.toLowerCase().split(" ");
   const listed = acls.filter(acl => words.every(word => acl.join(" ").toLowerCase().includes(word)));
-  update(byId("acl-list"), listed.length ? table(HEADS, listed, acl => JSON.stringify(acl), acl => acl) : empty("No ACLs here."));
+  if (!listed.length) return update(byId("acl-list"), empty("No ACLs here."));
+  update(byId("acl-list"), table(HEADS, listed, acl => JSON.stringify(acl), acl => acl, { hasOwnFilter: true }));
 }
 
 byId("acl-filter").oninput = redraw;

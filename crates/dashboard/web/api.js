@@ -23,7 +23,7 @@
  *   assignment?: Record<string, number[]>}} Member
  * @typedef {{topic: string, partition: number, committed: number | null, end?: number | null, lag: number | null}} Offset
  * @typedef {{group: string, kind: string, state: string, coordinator?: number, members: Member[] | null, offsets: Offset[],
- *   lag: number | null}} Group
+ *   lag: number | null, whyUnknown: string | null}} Group
  * @typedef {{seq: number, time: number, text: string, group?: string, kind?: string}} ClusterEvent
  * @typedef {{topic: string, partitions: number[], offsets?: Record<number, number>}} RequestedTopic
  * @typedef {{seq: number, time: number, node: number, from?: number, client: string, api: string, version: number,
@@ -69,8 +69,11 @@ async function call(path, options) {
   }
   if (response.ok) return JSON.parse(text);
   const isJson = response.headers.get("content-type")?.endsWith("+json");
+  /** @type {string} */
   const why = (isJson ? JSON.parse(text).detail : text).trim().replace(/\.?$/, ".");
-  throw new Failure(response.status, response.status === 403 ? `Access denied: ${why}` : why);
+  // A message may start with a name, whose case must stay.
+  const sentence = why.replace(/^(a|an|no|the|this) /, word => word[0].toUpperCase() + word.slice(1));
+  throw new Failure(response.status, response.status === 403 ? `Access denied: ${why}` : sentence);
 }
 
 /**

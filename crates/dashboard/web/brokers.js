@@ -1,21 +1,23 @@
 // The page of one broker: its log directories, its clients, and its configuration with the source of each value.
 
 import { read } from "./api.js";
-import { byId, empty, field, link, make, soft, table, tag, update } from "./dom.js";
+import { byId, empty, field, link, make, soft, tag, update } from "./dom.js";
 import { count, counted, size } from "./format.js";
 import { brokerTag, diskUse, knownBrokers } from "./overview.js";
 import { href, load, place, redraw } from "./state.js";
+import { table } from "./table.js";
 
 /** @import { Broker } from "./overview.js" */
 /**
  * @typedef {{path: string, error: string | null, replicas: number | null, bytes: number | null, totalBytes: number | null,
  *   usableBytes: number | null}} Disk
+ * @typedef {{topic: string, partition: number, broker: number, dir: string, bytes: number, isFuture: boolean}} Replica
  * @typedef {{name: string, value: string | null, source: string}} Layer
  * @typedef {Layer & {isSensitive: boolean, isReadOnly: boolean, overrides: Layer[]}} Config
  * @typedef {{user: string, client: string, requests: number, producedBytes: number, fetchedBytes: number,
  *   throttledMs: number}} Client
  * @typedef {{id: number, disks: {rows?: Disk[], error?: string}, configs: {rows?: Config[], error?: string},
- *   clients?: Client[]}} Described
+ *   replicas: Replica[], clients?: Client[]}} Described
  */
 
 const BROKER_MS = 2000;
@@ -50,6 +52,16 @@ function diskTable({ rows, error }) {
     disk.error ? tag("offline", "bad") : tag("online", "good"),
     disk.replicas === null ? soft("?") : count(disk.replicas),
     sizeOrUnknown(disk.bytes), sizeOrUnknown(disk.usableBytes), diskUse(disk)]);
+}
+
+/** @param {Replica[]} replicas */
+function replicaTable(replicas) {
+  const largestFirst = [...replicas].sort((a, b) => b.bytes - a.bytes);
+  const key = (/** @type {Replica} */ { topic, partition, dir }) => JSON.stringify([topic, partition, dir]);
+  return table(["Partition", "Log directory", "#Size"], largestFirst, key, ({ topic, partition, dir, bytes, isFuture }) => [
+    [make("a", { href: href("topics", topic, "partitions") }, `${topic}-${partition}`), " ",
+      isFuture && tag("moving here")],
+    make("code", {}, dir), size(bytes)]);
 }
 
 /** @param {Client[]} clients */
@@ -103,6 +115,14 @@ function heading(broker) {
     make("h2", {}, `Broker ${id}`), brokerTag(broker), soft(facts.filter(Boolean).join(" · ")));
 }
 
+/** @param {Described} details */
+const sections = ({ disks, clients, replicas }) => [
+  make("div", { class: "disks" }, make("h3", {}, "Disks"), diskTable(disks)),
+  replicas.length > 0
+    && make("div", { class: "brief", "data-key": "replicas" }, make("h3", {}, "Partitions on the disks"), replicaTable(replicas)),
+  clients && make("div", { class: "brief", "data-key": "clients" }, make("h3", {}, "Clients"), clientTable(clients)),
+];
+
 export function drawBrokers() {
   const brokers = knownBrokers(), broker = chosenBroker();
   update(byId("broker-list"), brokers?.map(one =>
@@ -114,10 +134,9 @@ export function drawBrokers() {
     return update(byId("broker"), empty(brokers ? `The cluster has no broker ${chosenId()}.` : "Looking for the brokers…"));
   }
 
-  update(byId("broker"), heading(broker), details ? [make("h3", {}, "Disks"), diskTable(details.disks)]
-    : empty(broker.state === "down" ? "This broker is down. Only a running broker reports its disks and its configuration."
-      : "Waiting for the broker…"),
-  details?.clients && make("div", { "data-key": "clients" }, make("h3", {}, "Clients"), clientTable(details.clients)));
+  const absence = broker.state === "down"
+    ? "This broker is down. Only a running broker reports its disks and its configuration." : "Waiting for the broker…";
+  update(byId("broker"), heading(broker), details ? sections(details) : empty(absence));
   update(byId("broker-configs"), details && configTable(details.configs));
 }
 

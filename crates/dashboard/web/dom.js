@@ -107,44 +107,36 @@ export const tag = (text, kind = "") => make("span", { class: `tag ${kind}` }, t
 export const link = (href, isCurrent, ...children) =>
   make("a", { href, "data-key": href, "aria-current": isCurrent ? "page" : null }, children);
 
-/** A browser draws more rows than this too slowly to do it each second. */
-export const ROWS = 500;
-
 /**
- * A head that begins with `#` stands over numbers.
- * @template T
- * @param {string[]} heads
- * @param {T[]} items
- * @param {(item: T) => string | number} key
- * @param {(item: T) => (Child | Child[])[]} cells
- */
-export function table(heads, items, key, cells) {
-  const kinds = heads.map(head => ({ class: head.startsWith("#") ? "number" : null }));
-  const rows = items.slice(0, ROWS).map(item =>
-    make("tr", { "data-key": key(item) }, cells(item).map((cell, at) => make("td", kinds[at], cell))));
-  const head = make("tr", {}, heads.map((text, at) => make("th", kinds[at], text.replace("#", ""))));
-  return make("div", { class: "scroll" },
-    make("table", {}, make("thead", {}, head), make("tbody", {}, rows)),
-    items.length > ROWS && empty(`${items.length - ROWS} more are not shown.`));
-}
-
-/**
- * Makes a dialog send its form. It stays open and says why if `send` fails.
+ * Makes a dialog send its form. It stays open and says why if `send` fails. A request that was sent cannot be taken
+ * back, so the dialog cannot be cancelled until its response has come.
  * @param {string} id
  * @param {() => Promise<void>} send
  * @returns {() => void} what opens it
  */
 export function dialog(id, send) {
   const box = /** @type {HTMLDialogElement} */ (byId(id));
-  const [alert, cancel] = ["[role=alert]", "[type=button]"].map(part => /** @type {Element} */ (box.querySelector(part)));
-  let isSending = false;
+  const part = (/** @type {string} */ selector) => /** @type {HTMLButtonElement} */ (box.querySelector(selector));
+  const alert = part("[role=alert]"), cancel = part(".end [type=button]"), submit = part("[type=submit]");
+
+  /** @param {boolean} isBusy */
+  const setBusy = isBusy => {
+    submit.ariaBusy = isBusy ? "true" : null;
+    cancel.disabled = isBusy;
+    box.setAttribute("closedby", isBusy ? "none" : "closerequest");
+    update(alert, isBusy && soft("Waiting for the cluster…"));
+  };
   cancel.addEventListener("click", () => box.close());
+  box.addEventListener("cancel", event => cancel.disabled && event.preventDefault());
+
   box.addEventListener("submit", async event => {
     event.preventDefault();
-    if (isSending) return;
-    isSending = true;
-    await send().then(() => box.close(), error => update(alert, error.message));
-    isSending = false;
+    if (submit.ariaBusy) return;
+    setBusy(true);
+    const failure = await send().then(() => null, error => error);
+    setBusy(false);
+    if (failure) update(alert, failure.message);
+    else box.close();
   });
   return () => {
     update(alert);

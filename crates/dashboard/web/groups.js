@@ -2,13 +2,14 @@
 
 import { change, get, read } from "./api.js";
 import { lagChart, sampleGroups } from "./charts.js";
-import { ROWS, byId, confirmDeletion, empty, field, link, make, soft, table, tag, update } from "./dom.js";
-import { age, count, counted, totalLag } from "./format.js";
+import { byId, confirmDeletion, empty, field, link, make, soft, tag, update } from "./dom.js";
+import { age, count, counted, knownLag, totalLag } from "./format.js";
 import { eventTable } from "./request-log.js";
 import { resetOffsets } from "./offsets.js";
 import { readPage } from "./scan.js";
-import { href, place, recordHref, redraw, refresh, state } from "./state.js";
-import { brokerLink, hasAbsentBroker } from "./overview.js";
+import { asFarAsVisible, href, place, recordHref, redraw, refresh, state } from "./state.js";
+import { brokerLink } from "./overview.js";
+import { ROWS, table } from "./table.js";
 
 /** @import { Group, Member, Offset } from "./api.js" */
 
@@ -16,6 +17,7 @@ import { brokerLink, hasAbsentBroker } from "./overview.js";
 const UNSTABLE_FROM = 3;
 const RECENT_MINUTES = 5;
 const EVENTS_SHOWN = 20;
+const MEMBER_ID_CHARS = 6;
 /** How many records Skip reads to find one that is not aborted. */
 const SKIP_RECORDS = 500;
 
@@ -23,10 +25,24 @@ const SKIP_RECORDS = 500;
 let chosen = "";
 /** @type {{group: string, time: number | null} | null} */
 let lastCommit = null;
+/** @type {string | null} why there may be groups that are not listed */
+let gap = null;
+
+/**
+ * Says that no such group is listed, and whether there may be one all the same.
+ * @param {string} statement
+ */
+export const noGroup = statement => empty(gap ? `Unknown, because ${gap}.` : asFarAsVisible(statement));
 
 export async function loadGroups() {
-  state.groups = (await read("groups")).groups;
-  sampleGroups(state.groups ?? []);
+  const response = await read("groups").catch(failure => {
+    // Lags that are no longer measured must not look current.
+    state.groups = null;
+    throw failure;
+  });
+  gap = response.gap;
+  state.groups = /** @type {Group[]} */ (response.groups).sort((a, b) => knownLag(b.offsets) - knownLag(a.offsets));
+  sampleGroups(state.groups);
 
   const group = place().view === "groups" && (place().name || chosen || state.groups?.[0]?.group);
   if (state.cluster && group && state.groups?.some(known => known.group === group)) {
@@ -97,30 +113,46 @@ function topicTable(group) {
   /** @type {Map<string, Offset[]>} */
   const topics = new Map(group.offsets.map(row => [row.topic, []]));
   for (const row of group.offsets) topics.get(row.topic)?.push(row);
-  return table(["Topic", "#Lag", "#"], [...topics], ([topic]) => topic, ([topic, offsets]) =>
+  const worstFirst = [...topics].sort(([, a], [, b]) => knownLag(b) - knownLag(a));
+  return table(["Topic", "#Lag", "#"], worstFirst, ([topic]) => topic, ([topic, offsets]) =>
     [make("a", { href: href("topics", topic) }, topic), totalLag(offsets), topicButtons(group, topic)]);
 }
 
 /** @param {Offset} row */
 function lagLink({ topic, partition, committed, lag }) {
   if (lag !== null && lag < 0) return tag(`${count(-lag)} beyond the end`, "bad");
+  if (lag === null && committed === null) return make("span", { title: "Nothing is committed yet" }, count(null));
   if (!lag) return count(lag);
   const title = "Show the record at the committed offset";
   return make("a", { href: recordHref(topic, partition, committed ?? 0), title }, count(lag));
 }
+
+/**
+ * Most clients keep their library's client id, so that alone does not tell the members apart.
+ * @param {Member} member
+ */
+const memberName = ({ client, instance, member, host }) =>
+  make("div", { title: member }, instance ?? `${client} …${member?.slice(-MEMBER_ID_CHARS)}`, soft(` ${host}`));
+
+/**
+ * A commit beyond the end is the worst, and an unknown lag is worse than none.
+ * @param {Offset} row
+ */
+const severity = ({ lag }) => (lag === null ? 0.5 : lag < 0 ? Number.MAX_SAFE_INTEGER : lag);
 
 /** @param {Group} group */
 function lagTable(group) {
   const { offsets, members } = group;
   const most = offsets.reduce((most, offset) => Math.max(most, offset.lag ?? 0), 1);
   const heads = ["Topic", "Partition", "Consumer", "#Committed", "#End offset", "#Lag", "", "#"];
-  return table(heads, offsets, offset => `${offset.topic}-${offset.partition}`, row => {
+  const worstFirst = [...offsets].sort((a, b) => severity(b) - severity(a));
+  return table(heads, worstFirst, offset => `${offset.topic}-${offset.partition}`, row => {
     const { topic, partition, committed, end, lag } = row;
     // A topic may be called `constructor`, which every object has.
     const readers = members?.filter(({ assignment = {} }) =>
       Object.hasOwn(assignment, topic) && assignment[topic].includes(partition));
     return [
-      make("a", { href: href("topics", topic) }, topic), partition, readers?.map(member => member.client).join(", "),
+      make("a", { href: href("topics", topic) }, topic), partition, readers?.map(memberName),
       committed === null ? soft("none") : count(committed), count(end), lagLink(row),
       make("progress", { max: most, value: lag ?? 0, "aria-hidden": "true" }), offsetButtons(group, row)];
   });
@@ -156,39 +188,44 @@ function groupButtons(group) {
 
 /** @param {Group} group */
 function detail(group) {
-  const { members, offsets, coordinator } = group, trouble = instability(group.group);
+  const { members, offsets, coordinator, whyUnknown } = group, trouble = instability(group.group);
   const events = state.events.filter(event => event.group === group.group).slice(-EVENTS_SHOWN);
   return [
     make("div", { class: "bar group-head" }, make("h2", {}, group.group),
       tag(group.state, group.state === "Stable" && !trouble ? "good" : group.state === "Empty" ? "" : "warn"),
       trouble && tag(trouble, "bad"),
-      make("span", { class: "soft facts" }, `${group.kind} group`,
+      make("span", { class: "soft facts" }, group.kind && `${group.kind} group`,
         group.state !== "Unknown" && coordinator !== undefined && [" · coordinated by node ", brokerLink(coordinator)],
         lastCommit?.group === group.group && lastCommit.time !== null && ` · last commit ${age(lastCommit.time)}`),
       group.lag !== null && lagChart(group.group), groupButtons(group)),
+    whyUnknown && make("p", { class: "notice" }, `Cannot read this group: ${whyUnknown}`),
     make("h3", {}, "Members"),
     members?.length ? memberTable(members)
       : make("p", { class: "soft" }, group.state !== "Unknown" ? "None." : "Unknown."),
     make("h3", {}, "Lag", offsets.length > 0 && soft(` ${totalLag(offsets)}`)),
     offsets.length
       ? make("div", {}, topicTable(group), make("h3", {}, "Partitions"), make("div", { class: "lags" }, lagTable(group)))
-      : make("p", { class: "soft" }, "The group has no committed offsets."),
+      : make("p", { class: "soft" }, whyUnknown ? "Unknown." : asFarAsVisible("The group has no committed offsets")),
     ...(events.length ? [make("h3", {}, "Latest events"), eventTable(events, false)] : []),
   ];
 }
 
 export function drawGroups() {
   const { groups } = state;
-  if (!groups) return;
+  if (!groups) {
+    update(byId("group-list"));
+    return update(byId("group"), state.failures.has("the groups") && empty("The groups are unknown."));
+  }
+
   chosen = place().name || (groups.find(group => group.group === chosen) ?? groups[0])?.group || "";
   const group = groups.find(group => group.group === chosen);
   const listed = groups.filter(({ group }) => group.toLowerCase().includes(field("group-filter").value.toLowerCase()));
   update(byId("group-list"), listed.slice(0, ROWS).map(({ group, offsets }) =>
     link(href("groups", group), group === chosen, make("span", {}, group),
       instability(group) && tag("unstable", "bad"), soft(`lag ${totalLag(offsets)}`))),
-  hasAbsentBroker() && empty("Groups may be missing while a broker is down."),
+  gap && empty(`Groups may be missing, because ${gap}.`),
   listed.length > ROWS && empty(`${listed.length - ROWS} more: use the filter.`));
-  update(byId("group"), group ? detail(group) : empty(chosen ? `Group ${chosen} does not exist.` : "No groups yet."));
+  update(byId("group"), group ? detail(group) : noGroup(chosen ? `Group ${chosen} does not exist` : "No groups yet"));
 }
 
 byId("group-filter").oninput = redraw;

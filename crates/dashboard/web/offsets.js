@@ -1,9 +1,10 @@
-// The dialog that resets the offsets of a group. It commits only the offsets that its preview shows.
+// The dialog that resets the offsets of a group. It commits only the offsets that its preview shows, and only while that holds.
 
 import { change } from "./api.js";
-import { byId, dialog, field, make, soft, table, update } from "./dom.js";
+import { byId, dialog, field, make, soft, update } from "./dom.js";
 import { count, counted, date } from "./format.js";
 import { refresh, state } from "./state.js";
+import { table } from "./table.js";
 
 /** @import { Group } from "./api.js" */
 /**
@@ -60,7 +61,12 @@ let revision = 0;
 
 const open = dialog("offsets-dialog", async () => {
   const partitions = shown.map(({ topic, partition }) => [topic, partition]);
-  await change({ setOffsets: { group: target.group, partitions, to: { each: shown.map(row => row.offset) } } });
+  const previewed = shown.map(({ current, offset }) => ({ current, offset }));
+  await change({ setOffsets: { group: target.group, partitions, to: { previewed } } }).catch(async failure => {
+    // The preview may be outdated, or a part of it may have been committed.
+    await preview(0);
+    throw failure;
+  });
   refresh();
 });
 
@@ -101,16 +107,21 @@ function summary(rows) {
   return `${counted(repeated, "record")} will be repeated and ${count(skipped)} skipped${without}. ${lag}`;
 }
 
+function drawPreview() {
+  const name = (/** @type {Preview} */ row) => `${row.topic}-${row.partition}`;
+  const rows = [...shown].sort((a, b) => Math.abs(b.distance ?? b.lag) - Math.abs(a.distance ?? a.lag));
+  update(byId("offsets-preview"), rows.length > 0 && table(["Partition", "#Current", "#New", "Records"], rows, name, row => [
+    name(row), row.current === null ? soft("none") : count(row.current), count(row.offset),
+    [effect(row), ...notes(row).map(note => make("div", { class: "soft" }, note))]]));
+}
+
 /**
  * @param {Preview[]} rows
  * @param {string} [instead] what to say if there are none
  */
 function show(rows, instead) {
   shown = rows;
-  const name = (/** @type {Preview} */ row) => `${row.topic}-${row.partition}`;
-  update(byId("offsets-preview"), rows.length > 0 && table(["Partition", "#Current", "#New", "Records"], rows, name, row => [
-    name(row), row.current === null ? soft("none") : count(row.current), count(row.offset),
-    [effect(row), ...notes(row).map(note => make("div", { class: "soft" }, note))]]));
+  drawPreview();
   update(byId("offsets-summary"), rows.length ? summary(rows) : instead);
   field("offsets-submit").disabled = rows.length === 0;
 }
@@ -183,6 +194,7 @@ export function resetOffsets(group, { title, topic, partition, offset } = {}) {
   open();
 }
 
+addEventListener("redraw", () => byId("offsets-dialog").hasAttribute("open") && drawPreview());
 byId("offsets-topic").onchange = () => {
   listPartitions();
   preview(0);

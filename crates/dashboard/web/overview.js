@@ -2,9 +2,10 @@
 
 import { read } from "./api.js";
 import { lagChart, rateChart, recentWrites } from "./charts.js";
-import { byId, empty, make, soft, table, tag, update } from "./dom.js";
+import { byId, empty, make, soft, tag, update } from "./dom.js";
 import { count, counted, knownLag, size, totalLag } from "./format.js";
 import { href, state } from "./state.js";
+import { table } from "./table.js";
 
 /**
  * @typedef {{id: number, state: string, address: string | null, rack: string | null, replicas: number, leaders: number,

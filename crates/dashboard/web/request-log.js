@@ -1,9 +1,10 @@
 // What has happened: the requests of clients, and the events of the cluster.
 
 import { get } from "./api.js";
-import { byId, empty, field, hasSelection, make, soft, table, tag, update } from "./dom.js";
+import { byId, empty, field, hasSelection, make, soft, tag, update } from "./dom.js";
 import { count, time } from "./format.js";
 import { href, recordHref, redraw, state } from "./state.js";
+import { table } from "./table.js";
 
 /** @import { ClusterEvent, KafkaRequest } from "./api.js" */
 

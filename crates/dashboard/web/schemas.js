@@ -2,9 +2,10 @@
 
 import { change, readRegistry } from "./api.js";
 import { diff } from "./diff.js";
-import { ROWS, byId, dialog, empty, field, link, make, soft, tag, update } from "./dom.js";
+import { byId, dialog, empty, field, link, make, soft, tag, update } from "./dom.js";
 import { pretty, whole } from "./format.js";
 import { href, place, redraw, refresh, state } from "./state.js";
+import { ROWS } from "./table.js";
 
 /**
  * @typedef {{subject: string, version: number, id: number, schemaType?: string, schema: string,

@@ -23,6 +23,12 @@ export const state = {
   failures: new Map(),
 };
 
+/**
+ * Ends a statement that something is absent. Kafka leaves out what a login may not see, and does not say so.
+ * @param {string} statement
+ */
+export const asFarAsVisible = statement => (state.cluster ? `${statement}.` : `${statement}, as far as this login can see.`);
+
 /** Draws the page again. */
 export const redraw = () => dispatchEvent(new Event("redraw"));
 

@@ -14,26 +14,25 @@ export const createTopic = dialog("topic-dialog", async () => {
   const topic = field("new-name").value.trim(), configs = Object.fromEntries(pairs(field("new-configs").value));
   const [partitions, replicas] = ["new-partitions", "new-replicas"].map(id => field(id).valueAsNumber || null);
   await change({ createTopic: { topic, partitions, replicas, configs } });
-  field("new-name").value = "";
+  field("new-name").form?.reset();
   location.hash = href("topics", topic);
   refresh();
 });
 
-/** @param {string} topic */
-export function deleteTopic(topic) {
+/** @param {Topic} topic */
+export function deleteTopic({ topic, id }) {
   confirmDeletion(`topic ${topic}`, "Its records and the offsets committed for it will be lost.", async () => {
-    await change({ deleteTopic: { topic } });
+    await change({ deleteTopic: { topic, id } });
     location.hash = href("topics");
     refresh();
   });
 }
 
-/** @param {string} topic */
-export function emptyTopic(topic) {
-  const consequence = "The topic and its configuration stay. This needs a cleanup.policy that includes delete.";
+/** @param {Topic} topic */
+export function emptyTopic({ topic, id }) {
+  const consequence = "The topic and its configuration stay.";
   confirmDeletion(`all records of ${topic}`, consequence, async () => {
-    await change({ emptyTopic: { topic } });
-    dispatchEvent(new Event("recordschanged"));
+    await change({ emptyTopic: { topic, id } }).finally(() => dispatchEvent(new Event("recordschanged")));
   });
 }
 

@@ -3,7 +3,7 @@
 import { read } from "./api.js";
 import { byId, empty, field, make, soft, tag, update } from "./dom.js";
 import { count, counted, size } from "./format.js";
-import { href, load, redraw, state } from "./state.js";
+import { asFarAsVisible, href, load, redraw, state } from "./state.js";
 
 /** @import { Topic } from "./api.js" */
 /**
@@ -143,6 +143,11 @@ function drawBlocks() {
   for (const [at, body] of [...table.tBodies].entries()) if (near[at]) heights.set(at, body.getBoundingClientRect().height);
 }
 
+function whyNoTopics() {
+  if (state.failures.has("the topics")) return "The topics are unknown.";
+  return `${asFarAsVisible("No topics yet")} Create one here, or produce a record.`;
+}
+
 /** @param {boolean} isBack whether the visitor comes from another view, and expects the table as it was left */
 export function drawTopicTable(isBack) {
   const words = field("topic-filter").value.toLowerCase().split(/\s+/);
@@ -153,8 +158,7 @@ export function drawTopicTable(isBack) {
   update(byId("topic-count"),
     all.length > 0 && [rows.length < all.length && `${count(rows.length)} of `, counted(all.length, "topic")]);
   update(byId("topic-note"),
-    state.topics && !rows.length
-      && empty(all.length ? "No topic matches the filter." : "No topics yet. Create one here, or produce a record."),
+    state.topics && !rows.length && empty(all.length ? "No topic matches the filter." : whyNoTopics()),
     rows.length > 0 && sizes.error
       && make("p", { class: "soft", "data-key": "sizes" }, `Sizes with a ? are unknown: ${sizes.error}`));
   byId("topic-table").hidden = !rows.length;

@@ -2,17 +2,24 @@
 
 import { read } from "./api.js";
 import { rateChart, sampleTopics } from "./charts.js";
-import { byId, empty, link, make, soft, table, tag, update } from "./dom.js";
-import { count, totalLag } from "./format.js";
+import { byId, link, make, soft, tag, update } from "./dom.js";
+import { count, counted, knownLag, size, totalLag } from "./format.js";
+import { noGroup } from "./groups.js";
 import { brokerLink } from "./overview.js";
 import { produceTo } from "./produce.js";
 import { drawRecords, loadRecords } from "./records.js";
-import { href, load, place, state } from "./state.js";
+import { asFarAsVisible, href, load, place, state } from "./state.js";
+import { table } from "./table.js";
 import { createTopic, deleteTopic, editConfig, emptyTopic, growTopic } from "./topic-forms.js";
 import { drawTopicTable, loadTopicTable } from "./topic-table.js";
 
 /** @import { Configs, Group, Partition, Topic } from "./api.js" */
+/** @import { Replica } from "./brokers.js" */
 
+const REPLICAS_MS = 2000;
+
+/** @type {Replica[]} the replicas of the topic whose partitions were shown last */
+let stored = [];
 /** The topic that was shown last. It stays in the picture of the nodes when another view is opened. */
 let chosen = "";
 /** @type {string | null} the topic that `dev` opens with, or "" for the table. It is null until there is a topic. */
@@ -61,6 +68,9 @@ export async function loadTopic() {
   if (view === "topics" && state.topics && !openName()) loadTopicTable();
   if (!topic) return;
   if (!part) await loadRecords(topic);
+  if (part === "partitions") {
+    await load("the replicas", async () => (stored = await read("replicas", { topic: topic.topic })), REPLICAS_MS);
+  }
   if (part === "configuration") {
     await load("the configuration", async () => (described = await read("topic", { topic: topic.topic })));
   }
@@ -69,13 +79,28 @@ export async function loadTopic() {
 /** @param {number[]} ids */
 const brokerLinks = ids => ids.flatMap((id, at) => [at > 0 && ", ", brokerLink(id)]);
 
-/** @param {Partition[]} partitions */
-function partitionTable(partitions) {
-  const heads = ["Partition", "Leader", "Replicas", "ISR", "#Leader epoch", "#Start offset", "#End offset"];
-  return table(heads, partitions, row => row.partition, ({ partition, leader, replicas, isr, leaderEpoch, start, end }) => [
-    partition, leader === null ? tag("none", "bad") : brokerLink(leader), brokerLinks(replicas),
-    [...brokerLinks(isr), " ", isr.length < replicas.length && tag(`${replicas.length - isr.length} missing`, "warn")],
-    count(leaderEpoch), count(start), count(end)]);
+/**
+ * A partition without a leader is worse than one that misses replicas.
+ * @param {Partition} partition
+ */
+const severity = ({ leader, replicas, isr }) => (leader === null ? Number.MAX_SAFE_INTEGER : replicas.length - isr.length);
+
+/** @param {Topic} topic */
+function partitionTable({ topic, partitions }) {
+  const onLeaders = new Map(stored.filter(replica => replica.topic === topic && !replica.isFuture)
+    .map(replica => [`${replica.partition} ${replica.broker}`, replica]));
+  const heads = ["Partition", "Leader", "Replicas", "ISR", "#Leader epoch", "#Start offset", "#End offset", "#Size",
+    "Leader's directory"];
+  const worstFirst = [...partitions].sort((a, b) => severity(b) - severity(a));
+
+  return table(heads, worstFirst, row => row.partition, ({ partition, leader, replicas, isr, leaderEpoch, start, end }) => {
+    const log = onLeaders.get(`${partition} ${leader}`);
+    return [
+      partition, leader === null ? tag("none", "bad") : brokerLink(leader), brokerLinks(replicas),
+      [...brokerLinks(isr), " ", isr.length < replicas.length && tag(`${replicas.length - isr.length} missing`, "warn")],
+      count(leaderEpoch), count(start), count(end),
+      log ? size(log.bytes) : soft("?"), log ? make("code", {}, log.dir) : soft("?")];
+  });
 }
 
 /** @param {Topic} topic */
@@ -84,12 +109,15 @@ function consumers({ topic }) {
   /** @param {Group} group */
   const own = group => group.offsets.filter(offset => offset.topic === topic);
   const groups = state.groups.filter(group => own(group).length > 0);
-  if (!groups.length) return [empty("No group consumes this topic.")];
+  const unread = state.groups.filter(group => group.whyUnknown).length;
+  const doubt = unread > 0 && make("p", { class: "soft" }, `Unknown for ${counted(unread, "group")} that cannot be read.`);
+  if (!groups.length) return [doubt || noGroup("No group consumes this topic")];
 
+  groups.sort((a, b) => knownLag(own(b)) - knownLag(own(a)));
   return [table(["Group", "State", "Clients", "#Lag"], groups, ({ group }) => group, group => [
     make("a", { href: href("groups", group.group) }, group.group), group.state,
     group.members?.filter(({ assignment = {} }) => Object.hasOwn(assignment, topic)).map(member => member.client).join(", "),
-    totalLag(own(group))])];
+    totalLag(own(group))]), doubt];
 }
 
 /** @param {Topic} topic */
@@ -123,7 +151,8 @@ export function drawTopics() {
 
   // The table may have been scrolled far down.
   if (isNew && byId("views").getBoundingClientRect().top < 0) scrollTo(0, 0);
-  update(byId("no-topic"), `Topic ${name} does not exist, or this login cannot see it. `,
+  update(byId("no-topic"),
+    state.failures.has("the topics") ? `Topic ${name} is unknown. ` : `${asFarAsVisible(`Topic ${name} does not exist`)} `,
     make("a", { href: href("topics") }, "All topics"));
   if (!topic) return;
   update(byId("topic-name"), topic.topic);
@@ -133,13 +162,13 @@ export function drawTopics() {
   byId("topic-actions").hidden = topic.internal;
   byId("grow-topic").hidden = part !== "partitions" || topic.internal;
   byId("grow-topic").onclick = () => growTopic(topic);
+  byId("empty-topic").onclick = () => emptyTopic(topic);
+  byId("delete-topic").onclick = () => deleteTopic(topic);
   byId("records").hidden = Boolean(part);
   if (!part) drawRecords(topic);
-  update(byId("topic-part"), part === "partitions" ? partitionTable(topic.partitions)
+  update(byId("topic-part"), part === "partitions" ? partitionTable(topic)
     : part === "consumers" ? consumers(topic) : part ? configuration(topic) : null);
 }
 
 byId("produce").onclick = () => produceTo(chosen);
-byId("empty-topic").onclick = () => emptyTopic(chosen);
-byId("delete-topic").onclick = () => deleteTopic(chosen);
 byId("new-topic").onclick = createTopic;

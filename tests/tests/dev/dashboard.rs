@@ -5,6 +5,7 @@ mod racks;
 mod search;
 mod standalone;
 mod topics_and_brokers;
+mod unknown_and_partial;
 
 use client::{Client, Record};
 use minikafka_tests::browser::Browser;

@@ -1,6 +1,7 @@
 //! Turns what a form of the dashboard sends into a [`Change`].
 
 mod offsets;
+mod topics;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -15,6 +16,7 @@ use serde::Deserialize;
 use transfer::record::Content;
 
 use self::offsets::{Preview, Reset};
+use self::topics::ShownTopic;
 use crate::log::{read_blocking, walk};
 use crate::problem::Problem;
 use crate::source::{Change, Source};
@@ -29,9 +31,7 @@ pub(super) enum Request {
         replicas: Option<i16>,
         configs: BTreeMap<String, String>,
     },
-    DeleteTopic {
-        topic: String,
-    },
+    DeleteTopic(ShownTopic),
     SetConfig {
         topic: String,
         name: String,
@@ -41,9 +41,7 @@ pub(super) enum Request {
         topic: String,
         partitions: i32,
     },
-    EmptyTopic {
-        topic: String,
-    },
+    EmptyTopic(ShownTopic),
     Produce {
         topic: String,
         partition: Option<i32>,
@@ -92,12 +90,16 @@ pub(super) async fn run(shared: Arc<dyn Source>, request: Request) -> Result<Opt
             configs,
             ..NewTopic::new(topic, partitions.unwrap_or(-1), replicas.unwrap_or(-1))
         }),
-        Request::DeleteTopic { topic } => Change::DeleteTopic(ordinary_topic(source, &topic).await?.name),
+        Request::DeleteTopic(shown) => {
+            Change::DeleteTopic(shown.check(ordinary_topic(source, &shown.topic).await?)?.name)
+        }
         Request::SetConfig { topic, name, value } => Change::SetConfig { topic, name, value },
         Request::GrowTopic { topic, partitions } => {
             Change::GrowTopic { topic: ordinary_topic(source, &topic).await?.name, partitions }
         }
-        Request::EmptyTopic { topic } => Change::EmptyTopic(ordinary_topic(source, &topic).await?),
+        Request::EmptyTopic(shown) => {
+            topics::empty(source, shown.check(ordinary_topic(source, &shown.topic).await?)?).await?
+        }
         Request::Produce { topic, partition, key, value, headers } => {
             check_partition(
                 &topic,

@@ -1,16 +1,18 @@
 //! Changes a cluster with Kafka's requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::{
-    Admin, Alteration, Client, Committed, Config, ErrorCode, Record, Resource, Result, Topic, TopicPartition,
+    Admin, Alteration, Client, Committed, Config, Each, ErrorCode, Operation, Record, Resource, Result,
+    Target, Topic, TopicPartition,
 };
-
-use super::groups::is_share_group;
+use protocol::messages::metadata_request::MetadataRequestTopic;
+use protocol::messages::{MetadataRequest, TopicName};
 use transfer::record::Content;
 
+use super::groups::is_share_group;
 use crate::problem::Problem;
-use crate::source::Change;
+use crate::source::{Change, account};
 
 /// A change may take longer than a view, but somebody is waiting for it.
 const TIMEOUTS: [(&str, &str); 4] = [
@@ -21,11 +23,18 @@ const TIMEOUTS: [(&str, &str); 4] = [
 ];
 /// In DeleteRecords, this stands for the high watermark.
 const LOG_END: i64 = -1;
+/// The first versions of Metadata with these fields.
+const METADATA_WITH_AUTO_CREATION: i16 = 4;
+const METADATA_WITH_OPERATIONS: i16 = 8;
 
 /// Each change has its own client, so that it delays no view and leaves no producer running.
 pub(super) async fn apply(mut config: Config, change: Change) -> std::result::Result<(), Problem> {
     config.set_all(TIMEOUTS);
-    Box::pin(send(&Client::new(config)?.admin(), change)).await.map_err(|error| match error.code() {
+    Box::pin(send(&Client::new(config)?.admin(), change)).await
+}
+
+fn explain(error: client::Error) -> Problem {
+    match error.code() {
         Some(ErrorCode::NON_EMPTY_GROUP | ErrorCode::UNKNOWN_MEMBER_ID) => {
             Problem::conflict("the group has members; stop its consumers first")
         }
@@ -33,29 +42,63 @@ pub(super) async fn apply(mut config: Config, change: Change) -> std::result::Re
             Problem::conflict("the group has members that subscribe to the topic; stop its consumers first")
         }
         _ => error.into(),
-    })
+    }
 }
 
-async fn send(admin: &Admin, change: Change) -> Result<()> {
-    match change {
-        Change::CreateTopic(topic) => admin.create_topics(&[topic]).await?.all().map(drop),
-        Change::DeleteTopic(topic) => admin.delete_topics(&[&topic]).await?.all().map(drop),
+fn account_for<T>(results: Result<Each<TopicPartition, T>>) -> std::result::Result<(), Problem> {
+    let results = results.map_err(explain)?.into_iter();
+    account(results.map(|(name, result)| (name, result.map(drop).map_err(explain))))
+}
+
+async fn send(admin: &Admin, change: Change) -> std::result::Result<(), Problem> {
+    let sent = match change {
+        Change::CreateTopic(topic) => admin.create_topics(&[topic]).await.and_then(Each::all).map(drop),
+        Change::DeleteTopic(topic) => admin.delete_topics(&[&topic]).await.and_then(Each::all).map(drop),
         Change::SetConfig { topic, name, value } => {
             let alteration = value.map_or(Alteration::Delete, Alteration::Set);
-            admin.alter_configs(&[(Resource::Topic(topic), vec![(name, alteration)])]).await?.all().map(drop)
+            let altered = admin.alter_configs(&[(Resource::Topic(topic), vec![(name, alteration)])]).await;
+            altered.and_then(Each::all).map(drop)
         }
         Change::GrowTopic { topic, partitions } => admin.create_partitions(&topic, partitions, None).await,
         Change::EmptyTopic(topic) => {
             let ends = Vec::from_iter(
                 topic.partitions.iter().map(|one| (TopicPartition::new(&topic.name, one.index), LOG_END)),
             );
-            admin.delete_records(ends).await.all().map(drop)
+            return account_for(Ok(admin.delete_records(ends).await));
         }
         Change::Produce { topic, content } => produce(admin.client(), &topic, &content).await,
-        Change::SetOffsets { group, offsets } => set_offsets(admin, &group, offsets).await,
+        Change::SetOffsets { group, offsets } => {
+            check_readable(admin, offsets.keys().map(|name| &name.topic).collect()).await?;
+            return account_for(set_offsets(admin, &group, offsets).await);
+        }
         Change::DeleteOffsets { group, topic } => delete_offsets(admin, &group, &topic).await,
         Change::DeleteGroup(group) => admin.delete_groups(&[&group]).await.all().map(drop),
+    };
+    sent.map_err(explain)
+}
+
+/// A coordinator would commit the offsets of the topics that the login may read, and refuse only the others.
+async fn check_readable(admin: &Admin, topics: BTreeSet<&String>) -> std::result::Result<(), Problem> {
+    let request = |version| {
+        let named = |name: &&String| {
+            MetadataRequestTopic::default().with_name(Some(TopicName((*name).clone().into())))
+        };
+        MetadataRequest::default()
+            .with_topics(Some(topics.iter().map(named).collect()))
+            .with_allow_auto_topic_creation(version < METADATA_WITH_AUTO_CREATION)
+            .with_include_topic_authorized_operations(version >= METADATA_WITH_OPERATIONS)
+    };
+    let described = admin.client().call_as(Target::Any, request).await?.body.topics;
+
+    // A broker that does not report the operations sends a negative number.
+    let read = 1 << Operation::Read.code();
+    let denied = described.iter().filter(|topic| (0..).contains(&topic.topic_authorized_operations));
+    let denied = denied.filter(|topic| topic.topic_authorized_operations & read == 0);
+    let names = Vec::from_iter(denied.filter_map(|topic| Some(topic.name.as_ref()?.as_str()))).join(", ");
+    if names.is_empty() {
+        return Ok(());
     }
+    Err(Problem::new(403, format!("this login lacks the READ permission on {names}, so nothing was changed")))
 }
 
 async fn produce(client: &Client, topic: &str, content: &Content) -> Result<()> {
@@ -69,14 +112,18 @@ async fn produce(client: &Client, topic: &str, content: &Content) -> Result<()> 
     producer.send(record).await?.await.map(drop)
 }
 
-async fn set_offsets(admin: &Admin, group: &str, offsets: BTreeMap<TopicPartition, i64>) -> Result<()> {
+async fn set_offsets(
+    admin: &Admin,
+    group: &str,
+    offsets: BTreeMap<TopicPartition, i64>,
+) -> Result<Each<TopicPartition, ()>> {
     if is_share_group(admin, group).await? {
-        return admin.alter_share_starts(group, &offsets).await?.all().map(drop);
+        return admin.alter_share_starts(group, &offsets).await;
     }
 
     let commit =
         |(partition, offset)| (partition, Committed { offset, leader_epoch: None, metadata: String::new() });
-    admin.alter_offsets(group, &offsets.into_iter().map(commit).collect()).await?.all().map(drop)
+    admin.alter_offsets(group, &offsets.into_iter().map(commit).collect()).await
 }
 
 async fn delete_offsets(admin: &Admin, group: &str, topic: &Topic) -> Result<()> {

@@ -2,10 +2,13 @@
 //!
 //! Invariant: no value of a sensitive property is in a view, whatever the broker has sent.
 
+use std::collections::BTreeSet;
+
 use client::{ConfigEntry, LogDir};
 use metadata::config::ConfigSource;
 use serde::Serialize;
 
+use super::replicas::{self, ReplicaView};
 use crate::problem::Problem;
 use crate::source::{ClientTraffic, Source};
 
@@ -14,6 +17,8 @@ use crate::source::{ClientTraffic, Source};
 pub(crate) struct BrokerView {
     id: i32,
     disks: Part<DiskView>,
+    /// The replicas on the disks, of the topics that this login may see.
+    replicas: Vec<ReplicaView>,
     configs: Part<ConfigView>,
     #[serde(skip_serializing_if = "Option::is_none")]
     clients: Option<Vec<ClientTraffic>>,
@@ -62,13 +67,18 @@ pub(crate) async fn describe(source: &dyn Source, id: &str) -> Result<BrokerView
         return Err(Problem::invalid("id", "a broker id is a number from 0"));
     };
 
-    let (dirs, configs) = tokio::join!(source.log_dirs(id), source.broker_configs(id));
+    let (dirs, configs, topics) =
+        tokio::join!(source.log_dirs(id), source.broker_configs(id), source.list_topics(None));
+    let visible = BTreeSet::from_iter(topics.iter().flatten().map(|topic| &topic.name));
+    let replicas = dirs.iter().flat_map(|dirs| replicas::in_dirs(id, dirs));
+    let replicas = replicas.filter(|replica| visible.contains(&replica.topic)).collect();
+
     let disks = dirs.map(|dirs| dirs.into_iter().map(|(path, dir)| disk(path, dir)).collect());
     let configs = configs.map(|mut entries| {
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         entries.into_iter().map(config).collect()
     });
-    Ok(BrokerView { id, disks: part(disks), configs: part(configs), clients: source.clients(id) })
+    Ok(BrokerView { id, disks: part(disks), replicas, configs: part(configs), clients: source.clients(id) })
 }
 
 fn part<T>(rows: Result<Vec<T>, Problem>) -> Part<T> {

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 
 use crate::log::{Log, has_records_from, read_blocking};
 use crate::problem::Problem;
-use crate::source::{GroupState, Logs, MemberView, Source};
+use crate::source::{GroupState, GroupStates, Logs, MemberView, Source};
 
 /// The response to `GET /v1/groups`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -54,9 +54,43 @@ pub struct GroupOffset {
     pub lag: Option<i64>,
 }
 
-/// All groups.
+/// The groups as the dashboard shows them.
+#[derive(Serialize)]
+pub(crate) struct ShownGroups {
+    groups: Vec<ShownGroup>,
+    /// Why there may be others.
+    gap: Option<String>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ShownGroup {
+    #[serde(flatten)]
+    view: GroupView,
+    why_unknown: Option<String>,
+}
+
+/// The groups whose coordinator responds.
 pub async fn list(source: &dyn Source) -> Result<GroupList, Problem> {
-    Ok(GroupList { groups: describe(source, source.group_states().await?).await? })
+    let mut groups = source.group_states().await?.groups;
+    groups.retain(|group| group.members.is_some());
+    Ok(GroupList { groups: describe(source, groups).await? })
+}
+
+/// All groups. As in Kafka's tool, a partition without a committed offset has no lag: its consumer may have
+/// started at either end. The control API counts from the start, so that a test waits for the first commit.
+pub(crate) async fn for_dashboard(source: &dyn Source) -> Result<ShownGroups, Problem> {
+    let GroupStates { mut groups, gap } = source.group_states().await?;
+    let reasons = Vec::from_iter(groups.iter_mut().map(|group| group.why_unknown.take()));
+
+    let shown = describe(source, groups).await?.into_iter().zip(reasons).map(|(mut view, why_unknown)| {
+        for offset in view.offsets.iter_mut().filter(|offset| offset.committed.is_none()) {
+            offset.lag = offset.lag.filter(|_| offset.end == Some(0));
+            view.lag = offset.lag.and(view.lag);
+        }
+        ShownGroup { view, why_unknown }
+    });
+    Ok(ShownGroups { groups: shown.collect(), gap })
 }
 
 /// Adds the lags. The ends are read after the commits, so that a consumer that keeps up never seems to be beyond them.

@@ -176,6 +176,7 @@ impl Cluster {
             subscribed: seen.subscribed,
             former_topics: self.former_topics(id),
             committed: share_lags.is_some().then(|| by_partition(seen.committed)),
+            why_unknown: share_lags.is_none().then(|| "a share coordinator is unavailable".to_owned()),
             share_lags: by_partition(share_lags.unwrap_or_default()),
         })
     }

@@ -7,10 +7,13 @@ mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker::reads::GROUPS_TOPIC;
 use client::{
     Acl, ConfigEntry, Operation, Partition, PatternType, Permission, ResourceType, Topic, TopicPartition,
 };
-use dashboard::source::{Change, ClientTraffic, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
+use dashboard::source::{
+    Change, ClientTraffic, Decode, GroupState, GroupStates, LogDirs, Logs, Source, SourceFuture,
+};
 use futures_util::future::BoxFuture;
 use metadata::image::TopicImage;
 use protocol::ErrorCode;
@@ -18,9 +21,9 @@ use protocol::messages::DescribeAclsRequest;
 use protocol::messages::describe_acls_response::DescribeAclsResource;
 use registry::{Request, Response, Style, Transport};
 
-use super::Cluster;
 use super::topics::asking::topic_in;
 use super::topics::check_code;
+use super::{Cluster, NodeState};
 use crate::problem::Problem;
 
 /// The wildcard value for the resource type, pattern type, operation and permission type of an ACL filter.
@@ -85,13 +88,29 @@ impl Source for Cluster {
         Some(clients.collect())
     }
 
-    fn group_states(&self) -> SourceFuture<'_, Vec<GroupState>> {
+    fn group_states(&self) -> SourceFuture<'_, GroupStates> {
         Box::pin(async {
             let mut groups = Vec::new();
             for id in self.group_ids().await {
-                groups.extend(self.group_state(&id).await);
+                match self.group_state(&id).await {
+                    Ok(group) => groups.push(group),
+                    // It was deleted meanwhile.
+                    Err(Problem { status: 404, .. }) => {}
+                    Err(why) => {
+                        groups.push(GroupState { id, why_unknown: Some(why.detail), ..GroupState::default() })
+                    }
+                }
             }
-            Ok(groups)
+
+            let image = self.newest_metadata()?;
+            let is_running = |id| self.slot(id).is_ok_and(|slot| slot.state() == NodeState::Running);
+            let mut partitions =
+                image.topics.by_name(GROUPS_TOPIC).into_iter().flat_map(|topic| topic.partitions.values());
+            let lacks_coordinator = partitions.any(|partition| !partition.leader().is_some_and(is_running));
+            Ok(GroupStates {
+                groups,
+                gap: lacks_coordinator.then(|| "a group coordinator is down".to_owned()),
+            })
         })
     }
 

@@ -75,14 +75,32 @@ fn a_reset_commits_what_its_dry_run_shows_and_stays_within_the_log() {
             assert_eq!(change(url, &reset("billing", &to, false)).0, 200);
             assert_eq!(committed(kafka, "billing"), json!([offset, 0, 0]));
         }
+    });
+}
 
-        // Records may be deleted between the preview and the commit.
+#[test]
+fn an_outdated_preview_commits_nothing() {
+    in_both_sources(|kafka, url| {
+        let confirm = |current: i64, offset: i64| {
+            let to = json!({"previewed": [{"current": null, "offset": 0}, {"current": current, "offset": offset}]});
+            let partitions = json!([["orders", 1], ["orders", 0]]);
+            let (status, why) =
+                change(url, &json!({"setOffsets": {"group": "billing", "partitions": partitions, "to": to}}));
+            (status, why.to_string())
+        };
+        let assert_refused =
+            |(status, why): (u16, String), cause| assert!(status == 409 && why.contains(cause), "{why}");
+
+        assert_refused(confirm(3, 2), "for orders-0, the group's offset has changed");
         assert_eq!(change(url, &json!({"emptyTopic": {"topic": "orders"}})).0, 200);
-        let partitions = json!([["orders", 1], ["orders", 0]]);
-        let each =
-            json!({"setOffsets": {"group": "billing", "partitions": partitions, "to": {"each": [7, 2]}}});
-        assert_eq!(change(url, &each).0, 200);
+        assert_refused(confirm(4, 2), "for orders-0, the new offset is no longer in the log");
+        assert_eq!(committed(kafka, "billing"), json!([4, 0]));
+
+        assert_eq!(confirm(4, 10).0, 200);
         assert_eq!(committed(kafka, "billing"), json!([10, 0, 0]));
+        kafka.delete("groups/billing");
+        assert_refused(confirm(10, 10), "the group no longer exists");
+        assert_eq!(kafka.get("groups")["groups"], json!([]));
     });
 }
 
@@ -93,7 +111,7 @@ fn an_invalid_reset_commits_nothing() {
             (json!([]), json!("latest"), 400),
             (json!([["orders", 0]]), json!({"offset": -1}), 400),
             (json!([["orders", 0]]), json!({"time": -1}), 400),
-            (json!([["orders", 0]]), json!({"each": []}), 400),
+            (json!([["orders", 0]]), json!({"previewed": []}), 400),
             (json!([["orders", 0], ["orders", 0]]), json!("latest"), 400),
             (json!([["orders", 0], ["orders", 2]]), json!("latest"), 404),
             (json!([["orders", 0], ["unknown", 0]]), json!("latest"), 404),
@@ -189,6 +207,16 @@ fn the_dialog_previews_a_reset_before_it_commits() {
         browser.wait_for("orders-0\t4\t10\t6 skipped");
         browser.wait_for("Clamped to the end");
         assert_eq!(committed(kafka, "billing"), json!([4, 0]));
+
+        // The group reads on, so the first confirmation only brings a new preview.
+        kafka.put(
+            "groups/billing/offsets",
+            json!({"offsets": [{"topic": "orders", "partition": 0, "offset": 8}]}),
+        );
+        browser.click("#offsets-submit:enabled");
+        browser.wait_for("The preview is outdated");
+        browser.wait_for("orders-0\t8\t10\t2 skipped");
+        assert_eq!(committed(kafka, "billing"), json!([8, 0]));
         browser.click("#offsets-submit:enabled");
         browser.wait_until("!document.querySelector('dialog[open]')");
         assert_eq!(committed(kafka, "billing"), json!([10, 0, 0]));

@@ -154,7 +154,7 @@ fn acls_and_the_password_apply_to_sizes_and_brokers() {
         });
         assert_eq!(
             broker,
-            json!({"id": 1, "disks": lacks("DESCRIBE"), "configs": lacks("DESCRIBE_CONFIGS")})
+            json!({"id": 1, "disks": lacks("DESCRIBE"), "replicas": [], "configs": lacks("DESCRIBE_CONFIGS")})
         );
         assert_eq!(get(&url, "/page/api/sizes")["bytes"], json!({}));
     }

@@ -1,7 +1,7 @@
 //! Previews and resets the offsets of a group.
 //!
 //! Invariants: every offset passes through [`new_offset`], so it is within its log. Nothing is committed
-//! unless the logs of all partitions can be reached.
+//! unless the logs of all partitions can be reached, the group still exists, and a preview still holds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::log::{Log, read_blocking};
 use crate::problem::Problem;
-use crate::source::{Change, Source};
+use crate::source::{Change, GroupState, GroupStates, Source};
 use crate::views::topics::check_partition;
 
 #[derive(Deserialize)]
@@ -37,9 +37,14 @@ enum Position {
     Offset(i64),
     /// Milliseconds since the Unix epoch.
     Time(i64),
-    /// An offset for each entry of `partitions`. With it, the page commits what its preview has shown, even if
-    /// the logs have grown since.
-    Each(Vec<i64>),
+    /// What the preview has shown for each entry of `partitions`. It still holds if the logs have only grown.
+    Previewed(Vec<Move>),
+}
+
+#[derive(Clone, Copy, Deserialize)]
+struct Move {
+    current: Option<i64>,
+    offset: i64,
 }
 
 /// The effect of a reset on one partition.
@@ -65,15 +70,29 @@ struct Target {
 /// Returns the preview for a dry run.
 pub(super) async fn reset(source: &dyn Source, reset: Reset) -> Result<Option<Vec<Preview>>, Problem> {
     check(&reset)?;
-    if reset.dry_run {
-        // The ends are read after the commits, so that a running consumer never seems to be beyond them.
-        let current = current_offsets(source, &reset.group).await?;
-        let targets = targets(source, reset).await?;
+    let group = reset.group.clone();
+    let is_dry_run = reset.dry_run;
+    let previewed = if let Position::Previewed(moves) = &reset.to { moves.clone() } else { Vec::new() };
+
+    // The ends are read after the commits, so that a running consumer never seems to be beyond them.
+    let current = current_offsets(source, &group).await?;
+    let targets = targets(source, reset).await?;
+    if is_dry_run {
         return Ok(Some(targets.into_iter().map(|target| preview(target, &current)).collect()));
     }
 
-    let group = reset.group.clone();
-    let offsets = targets(source, reset).await?.into_iter().map(|target| (target.name, target.new.offset));
+    for (Target { name, new, .. }, shown) in targets.iter().zip(previewed) {
+        let why = match current.get(name).copied() {
+            offset if offset != shown.current => "the group's offset has changed",
+            _ if new.offset != shown.offset => "the new offset is no longer in the log",
+            _ => continue,
+        };
+        return Err(Problem::conflict(format!(
+            "the preview is outdated, so nothing was changed: for {name}, {why}"
+        )));
+    }
+
+    let offsets = targets.into_iter().map(|target| (target.name, target.new.offset));
     source.apply(Change::SetOffsets { group, offsets: offsets.collect() }).await.map(|()| None)
 }
 
@@ -87,10 +106,10 @@ fn check(Reset { group, topics, partitions, to, .. }: &Reset) -> Result<(), Prob
 
     let why = match to {
         Position::Offset(..0) => "an offset must not be negative",
-        Position::Each(offsets) if offsets.iter().any(|offset| *offset < 0) => {
+        Position::Previewed(moves) if moves.iter().any(|one| one.offset < 0) => {
             "an offset must not be negative"
         }
-        Position::Each(offsets) if offsets.len() != partitions.len() || !topics.is_empty() => {
+        Position::Previewed(moves) if moves.len() != partitions.len() || !topics.is_empty() => {
             "give one offset for each partition, and no topics"
         }
         Position::Time(..0) => "the time must not be before 1970",
@@ -100,13 +119,14 @@ fn check(Reset { group, topics, partitions, to, .. }: &Reset) -> Result<(), Prob
 }
 
 async fn current_offsets(source: &dyn Source, group: &str) -> Result<BTreeMap<TopicPartition, i64>, Problem> {
-    let state = source.group_states().await?.into_iter().find(|state| state.id == group);
-    state.and_then(|state| state.committed).ok_or_else(|| {
-        Problem::conflict(format!(
-            "the offsets of group {group:.256} cannot be read; it may have been deleted, its coordinator may be \
-             down, or this login may lack the DESCRIBE permission on it"
-        ))
-    })
+    let GroupStates { groups, gap } = source.group_states().await?;
+    let why = match groups.into_iter().find(|state| state.id == group) {
+        Some(GroupState { committed: Some(offsets), .. }) => return Ok(offsets),
+        Some(state) => state.why_unknown,
+        None => gap,
+    };
+    let why = why.unwrap_or_else(|| "the group no longer exists".to_owned());
+    Err(Problem::conflict(format!("the offsets of group {group:.256} cannot be read: {why}")))
 }
 
 async fn targets(source: &dyn Source, reset: Reset) -> Result<Vec<Target>, Problem> {
@@ -121,7 +141,7 @@ async fn targets(source: &dyn Source, reset: Reset) -> Result<Vec<Target>, Probl
                 Position::Earliest => Some(log.start),
                 Position::Latest => Some(log.end),
                 Position::Offset(offset) => Some(*offset),
-                Position::Each(offsets) => Some(offsets[at]),
+                Position::Previewed(moves) => Some(moves[at].offset),
                 Position::Time(time) => {
                     let found = log.reader.offset_at(*time).ok_or_else(|| unavailable(&name))?;
                     (found < log.end).then_some(found)

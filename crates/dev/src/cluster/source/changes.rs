@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use client::{NewTopic, Topic};
-use dashboard::source::Change;
+use client::{NewTopic, Topic, TopicPartition};
+use dashboard::source::{Change, account};
 use protocol::ErrorCode;
 use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
@@ -80,17 +80,27 @@ async fn empty(cluster: &Cluster, topic: Topic) -> Result<(), Problem> {
         );
     }
 
+    let mut results = Vec::new();
     for (leader, partitions) in by_leader {
+        let name = |index| TopicPartition::new(&topic.name, index);
+        let asked = Vec::from_iter(partitions.iter().map(|partition| name(partition.partition_index)));
         let own = DeleteRecordsTopic::default()
             .with_name(TopicName(topic.name.clone().into()))
             .with_partitions(partitions);
         let request =
             DeleteRecordsRequest::default().with_topics(vec![own]).with_timeout_ms(DELETE_TIMEOUT_MS);
-        for result in cluster.request_at(leader, 2, request).await?.topics {
-            result.partitions.iter().try_for_each(|partition| check_code(partition.error_code, None))?;
+
+        match cluster.request_at(leader, 2, request).await {
+            Ok(response) => {
+                let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+                results.extend(
+                    partitions.map(|one| (name(one.partition_index), check_code(one.error_code, None))),
+                );
+            }
+            Err(problem) => results.extend(asked.into_iter().map(|name| (name, Err(problem.clone())))),
         }
     }
-    Ok(())
+    account(results)
 }
 
 async fn delete_offsets(cluster: &Cluster, id: &str, topic: &Topic) -> Result<(), Problem> {
