@@ -626,6 +626,11 @@ impl Client {
         self.shared.endpoint as i8
     }
 
+    /// Whether the client connects to brokers, rather than to controllers.
+    pub(crate) fn is_for_brokers(&self) -> bool {
+        self.shared.endpoint == Endpoint::Brokers
+    }
+
     /// Locks the metadata cache.
     pub(crate) fn metadata(&self) -> parking_lot::MutexGuard<'_, Metadata> {
         self.shared.metadata.lock()

@@ -181,6 +181,14 @@ impl Error {
         }
     }
 
+    /// Whether the node offers no version of the API that this call can use.
+    pub fn is_unsupported(&self) -> bool {
+        match self {
+            Error::Connection { source, .. } => matches!(**source, ClientError::UnsupportedVersion { .. }),
+            error => error.code() == Some(ErrorCode::UNSUPPORTED_VERSION),
+        }
+    }
+
     /// Whether retrying the same call may succeed.
     pub fn is_retriable(&self) -> bool {
         match self {

@@ -228,6 +228,12 @@ fn report_results(topics: &[TopicResult]) {
                 error: result.error,
                 offset: Some(result.base_offset),
             });
+
+            // The message for the whole batch only says that some of its records are invalid.
+            let of_record = result.record_errors.first().map(|(_, message)| message);
+            if let Some(message) = of_record.or(result.message.as_ref()) {
+                results::report_message(message);
+            }
         }
     }
 }

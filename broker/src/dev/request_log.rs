@@ -37,6 +37,8 @@ use crate::server::BrokerService;
 
 /// The capacity of the request log.
 const MAX_ENTRIES: usize = 10_000;
+/// How many failed requests are kept after their eviction.
+const MAX_EARLIER_FAILURES: usize = 1000;
 /// How many entries a reader copies before it releases the lock for waiting requests.
 const COPY_STEP: usize = 128;
 
@@ -138,6 +140,19 @@ impl Entry {
         (!is_unaffected).then_some(rule)
     }
 
+    /// The first error message in the response to a Produce request.
+    pub fn error_message(&self) -> Option<&str> {
+        self.contents.message.get().map(|message| &**message)
+    }
+
+    /// Whether the request got an error or lost its connection. A consumer that stops leaves a fetch behind,
+    /// which does not count.
+    pub fn has_failed(&self) -> bool {
+        let is_fetch = matches!(self.api, ApiKey::FETCH | ApiKey::SHARE_FETCH);
+        self.ending
+            .is_some_and(|ending| ending.error.is_error() || (ending.response_bytes.is_none() && !is_fetch))
+    }
+
     /// Whether the request is a fetch that is waiting for records.
     pub fn is_parked(&self) -> bool {
         self.wait.is_some()
@@ -196,6 +211,8 @@ pub enum Gap {
 #[derive(Default)]
 struct Ring {
     entries: VecDeque<Entry>,
+    /// The latest evicted entries that have failed. Idle consumers alone fill `entries` within minutes.
+    earlier_failures: VecDeque<Entry>,
     /// The entries below this sequence number were evicted. Entries removed by [`RequestLog::clear`] do not
     /// count as evicted.
     dropped: u64,
@@ -208,6 +225,18 @@ impl Ring {
     fn position(&self, seq: u64) -> usize {
         let first = self.next - self.entries.len() as u64;
         (seq.clamp(first, self.next) - first) as usize
+    }
+
+    fn evict_oldest(&mut self) {
+        let Some(oldest) = self.entries.pop_front() else { return };
+        self.dropped = oldest.seq + 1;
+
+        if oldest.has_failed() {
+            if self.earlier_failures.len() == MAX_EARLIER_FAILURES {
+                self.earlier_failures.pop_front();
+            }
+            self.earlier_failures.push_back(oldest);
+        }
     }
 
     fn entry(&mut self, seq: u64) -> Option<&mut Entry> {
@@ -267,6 +296,17 @@ impl RequestLog {
         (entries, next)
     }
 
+    /// Returns the matching requests that have failed, and are too old for [`Self::find`].
+    pub fn earlier_failures(&self, query: &Query) -> Vec<Entry> {
+        let ring = self.ring.lock();
+        let mut entries =
+            Vec::from_iter(ring.earlier_failures.iter().filter(|entry| entry.seq >= query.since).cloned());
+        drop(ring);
+
+        entries.retain(|entry| entry.matches(query));
+        entries
+    }
+
     /// Counts the matching entries. Also returns a [`Gap`] if the count may be too low.
     pub fn count(&self, query: &Query) -> (usize, Option<Gap>) {
         let (mut count, mut gap) = (0, None);
@@ -290,6 +330,7 @@ impl RequestLog {
     pub fn clear(&self) {
         let mut ring = self.ring.lock();
         ring.entries.clear();
+        ring.earlier_failures.clear();
         ring.dropped = 0;
     }
 
@@ -497,8 +538,7 @@ impl Recorder {
         // Add the entry, and evict the oldest one if the log is full.
         let mut ring = self.request_log.ring.lock();
         if ring.entries.len() == MAX_ENTRIES {
-            ring.entries.pop_front();
-            ring.dropped = ring.next + 1 - MAX_ENTRIES as u64;
+            ring.evict_oldest();
         }
         let seq = ring.next;
         ring.entries.push_back(Entry {

@@ -19,6 +19,9 @@ pub trait Observer: Send + Sync {
     /// Called for each part of the request, such as a partition or a group, whose result has an error or an
     /// offset. Topics are identified by name.
     fn observe(&self, part: &Part<'_>);
+
+    /// Called with each message that the response gives for an error.
+    fn observe_message(&self, _message: &str) {}
 }
 
 struct Observation {
@@ -86,6 +89,11 @@ pub fn report_part(part: Part<'_>) {
             observer.observe(&part);
         }
     });
+}
+
+/// Reports the message for an error in the response that this thread is writing.
+pub(crate) fn report_message(message: &str) {
+    OBSERVATIONS.with_borrow(|all| all.iter().for_each(|one| one.observer.observe_message(message)));
 }
 
 /// Reports the result for a partition of a fetch.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use protocol::StrBytes;
-use protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest};
+use protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, MetadataRequest};
 
 use super::Admin;
 use crate::client::accepted;
@@ -38,7 +38,7 @@ pub struct NodeVersions {
 }
 
 impl Admin {
-    /// Describes the cluster.
+    /// Describes the cluster. Brokers without the DescribeCluster API are asked for their metadata instead.
     ///
     /// ```no_run
     /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
@@ -57,7 +57,12 @@ impl Admin {
             let request = request.clone().with_include_fenced_brokers(version >= 2);
             if version == 0 { request } else { request.with_endpoint_type(endpoint) }
         };
-        let response = self.client.call_as(Target::Any, request).await?;
+        let response = match self.client.call_as(Target::Any, request).await {
+            Err(error) if error.is_unsupported() && self.client.is_for_brokers() => {
+                return self.describe_cluster_by_metadata().await;
+            }
+            response => response?,
+        };
         let body = response.body;
         accepted("DescribeCluster", &response.node, body.error_code, body.error_message.as_deref())?;
 
@@ -71,6 +76,22 @@ impl Admin {
             controller: Some(body.controller_id.0).filter(|id| *id >= 0),
             nodes: nodes_of(nodes),
             fenced: nodes_of(fenced),
+        })
+    }
+
+    /// Metadata has the same facts as DescribeCluster, except for the fenced brokers (KIP-700).
+    async fn describe_cluster_by_metadata(&self) -> Result<ClusterDescription> {
+        let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+        let response = self.client.send(Target::Any, &request).await?;
+        let body = response.body;
+        accepted("Metadata", &response.node, body.error_code, None)?;
+
+        let nodes = body.brokers.iter().map(|b| node(b.node_id, &b.host, b.port, b.rack.as_deref()));
+        Ok(ClusterDescription {
+            cluster_id: body.cluster_id.as_deref().unwrap_or_default().to_owned(),
+            controller: Some(body.controller_id.0).filter(|id| *id >= 0),
+            nodes: nodes.collect(),
+            fenced: Vec::new(),
         })
     }
 

@@ -3,6 +3,7 @@
 use metadata::delta::MetadataDelta;
 use metadata::image::BrokerRegistration;
 use metadata::partition::PartitionRegistration;
+use operations::words::list;
 
 /// If one change has the same kind of news of more partitions than this, only their number is told.
 const FEW_PARTITIONS: usize = 5;
@@ -69,7 +70,10 @@ fn isr_news(
     was: &PartitionRegistration,
     is: &PartitionRegistration,
 ) -> Option<String> {
-    (was.isr != is.isr).then(|| format!("The ISR of {topic}-{index} is {:?}", is.isr))
+    (was.isr != is.isr).then(|| match is.isr.as_slice() {
+        [] => format!("The ISR of {topic}-{index} is empty"),
+        isr => format!("The ISR of {topic}-{index} is {}", list(isr.iter().map(|id| format!("broker {id}")))),
+    })
 }
 
 fn partition_news(delta: &MetadataDelta, news: Describe) -> Vec<String> {

@@ -7,10 +7,10 @@ import { byId, link, make, update } from "./dom.js";
 import { drawGroups, loadGroups } from "./groups.js";
 import { drawEvents, drawNewestEvent, drawRequests, loadEvents, loadRequests } from "./request-log.js";
 import { drawNodes, isDown, loadLinks } from "./nodes.js";
-import { HEALTH, drawOverview, healthTag, loadOverview } from "./overview.js";
+import { HEALTH, drawOverview, healthTag, loadOverview, viewWarning } from "./overview.js";
 import { drawRacks, hasRacks, loadRacks } from "./racks.js";
 import { drawSchemas, loadSchemas } from "./schemas.js";
-import { href, load, place, redraw, refresh, state } from "./state.js";
+import { CLUSTER, href, load, place, redraw, refresh, state } from "./state.js";
 import { chosenTopic, drawTopics, loadTopic, loadTopics } from "./topics.js";
 
 /** @import { ClusterNode } from "./api.js" */
@@ -20,7 +20,6 @@ const REFRESH_MS = 1000;
 const OVERVIEW_MS = 2000, HEALTH_MS = 5000;
 /** The pause between two looks at the racks in other views, which only show whether one is cut off. */
 const RACKS_MS = 3000;
-const CLUSTER = "the cluster";
 const VIEWS = [
   { id: "overview", text: "Overview", draw: drawOverview },
   { id: "topics", text: "Topics", draw: drawTopics },
@@ -88,8 +87,10 @@ function notices() {
     redraw();
   };
   const failed = [...failures].filter(([, failure]) => failure.status !== 0 || !failures.has(CLUSTER));
+  const warnings = failures.has(CLUSTER) ? [] : state.cluster?.warnings ?? viewWarning();
   return [
     portNotice(),
+    ...warnings.map(text => make("p", { class: "notice", "data-key": text }, text)),
     refusal ? make("p", { class: "notice", "data-key": "refusal" },
       `This is a read-only view with an anonymous client's permissions. ${refusal}`) : null,
     failedChange ? make("p", { class: "notice bad", "data-key": "change" },

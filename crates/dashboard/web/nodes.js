@@ -3,7 +3,7 @@
 import { get, send } from "./api.js";
 import { byId, make, soft, tag, update } from "./dom.js";
 import { counted } from "./format.js";
-import { href, redraw, refresh, state } from "./state.js";
+import { CLUSTER, href, redraw, refresh, state } from "./state.js";
 
 /** @import { ClusterNode, Link, Partition, Topic } from "./api.js" */
 
@@ -18,7 +18,14 @@ const pressed = new Map();
 export const isDown = node => ["killed", "stopped", "failed"].includes(node.state);
 
 /** @param {ClusterNode} node */
-export const severityOf = node => (isDown(node) ? "bad" : node.state === "running" ? "good" : "warn");
+const severityOf = node => (isDown(node) ? "bad" : node.state === "running" ? "good" : "warn");
+
+/**
+ * While the cluster does not answer, a node that was up may be in any state.
+ * @param {ClusterNode} node
+ */
+export const stateTag = node =>
+  (state.failures.has(CLUSTER) && !isDown(node) ? tag("unknown", "warn") : tag(node.state, severityOf(node)));
 
 export async function loadLinks() {
   const nodes = state.cluster?.nodes ?? [];
@@ -36,6 +43,19 @@ function cuts(link) {
 
 /** @param {number} id */
 export const isCutOff = id => cuts(state.links.get(id)).length > 0;
+
+/** @param {number} id */
+const cutRackOf = id => state.racks?.racks.find(rack => rack.link !== "up" && rack.nodes.includes(id));
+
+/**
+ * Why clients get no response from a node, such as `frozen` or `cut off`, or null if they do.
+ * @param {number} id
+ */
+export function obstacleAt(id) {
+  const node = state.cluster?.nodes.find(node => node.id === id);
+  if (node && node.state !== "running") return node.state;
+  return cutRackOf(id) || cuts(state.links.get(id)).includes("clients") ? "cut off" : null;
+}
 
 /**
  * A button that cannot be used is not `disabled`, which would take the focus from it.
@@ -91,12 +111,23 @@ function replica(node, topic, { partition, leader, isr }) {
 }
 
 /**
- * @param {ClusterNode} node
+ * A node stays the leader in the metadata until a controller elects another one, even if it serves nobody.
+ * @param {number} id
+ * @param {Partition[]} partitions
+ */
+function leadership(id, partitions) {
+  if (!state.topics || state.failures.has("the topics")) return "leaders unknown";
+  const led = partitions.filter(partition => partition.leader === id).length;
+  return led > 0 && obstacleAt(id) ? `${counted(led, "partition")} waiting for it` : `leads ${counted(led, "partition")}`;
+}
+
+/**
+ * @param {ClusterNode & {warning?: string}} node it has a warning from the response to a change, until the next look
  * @param {Topic[]} topics
  */
 function card(node, topics) {
   const cut = cuts(state.links.get(node.id));
-  const cutRack = state.racks?.racks.find(rack => rack.link !== "up" && rack.nodes.includes(node.id));
+  const cutRack = cutRackOf(node.id);
   const severity = severityOf(node);
   const own = (state.topics ?? []).filter(topic => !topic.internal || topics.includes(topic));
   const all = own.flatMap(topic => topic.partitions);
@@ -110,14 +141,15 @@ function card(node, topics) {
   return make("article", { class: `card node ${severity} ${cut.length || cutRack ? "cut" : ""}`, "data-key": node.id },
     make("div", { class: "bar" },
       make("h2", {}, make("a", { href: href("brokers", String(node.id)), title: "Disks and configuration" }, `Node ${node.id}`)),
-      tag(node.state, severity),
+      stateTag(node),
       node.id === state.cluster?.controller && tag("controller")),
-    make("p", { class: "soft" }, [node.address, node.rack && `rack ${node.rack}`,
-      `leads ${counted(all.filter(partition => partition.leader === node.id).length, "partition")}`].filter(Boolean).join(" · ")),
+    make("p", { class: "soft" }, [node.address, node.rack && `rack ${node.rack}`, leadership(node.id, all)]
+      .filter(Boolean).join(" · ")),
     make("div", { class: "grow" }, rows),
     cut.length > 0 && make("p", { class: "warn", "data-key": "cut" }, `Cut off from ${cut.join(" and ")}`),
     cutRack && make("p", { class: "warn", "data-key": "rack" }, make("a", { href: href("racks") }, "Its rack"), " is cut off"),
     node.failure && make("p", { class: "bad", "data-key": "failure" }, node.failure),
+    node.warning && make("p", { class: "warn", "data-key": "warning" }, `Warning: ${node.warning}`),
     buttons(node));
 }
 

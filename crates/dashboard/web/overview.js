@@ -4,16 +4,16 @@ import { read } from "./api.js";
 import { lagChart, rateChart, recentWrites } from "./charts.js";
 import { byId, empty, make, soft, table, tag, update } from "./dom.js";
 import { count, counted, knownLag, size, totalLag } from "./format.js";
-import { href, state } from "./state.js";
+import { CLUSTER, href, state } from "./state.js";
 
 /**
  * @typedef {{id: number, state: string, address: string | null, rack: string | null, replicas: number, leaders: number,
- *   bytes: number, totalBytes: number | null, usableBytes: number | null, roomBytes: number | null,
+ *   bytes: number | null, totalBytes: number | null, usableBytes: number | null, roomBytes: number | null,
  *   mayShareDiskWith: number[] | null}} Broker
  * @typedef {{topic: string, partition: number, adding: number[], removing: number[]}} Move
  * @typedef {{leader: number, voters: number[], caughtUp: number[]}} Quorum
  * @typedef {{ok: boolean | null, findings: {severity: string, message: string}[], brokers: Broker[], quorum: Quorum | null,
- *   moves: Move[], topics: number, partitions: number}} Overview
+ *   moves: Move[], topics: number, partitions: number, viewOf: number | null}} Overview
  */
 
 export const HEALTH = "the cluster's health";
@@ -33,9 +33,27 @@ export function healthTag() {
   return overview.ok ? tag("Healthy", "good") : overview.ok === null ? tag("Health unknown", "warn") : tag("Unhealthy", "bad");
 }
 
-export const knownBrokers = () => overview?.brokers;
+const isOutdated = () => state.failures.has(HEALTH) || state.failures.has(CLUSTER);
+
+/**
+ * After a failed check, the last result still tells which brokers there are, but not how they are doing.
+ * @returns {Overview | null}
+ */
+function present() {
+  if (!overview || !isOutdated()) return overview;
+  const brokers = overview.brokers.map(broker => ({ ...broker, state: "unknown" }));
+  return { ...overview, ok: null, brokers, findings: [], quorum: null, moves: [], viewOf: null };
+}
+
+/** Says whose view the overview shows, if the brokers disagree. */
+export function viewWarning() {
+  const id = present()?.viewOf ?? null;
+  return id === null ? [] : [`The brokers disagree about the cluster. The overview shows the view of broker ${id}.`];
+}
+
+export const knownBrokers = () => present()?.brokers;
 /** @param {Broker} broker */
-export const brokerTag = broker => tag(broker.state, broker.state === "running" ? "good" : "bad");
+export const brokerTag = ({ state }) => tag(state, state === "running" ? "good" : state === "unknown" ? "warn" : "bad");
 /** @param {number} id */
 export const brokerLink = id => make("a", { href: href("brokers", String(id)), title: `Broker ${id}` }, id);
 
@@ -63,7 +81,7 @@ function brokerTable({ brokers }) {
   return table(heads, sorted, broker => broker.id, broker => [
     make("a", { href: href("brokers", String(broker.id)) }, `Broker ${broker.id}`), brokerTag(broker),
     broker.address, broker.rack, count(broker.replicas), count(broker.leaders),
-    broker.state === "running" && (broker.bytes || broker.totalBytes) ? size(broker.bytes) : soft("?"),
+    broker.bytes === null ? soft("?") : size(broker.bytes),
     diskUse(broker), room(broker)]);
 }
 
@@ -98,21 +116,24 @@ function ranking(title, view, ranks, chart) {
   return make("div", {}, make("h3", {}, title), make("div", { class: "list" }, rows?.length === 0 ? soft("None.") : rows));
 }
 
-export const hasAbsentBroker = () => overview?.brokers.some(broker => broker.state !== "running");
+export const hasAbsentBroker = () => knownBrokers()?.some(broker => broker.state !== "running");
 
 export function drawOverview() {
-  if (!overview) return update(byId("overview"), empty(`Connecting to ${state.about?.name}…`));
-  const { findings, brokers, quorum, moves, topics, partitions } = overview;
+  const shown = present();
+  if (!shown) return update(byId("overview"), empty(`Connecting to ${state.about?.name}…`));
+
+  const { findings, brokers, quorum, moves, topics, partitions } = shown;
+  const total = counted(brokers.length, "broker");
   const running = brokers.filter(broker => broker.state === "running").length;
   const racks = new Set(brokers.map(broker => broker.rack).filter(Boolean)).size;
   const facts = [racks && counted(racks, "rack"), counted(topics, "topic") + " (including internal)",
     counted(partitions, "partition"), state.groups && counted(state.groups.length, "group")];
 
   const ordinary = state.topics?.filter(topic => !topic.internal);
-  update(byId("overview"), make("div", { class: state.failures.has(HEALTH) ? "outdated" : null },
+  update(byId("overview"), make("div", {},
     make("div", { class: "bar" },
-      make("h2", {}, state.failures.has(HEALTH) && "Last seen: ", `${running} of ${counted(brokers.length, "broker")} running`),
-      soft(facts.filter(Boolean).join(" · "))),
+      make("h2", {}, isOutdated() ? `The state of ${total} is unknown` : `${running} of ${total} running`),
+      soft(isOutdated() && "Last seen: ", facts.filter(Boolean).join(" · "))),
     make("ul", { class: "findings" }, findings.map(({ severity, message }) =>
       make("li", {}, tag(severity, severity === "problem" ? "bad" : "warn"), " ", message))),
     quorum && controllers(quorum),
@@ -120,5 +141,5 @@ export function drawOverview() {
     make("div", { class: "columns" },
       ranking("Busiest topics", "topics", ordinary?.map(({ topic }) => [topic, recentWrites(topic)]), rateChart),
       ranking("Largest lags", "groups", state.groups?.map(({ group, offsets }) => [group, knownLag(offsets)]), lagOf)),
-    make("h3", {}, "Brokers"), brokerTable(overview)));
+    make("h3", {}, "Brokers"), brokerTable(shown)));
 }

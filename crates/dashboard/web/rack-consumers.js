@@ -1,10 +1,13 @@
 // From which replica each consumer reads, and what keeps it from reading in its own rack.
 
+import { send } from "./api.js";
 import { empty, make, soft, tag } from "./dom.js";
 import { count, counted, size } from "./format.js";
-import { href, redraw } from "./state.js";
+import { obstacleAt } from "./nodes.js";
+import { href, redraw, refresh, state } from "./state.js";
 
 /** @import { Rack, RackConsumer, RackRead } from "./api.js" */
+/** @typedef {RackRead & {state?: "reading" | "ended" | "disconnected"}} Read */
 
 const CONSUMERS = 50;
 /** Until a consumer is expanded, each of its brokers shows so many topics, and so many partitions of each. */
@@ -41,6 +44,48 @@ function hint({ rack, clientRack }, racks) {
   return rack === clientRack ? null : ["It sets ", setting, ", but is placed in another rack."];
 }
 
+/**
+ * Buttons that place a client in a rack, or take it out again. The cluster cannot tell where a client without a rack is.
+ * @param {RackConsumer} consumer
+ * @param {Rack[]} racks
+ */
+function placing({ client, rack }, racks) {
+  /** @type {(text: string, label: string, name: string, clients: string[]) => Element} */
+  const button = (text, label, name, clients) => {
+    const onclick = async () => {
+      state.failedChange = "";
+      try {
+        await send("PUT", `v1/racks/${encodeURIComponent(name)}`, { clients });
+      } catch (error) {
+        state.failedChange = `${label}: ${/** @type {Error} */ (error).message}`;
+      }
+      refresh();
+    };
+    return make("button", { onclick, "aria-label": label }, text);
+  };
+
+  const home = racks.find(({ clients }) => clients.includes(client));
+  if (home) {
+    const others = home.clients.filter(other => other !== client);
+    return make("div", { class: "steers placing" },
+      button("Remove from rack", `Remove ${client} from rack ${home.name}`, home.name, others));
+  }
+  if (rack !== null || !client) return null;
+  return make("div", { class: "steers placing" }, soft("Place in rack"),
+    racks.map(({ name, clients }) => button(name, `Place ${client} in rack ${name}`, name, [...clients, client])));
+}
+
+/**
+ * What a consumer reads now. For one that is gone, it is what it read last.
+ * @param {RackConsumer} consumer
+ */
+function currentReads({ connected, partitions }) {
+  /** @type {Read[]} */
+  const reads = partitions;
+  // A node that is down has closed the connection, but the consumer still waits for it.
+  return reads.filter(({ state, node }) => state === "reading" || (state === "disconnected" && (!connected || obstacleAt(node))));
+}
+
 /** @param {RackRead} read */
 const roleOf = ({ node, leader }) => (node === leader ? "leader" : leader === -1 ? "no leader" : "follower");
 
@@ -60,9 +105,9 @@ function chip(read) {
  * @param {boolean} isExpanded
  */
 function source(node, reads, ownRack, racks, isExpanded) {
-  const home = racks.find(rack => rack.nodes.includes(node)), rack = home?.name;
-  // A consumer waits for a broker that is cut off until its request times out.
-  const isCut = home !== undefined && home.link !== "up";
+  const rack = racks.find(rack => rack.nodes.includes(node))?.name;
+  // A consumer waits for a broker that is frozen or cut off until its request times out.
+  const obstacle = obstacleAt(node);
   const distance = ownRack !== null && (rack === ownRack ? tag("own rack", "good") : tag("other rack", "warn"));
   const roles = grouped(reads, roleOf).sort(([a], [b]) => a.localeCompare(b))
     .map(([role, { length }], at) =>
@@ -77,7 +122,7 @@ function source(node, reads, ownRack, racks, isExpanded) {
 
   const isShortened = topics.length > mostTopics || topics.some(([, all]) => all.length > mostPartitions);
   return { isShortened, element: make("div", { class: "source", "data-key": node },
-    make("p", {}, isCut ? tag("cut off", "bad") : distance,
+    make("p", {}, obstacle ? tag(obstacle, "bad") : distance,
       make("span", { class: "where", title: rack }, `Node ${node}`, rack !== undefined && soft(` in ${rack}`)),
       soft(`(${roles.join(", ")})`)),
     make("div", {}, rows, topics.length > mostTopics && soft(`+${counted(topics.length - mostTopics, "topic")}`))) };
@@ -90,8 +135,9 @@ function source(node, reads, ownRack, racks, isExpanded) {
 function row(consumer, racks) {
   const { client, rack, clientRack, connected, partitions } = consumer;
   const key = JSON.stringify([client, rack, clientRack]), isExpanded = expanded === key, advice = hint(consumer, racks);
-  const sources = grouped(partitions, read => read.node).sort(([a], [b]) => a - b)
-    .map(([node, reads]) => source(node, reads, rack, racks, isExpanded));
+  const reads = currentReads(consumer);
+  const sources = grouped(reads, read => read.node).sort(([a], [b]) => a - b)
+    .map(([node, fromNode]) => source(node, fromNode, rack, racks, isExpanded));
   const onclick = () => {
     expanded = isExpanded ? null : key;
     redraw();
@@ -99,12 +145,13 @@ function row(consumer, racks) {
 
   const bytes = partitions.reduce((sum, read) => sum + read.bytes, 0);
   const facts = [rack === null ? "no rack" : `rack ${rack}`, `${size(bytes)} read`, !connected && "disconnected"];
-  return make("li", { class: connected ? null : "outdated", "data-key": key },
+  return make("li", { class: connected ? null : "disconnected", "data-key": key },
     make("div", { class: "who" }, make("b", { title: client }, client || soft("no client id")),
-      make("p", { class: "soft" }, facts.filter(Boolean).join(" · ")), advice && make("p", { class: "warn" }, advice)),
-    make("div", {}, sources.map(({ element }) => element),
+      make("p", { class: "soft" }, facts.filter(Boolean).join(" · ")), advice && make("p", { class: "warn" }, advice),
+      placing(consumer, racks)),
+    make("div", {}, sources.map(({ element }) => element), reads.length === 0 && soft("It fetches nothing."),
       (isExpanded || sources.some(({ isShortened }) => isShortened)) && make("button",
-        { onclick, "aria-expanded": String(isExpanded) }, isExpanded ? "Show fewer" : `Show all ${count(partitions.length)}`)));
+        { onclick, "aria-expanded": String(isExpanded) }, isExpanded ? "Show fewer" : `Show all ${count(reads.length)}`)));
 }
 
 /**
@@ -114,8 +161,8 @@ function row(consumer, racks) {
  */
 export function consumerList(all, racks, filter) {
   const wanted = filter.trim().toLowerCase();
-  const found = all.filter(({ client, partitions }) =>
-    client.toLowerCase().includes(wanted) || partitions.some(({ topic }) => topic.toLowerCase().includes(wanted)));
+  const found = all.filter(consumer =>
+    [consumer.client, ...currentReads(consumer).map(read => read.topic)].some(name => name.toLowerCase().includes(wanted)));
   if (found.length === 0) return [empty(all.length ? "No consumer matches." : "No consumer has fetched yet.")];
 
   found.sort((a, b) => Number(b.connected) - Number(a.connected) || a.client.localeCompare(b.client, "en", { numeric: true }));

@@ -3,7 +3,7 @@
 import { send } from "./api.js";
 import { make, soft, tag } from "./dom.js";
 import { size } from "./format.js";
-import { isCutOff, severityOf } from "./nodes.js";
+import { isCutOff, stateTag } from "./nodes.js";
 import { perSecond, sum } from "./rack-traffic.js";
 import { href, redraw, refresh, state } from "./state.js";
 
@@ -18,8 +18,6 @@ const READERS = [["follower", "replication"], ["consumer", "consumers"]];
 
 /** @type {Map<string, string>} the button whose change is under way, by rack */
 const pressed = new Map();
-/** @type {Map<string, string | undefined>} what the cluster has warned of when a rack was cut off */
-const warnings = new Map();
 
 /** @param {Rack} rack */
 function button({ name, link }) {
@@ -31,7 +29,7 @@ function button({ name, link }) {
     state.failedChange = "";
     redraw();
     try {
-      warnings.set(name, (await send("PUT", `v1/racks/${encodeURIComponent(name)}`, { link: wanted })).warning);
+      await send("PUT", `v1/racks/${encodeURIComponent(name)}`, { link: wanted });
     } catch (error) {
       state.failedChange = `${text} rack ${name}: ${/** @type {Error} */ (error).message}`;
     }
@@ -45,7 +43,7 @@ function button({ name, link }) {
 function broker(id) {
   const node = state.cluster?.nodes.find(node => node.id === id);
   return make("li", { "data-key": id }, make("b", {}, make("a", { href: href("brokers", String(id)) }, `Node ${id}`)),
-    node && tag(node.state, severityOf(node)),
+    node && stateTag(node),
     id === state.cluster?.controller && tag("controller"), isCutOff(id) && tag("cut off", "warn"));
 }
 
@@ -129,9 +127,7 @@ export function picture(racks, links, flows, widthPx) {
   const peak = flows.reduce((most, { from, to, rate }) => (to !== null && from !== to && rate > most ? rate : most), 0);
   const wires = links.map(link => wire(link, racks, flows, peak)).sort((a, b) => a.length - b.length || a.first - b.first);
   const isWide = widthPx >= racks.length * COLUMN_PX;
-  const warned = racks.filter(rack => rack.link !== "up" && warnings.get(rack.name));
   return make("div", { class: `rack-picture ${isWide ? "wide" : ""}`, style: `--racks: ${racks.length}` },
-    make("div", {}, warned.map(({ name }) => make("p", { class: "notice", role: "status" }, warnings.get(name)))),
     make("div", { class: "racks" }, racks.map(rack => card(rack, flows))),
     wires.length > 0 && [
       make("div", { class: "wires" }, wires.map(({ element }) => element)),

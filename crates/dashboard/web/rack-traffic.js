@@ -96,7 +96,7 @@ export function figures(flows) {
   return make("div", { class: "figures" }, share(consumed),
     figure("replication", "Replication across racks", perSecond(replicated.rate), "", `${size(replicated.bytes)} in total`),
     figure("unplaced", "Consumers without a rack", perSecond(unplaced.rate), "",
-      `${size(unplaced.bytes)} in total, not part of the share`));
+      `${size(unplaced.bytes)} in total`, unplaced.bytes > 0 ? ". Place them in a rack below to see what crosses." : ""));
 }
 
 /**

@@ -3,16 +3,23 @@
 import { get } from "./api.js";
 import { byId, empty, field, hasSelection, make, soft, table, tag, update } from "./dom.js";
 import { count, time } from "./format.js";
-import { href, recordHref, redraw, state } from "./state.js";
+import { obstacleAt } from "./nodes.js";
+import { href, place, recordHref, redraw, state } from "./state.js";
 
-/** @import { ClusterEvent, KafkaRequest } from "./api.js" */
+/** @import { ClusterEvent, KafkaRequest, RequestedTopic } from "./api.js" */
+/**
+ * @typedef {RequestedTopic & {error?: string, errors?: Record<number, string>}} TopicResult
+ * @typedef {Omit<KafkaRequest, "topics"> & {topics: TopicResult[], errorMessage?: string}} LoggedRequest
+ */
 
-/** As many requests as the cluster keeps. */
-const KEPT = 10_000;
+/** As many requests as the cluster keeps, and as many failures from before those. */
+const KEPT = 10_000, FAILURES_KEPT = 1000;
 const SHOWN = 200;
 const OFFSETS_SHOWN = 12;
 /** Clients send these all the time, even if nothing happens. */
 const ROUTINE = /^(Share)?Fetch$|Heartbeat$/;
+/** The checkboxes of the filter, by their names in the address. */
+const CHECKBOXES = { faults: "only-faults", routine: "routine" };
 
 /**
  * Follows one of the cluster's two lists. Each request asks again from the first entry that may still change, or else from the
@@ -25,21 +32,37 @@ const ROUTINE = /^(Share)?Fetch$|Heartbeat$/;
 async function follow(name, known) {
   // Without a match, this is -1: the last one.
   const from = known.findIndex(entry => entry.state === "waiting"), first = known.at(from);
+  const response = await get(`v1/${name}`, { since: first?.seq });
   /** @type {T[]} */
-  const found = (await get(`v1/${name}`, { since: first?.seq }))[name];
+  const found = [...response.earlierFailures ?? [], ...response[name]];
   if (first && (found[0]?.seq !== first.seq || found[0].time !== first.time)) return follow(name, []);
-  return [...known.slice(0, from), ...found].slice(-KEPT);
+  return [...known.slice(0, from), ...found];
 }
 
-/** @type {KafkaRequest[]} */
+/** @type {LoggedRequest[]} */
 let requests = [];
 
+/**
+ * A consumer that stops leaves a fetch behind, so its closed connection is no failure.
+ * @param {LoggedRequest} request
+ */
+const hasFailed = ({ api, error, state }) => error !== null || (state === "closed" && !api.endsWith("Fetch"));
+
+/** @param {LoggedRequest} request */
+const isFault = request =>
+  hasFailed(request) || request.rule !== null || (request.state === "waiting" && obstacleAt(request.node) !== null);
+
+/** New rows would move the text that is being selected. */
+const isPaused = () => field("requests-live").checked && hasSelection(byId("request-list"));
+
 export async function loadRequests() {
-  if (field("requests-live").checked && !hasSelection(byId("request-list"))) requests = await follow("requests", requests);
+  if (!field("requests-live").checked || isPaused()) return;
+  const all = await follow("requests", requests);
+  requests = [...all.slice(0, -KEPT).filter(hasFailed).slice(-FAILURES_KEPT), ...all.slice(-KEPT)];
 }
 
 export async function loadEvents() {
-  state.events = await follow("events", state.events);
+  state.events = (await follow("events", state.events)).slice(-KEPT);
 }
 
 /** @param {KafkaRequest} request */
@@ -59,28 +82,89 @@ function offsetLinks({ topics }) {
   return [...links, all.length > OFFSETS_SHOWN && soft(`and ${all.length - OFFSETS_SHOWN} more`)];
 }
 
-/** @param {KafkaRequest} request */
-function outcome({ error, state }) {
+/** @param {LoggedRequest} request */
+function outcome({ error, state, node }) {
   if (error) return tag(error, "bad");
   if (state === "closed") return tag("connection closed", "warn");
-  return state === "waiting" ? tag("waiting") : soft(state === "unanswered" ? "no response expected" : "ok");
+  if (state !== "waiting") return soft(state === "unanswered" ? "no response expected" : "ok");
+
+  const obstacle = obstacleAt(node);
+  return obstacle ? tag(`waiting, node is ${obstacle}`, "warn") : tag("waiting");
 }
 
+/**
+ * Which topics and partitions have failed, and the broker's message.
+ * @param {LoggedRequest} request
+ */
+function explanation({ topics, error: first, errorMessage }) {
+  /** @type {(name: string, error: string) => string} */
+  const named = (name, error) => (error === first ? name : `${name} (${error})`);
+  const failed = topics.flatMap(({ topic, error, errors }) => {
+    if (errors) return Object.entries(errors).map(([partition, own]) => named(`${topic}-${partition}`, own));
+    return error ? [named(topic, error)] : [];
+  });
+
+  const more = failed.length > OFFSETS_SHOWN ? ` and ${failed.length - OFFSETS_SHOWN} more` : "";
+  const where = failed.length > 0 && `Failed: ${failed.slice(0, OFFSETS_SHOWN).join(", ")}${more}.`;
+  const text = [where, errorMessage].filter(Boolean).join(" ");
+  return text && make("p", { class: "why" }, text);
+}
+
+/** A request is logged when a node reads it, so the log lacks those that fail before that. */
+function unreadNotices() {
+  return (state.cluster?.nodes ?? []).filter(({ id }) => obstacleAt(id)).map(({ id }) =>
+    make("p", { class: "notice", "data-key": `node ${id}` },
+      `Node ${id} is ${obstacleAt(id)}. Requests to it fail or time out, and are not listed here unless it reads them later.`));
+}
+
+/** @type {string | null} the query of the address that the fields of the filter agree with */
+let appliedQuery = null;
+
+function readFilterFromAddress() {
+  const { query } = place();
+  if (query === appliedQuery) return;
+  appliedQuery = query;
+
+  const given = new URLSearchParams(query);
+  field("request-filter").value = given.get("filter") ?? "";
+  for (const [name, id] of Object.entries(CHECKBOXES)) field(id).checked = given.has(name);
+}
+
+function writeFilterToAddress() {
+  const given = new URLSearchParams();
+  if (field("request-filter").value) given.set("filter", field("request-filter").value);
+  for (const [name, id] of Object.entries(CHECKBOXES)) if (field(id).checked) given.set(name, "true");
+
+  // The entry is replaced, or the history would get one for each letter.
+  appliedQuery = given.toString();
+  history.replaceState(null, "", href("requests") + (appliedQuery && `?${appliedQuery}`));
+  redraw();
+}
+
+const pauseNote = make("span", { id: "requests-paused", role: "status" });
+byId("requests-live").closest(".bar")?.append(pauseNote);
+
 export function drawRequests() {
+  readFilterFromAddress();
+  update(pauseNote, isPaused() && tag("paused while text is selected", "warn"));
+
   const words = field("request-filter").value.toLowerCase().split(" ").filter(Boolean);
   const onlyFaults = field("only-faults").checked, hasRoutine = field("routine").checked;
   const matching = requests.filter(request => {
-    const { api, client, error, rule } = request;
-    if (!error && !rule && (onlyFaults || (!hasRoutine && ROUTINE.test(api)))) return false;
-    return words.every(word => [api, client, error, rule, subject(request)].join(" ").toLowerCase().includes(word));
+    const { api, client, error, errorMessage, rule } = request;
+    if (!isFault(request) && (onlyFaults || (!hasRoutine && ROUTINE.test(api)))) return false;
+    const text = [api, client, error, errorMessage, rule, subject(request)].join(" ").toLowerCase();
+    return words.every(word => text.includes(word));
   });
+
   const heads = ["Time", "Node", "Client", "Request", "About", "Part.:offset", "Outcome", "#Bytes in", "#Bytes out", "#ms"];
   const list = table(heads, matching.slice(-SHOWN).reverse(), request => request.seq, request => [
     time(request.time), request.node, request.from === undefined ? request.client : `node ${request.from}`,
     [request.api, soft(`\u00a0v${request.version}`)], subject(request), offsetLinks(request),
-    [outcome(request), " ", request.rule && tag(`rule ${request.rule}`, "warn")],
+    [outcome(request), " ", request.rule && tag(`rule ${request.rule}`, "warn"), explanation(request)],
     count(request.requestBytes), request.responseBytes?.toLocaleString("en"), request.tookMs?.toFixed(1)]);
-  update(byId("request-list"), matching.length ? list : empty(requests.length ? "No request matches." : "No requests yet."),
+  update(byId("request-list"), unreadNotices(),
+    matching.length ? list : empty(requests.length ? "No request matches." : "No requests yet."),
     matching.length > SHOWN && empty(`Showing the latest ${SHOWN} of ${count(matching.length)}. Use the filter to find others.`));
 }
 
@@ -103,4 +187,4 @@ export function drawNewestEvent() {
   update(byId("newest-event"), event && [time(event.time), " ", make("span", {}, event.text)]);
 }
 
-for (const id of ["request-filter", "only-faults", "routine"]) byId(id).oninput = redraw;
+for (const id of ["request-filter", ...Object.values(CHECKBOXES)]) byId(id).oninput = writeFilterToAddress;

@@ -2,10 +2,13 @@
 
 /** @import { About, Cluster, ClusterEvent, Failure, Group, Link, Racks, Topic } from "./api.js" */
 
+/** The name of the look on which all others depend. */
+export const CLUSTER = "the cluster";
+
 export const state = {
   /** @type {About | null} */
   about: null,
-  /** @type {Cluster | null} the nodes of `dev`, for visitors who can use its control API */
+  /** @type {(Cluster & {warnings?: string[]}) | null} the nodes of `dev`, for visitors who can use its control API */
   cluster: null,
   /** @type {Map<number, Link>} */
   links: new Map(),

@@ -28,7 +28,7 @@ use self::watchdog::Watchdog;
 use crate::health::doubts;
 use crate::plan::{Goal, Move, Plan, Rejection, plan};
 use crate::report::Output;
-use crate::snapshot::{Broker, BrokerState, CORDONED_DIRS, Snapshot};
+use crate::snapshot::{Broker, BrokerState, CORDONED_DIRS, Snapshot, Unsupported};
 use crate::space::Shortage;
 use crate::survey::{FETCH_TIMEOUT, leader_time, survey};
 use crate::words::{count, list};
@@ -67,6 +67,9 @@ pub enum Failure {
     /// The user may not see all that the plan depends on.
     #[error("{0}")]
     NotAuthorized(String),
+    /// The cluster does not report all that the plan depends on.
+    #[error("Replicas cannot be moved safely, because this cluster does not report {0}")]
+    Unsupported(Unsupported),
     /// A part of the cluster cannot be reached.
     #[error("{0}")]
     Unavailable(String),
@@ -109,6 +112,7 @@ impl Failure {
             | Self::OutOfSpace(_)
             | Self::Stalled { .. }
             | Self::UnknownData(..)
+            | Self::Unsupported(_)
             | Self::TimedOut => false,
         }
     }
@@ -117,6 +121,10 @@ impl Failure {
 /// A snapshot that is certain enough to act on. Doubts about a broker that is being drained do not matter.
 async fn complete_survey(admin: &Admin, goal: &Goal) -> Result<Snapshot, Failure> {
     let snapshot = survey(admin).await?;
+    if let Some(what) = snapshot.unsupported.first() {
+        return Err(Failure::Unsupported(*what));
+    }
+
     match (snapshot.gaps.first(), &snapshot.controller_error) {
         (Some(gap), _) => Err(Failure::NotAuthorized(gap.clone())),
         (None, Some(error)) => Err(Failure::Unavailable(format!("No active controller responds: {error}"))),

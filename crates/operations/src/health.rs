@@ -78,6 +78,7 @@ kinds! {
         "Check their connection to the controller or to ZooKeeper";
     CutOff: Unknown, "Brokers that cannot reach a part of the cluster", "Check the network, the advertised listeners, and the certificates and ACLs of the brokers";
     UnknownNode: Unknown, "Nodes that are not part of the cluster";
+    NotSupported: Warning, "Not checked, because this cluster does not report them";
     ExpiringCertificate: Warning, "Certificates that are due for renewal";
     SmallQuorum: Warning, "Metadata cannot change while any controller is down, because there are fewer than three";
     NoSpareReplica: Warning, "Topics that are offline or reject writes during any restart, because they have no spare replica";
@@ -90,6 +91,23 @@ kinds! {
     SharedRack: Warning, "Topics whose replicas needlessly share a rack. `cluster balance` spreads them";
     LeftoverThrottle: Warning, "Throttles without a reassignment. `cluster balance --execute` removes them";
     Cordoned: Warning, "Cordoned brokers, which get no new replicas until `cluster balance --uncordon`";
+}
+
+impl Kind {
+    /// The word before each subject, if the subjects start with a node's id. A bare id reads like a count.
+    fn noun(self) -> &'static str {
+        match self {
+            Self::AbsentBroker
+            | Self::RetiredBroker
+            | Self::UnreachableBroker
+            | Self::WrongAdvertisedAddress
+            | Self::Disagreement
+            | Self::CutOff
+            | Self::Cordoned => "broker ",
+            Self::AbsentVoter | Self::UnknownNode => "node ",
+            _ => "",
+        }
+    }
 }
 
 /// All findings of one kind.
@@ -109,7 +127,8 @@ impl Finding {
     /// A finding with the usual severity of its kind.
     pub fn new(kind: Kind, subjects: Vec<String>) -> Self {
         let (severity, title, remedy) = kind.describe();
-        Self { kind, severity, message: format!("{title}: {}{remedy}", list(&subjects)), subjects }
+        let named = list(subjects.iter().map(|subject| format!("{}{subject}", kind.noun())));
+        Self { kind, severity, message: format!("{title}: {named}{remedy}"), subjects }
     }
 }
 
@@ -164,6 +183,10 @@ pub fn check(snapshot: &Snapshot, without: &BTreeSet<i32>) -> Vec<Finding> {
                 _ => Severity::Warning,
             };
         }
+        // What could not be checked may be the reason not to stop.
+        for finding in findings.iter_mut().filter(|finding| finding.kind == Kind::NotSupported) {
+            finding.severity = Severity::Unknown;
+        }
         findings.extend(check_stop(snapshot, without).into_findings());
     }
 
@@ -182,6 +205,7 @@ pub fn overall_health(findings: &[Finding]) -> Option<bool> {
 
 fn check_nodes(snapshot: &Snapshot, found: &mut Subjects) {
     snapshot.gaps.iter().for_each(|gap| found.add(Kind::NotAuthorized, gap));
+    snapshot.unsupported.iter().for_each(|what| found.add(Kind::NotSupported, what));
     snapshot.controller_error.iter().for_each(|error| found.add(Kind::NoController, error));
     if let Some(quorum) = &snapshot.quorum {
         let behind = quorum.voters.iter().filter(|id| !quorum.caught_up.contains(id));
@@ -340,7 +364,9 @@ fn check_partitions(snapshot: &Snapshot, found: &mut Subjects) {
     for (name, topic, partition) in snapshot.partitions() {
         let Replicas { assigned, in_sync, writable, min_isr } =
             Replicas::of(snapshot, &name, topic, partition);
-        if partition.leader.is_none() || in_sync.is_empty() {
+        // Without a controller, no other replica takes over from a leader that is gone.
+        let is_served = |leader: i32| snapshot.is_running(leader) || snapshot.controller_error.is_none();
+        if !partition.leader.is_some_and(is_served) || in_sync.is_empty() {
             found.add(Kind::Offline, &name);
         } else if in_sync.len() < min_isr {
             found.add(Kind::UnderMinIsr, &name);
@@ -359,7 +385,7 @@ fn check_partitions(snapshot: &Snapshot, found: &mut Subjects) {
 }
 
 fn check_throttles(snapshot: &Snapshot, found: &mut Subjects) {
-    if !snapshot.moving.is_empty() || snapshot.controller_error.is_some() {
+    if snapshot.reassignment_count() != Some(0) {
         return;
     }
 

@@ -85,10 +85,11 @@ impl Output {
             ));
         }
         let (partitions, topics) = (snapshot.partitions().count(), count(snapshot.topics.len(), "topic"));
-        self.line(format!(
-            "Partitions:   {partitions} in {topics}, {} being reassigned",
-            snapshot.moving.len()
-        ));
+        let moving = snapshot.reassignment_count().map(|moving| format!(", {moving} being reassigned"));
+        self.line(format!("Partitions:   {partitions} in {topics}{}", moving.unwrap_or_default()));
+        if let Some(id) = snapshot.view_of.filter(|_| snapshot.has_disagreement()) {
+            self.line(format!("Metadata:     that of broker {id}, because the brokers disagree"));
+        }
         self.line("");
     }
 

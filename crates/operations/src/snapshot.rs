@@ -39,6 +39,37 @@ pub struct Snapshot {
     pub controller_error: Option<String>,
     /// What this client was not allowed to see, one sentence each.
     pub gaps: BTreeSet<String>,
+    /// What the cluster does not tell any client.
+    pub unsupported: BTreeSet<Unsupported>,
+    /// The broker whose metadata this is.
+    pub view_of: Option<i32>,
+}
+
+/// A request that a cluster does not offer, as is common with managed services.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unsupported {
+    /// DescribeLogDirs.
+    LogDirs,
+    /// ListPartitionReassignments.
+    Reassignments,
+    /// DescribeQuorum.
+    Quorum,
+    /// DescribeConfigs for a broker.
+    BrokerConfigs,
+    /// DescribeConfigs for a topic.
+    TopicConfigs,
+}
+
+impl fmt::Display for Unsupported {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::LogDirs => "disks and sizes (DescribeLogDirs)",
+            Self::Reassignments => "reassignments (ListPartitionReassignments)",
+            Self::Quorum => "the controllers (DescribeQuorum)",
+            Self::BrokerConfigs => "the configuration of brokers (DescribeConfigs)",
+            Self::TopicConfigs => "the configuration of topics (DescribeConfigs)",
+        })
+    }
 }
 
 /// A broker.
@@ -210,6 +241,18 @@ impl Snapshot {
         matches!(state, Some(BrokerState::Live | BrokerState::Misadvertised(_)))
     }
 
+    /// The number of running reassignments, unless the controller has not told.
+    pub(crate) fn reassignment_count(&self) -> Option<usize> {
+        let is_unknown =
+            self.controller_error.is_some() || self.unsupported.contains(&Unsupported::Reassignments);
+        (!is_unknown).then_some(self.moving.len())
+    }
+
+    /// Whether the metadata of any broker differs from the snapshot.
+    pub fn has_disagreement(&self) -> bool {
+        self.brokers.values().flat_map(|broker| &broker.mismatches).any(Mismatch::is_disagreement)
+    }
+
     pub(crate) fn is_voter(&self, id: i32) -> bool {
         self.quorum.as_ref().is_some_and(|quorum| quorum.voters.contains(&id))
     }
@@ -280,6 +323,12 @@ impl Broker {
         });
         self.log_dirs = dirs.collect();
         self.certificates = CertificateNotices::read(response);
+    }
+
+    /// The size of its logs, or `None` if it has not reported them.
+    pub fn log_bytes(&self) -> Option<u64> {
+        let sizes = self.log_dirs.iter().flat_map(|dir| dir.logs.values());
+        (!self.log_dirs.is_empty()).then(|| sizes.fold(0, |sum: u64, size| sum.saturating_add(*size)))
     }
 
     /// The directory that has the log of this partition.

@@ -22,7 +22,7 @@ use self::agreement::View;
 use self::contact::Contact;
 use self::quorum::read_quorum;
 pub(crate) use self::quorum::{FETCH_TIMEOUT, leader_time};
-use crate::snapshot::{Broker, BrokerState, MIN_ISR, Mismatch, Snapshot, THROTTLED_REPLICAS};
+use crate::snapshot::{Broker, BrokerState, MIN_ISR, Mismatch, Snapshot, THROTTLED_REPLICAS, Unsupported};
 use crate::words::list;
 
 /// Client properties with which a broken cluster is reported within seconds.
@@ -62,10 +62,14 @@ pub async fn quick_survey(admin: &Admin) -> Result<Snapshot> {
 async fn read_all(admin: &Admin, is_thorough: bool) -> Result<Snapshot> {
     let mut contacts = contact::with_all(admin, is_thorough).await?;
     let moving_before = contacts.reassignments().await;
-    let (reference, view) = compare(&mut contacts, is_thorough).await?;
-    let Some(reference) = contacts.responding.get(&reference).cloned() else { return Err(Error::Closed) };
+    let (view_of, view) = compare(&mut contacts, is_thorough).await?;
+    let Some(reference) = contacts.responding.get(&view_of).cloned() else { return Err(Error::Closed) };
 
-    let mut snapshot = Snapshot { controller_error: contacts.controller_error(), ..Snapshot::default() };
+    let mut snapshot = Snapshot {
+        controller_error: contacts.controller_error(),
+        view_of: Some(view_of),
+        ..Snapshot::default()
+    };
     add_brokers(&mut snapshot, &view, contacts);
     snapshot.topics = view.topics;
     add_absent_brokers(&mut snapshot);
@@ -73,26 +77,32 @@ async fn read_all(admin: &Admin, is_thorough: bool) -> Result<Snapshot> {
 
     if snapshot.controller_error.is_none() {
         let result = read_reassignments(&reference, &mut snapshot, moving_before).await;
-        record_controller_failure(&mut snapshot, result);
+        record_controller_failure(&mut snapshot, Unsupported::Reassignments, result);
     }
 
     // Without ZooKeeper, a broker may not respond to these requests, and the verdict is unknown in any case.
     if !reference.is_cut_off() {
         find_hidden_topics(&reference.admin, &mut snapshot).await?;
-        read_topic_configs(&reference.admin, &mut snapshot).await?;
+        match read_topic_configs(&reference.admin, &mut snapshot).await {
+            Err(error) if error.is_unsupported() => {
+                _ = snapshot.unsupported.insert(Unsupported::TopicConfigs)
+            }
+            result => result?,
+        }
     }
     if reference.is_kraft && snapshot.controller_error.is_none() {
         let result =
             read_quorum(&reference.admin, is_thorough).await.map(|quorum| snapshot.quorum = Some(quorum));
-        record_controller_failure(&mut snapshot, result);
+        record_controller_failure(&mut snapshot, Unsupported::Quorum, result);
     }
     Ok(snapshot)
 }
 
-fn record_controller_failure(snapshot: &mut Snapshot, result: Result<()>) {
+fn record_controller_failure(snapshot: &mut Snapshot, request: Unsupported, result: Result<()>) {
     match result {
         Ok(()) => {}
         Err(error) if is_denied(&error) => snapshot.gaps.extend([lacks("DESCRIBE", "the cluster")]),
+        Err(error) if error.is_unsupported() => _ = snapshot.unsupported.insert(request),
         Err(error) => snapshot.controller_error = Some(error.to_string()),
     }
 }
@@ -166,12 +176,13 @@ fn add_brokers(snapshot: &mut Snapshot, view: &View, mut contacts: contact::Cont
         snapshot.brokers.insert(*id, listed(node, state));
     }
 
-    for (id, Contact { mut broker, gaps, .. }) in contacts.responding {
+    for (id, Contact { mut broker, gaps, unsupported, .. }) in contacts.responding {
         if !view.brokers.contains_key(&id) {
             broker.state = BrokerState::Absent;
         }
         snapshot.brokers.insert(id, broker);
         snapshot.gaps.extend(gaps);
+        snapshot.unsupported.extend(unsupported);
     }
 }
 

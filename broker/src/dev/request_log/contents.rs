@@ -4,6 +4,7 @@
 //! The names never change. Only the request's connection writes the results, so readers share the contents
 //! without a lock.
 
+use std::sync::OnceLock;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI16, AtomicI64};
 
@@ -18,6 +19,8 @@ use crate::dev::injection::{Observer, Subject};
 const MAX_ITEMS: usize = 256;
 /// The maximum total size of the names in one entry, in bytes.
 const TEXT_BYTES: usize = 2048;
+/// The maximum size of an error message, in bytes.
+const MESSAGE_BYTES: usize = 512;
 const NO_OFFSET: i64 = i64::MIN;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -50,6 +53,8 @@ pub(super) struct Contents {
     open_topic: Option<usize>,
     /// Whether an item did not fit. All later items are then omitted too.
     pub(super) is_cut: bool,
+    /// The first error message in the response.
+    pub(super) message: OnceLock<Box<str>>,
 }
 
 impl Contents {
@@ -142,6 +147,10 @@ impl Contents {
 }
 
 impl Observer for Contents {
+    fn observe_message(&self, message: &str) {
+        self.message.get_or_init(|| message[..message.floor_char_boundary(MESSAGE_BYTES)].into());
+    }
+
     fn observe(&self, part: &Part<'_>) {
         for (_, item) in self.scoped().filter(|(scope, _)| scope.overlaps(&part.scope)) {
             if item.error.load(Relaxed) == 0 {

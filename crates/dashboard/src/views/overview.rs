@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 struct Load {
     replicas: usize,
     leaders: usize,
-    bytes: u64,
 }
 
 pub(crate) fn view(snapshot: &Snapshot) -> Value {
@@ -20,13 +19,12 @@ pub(crate) fn view(snapshot: &Snapshot) -> Value {
             let load = loads.entry(*id).or_default();
             load.replicas += 1;
             load.leaders += usize::from(partition.leader == Some(*id));
-            load.bytes += partition.bytes;
         }
     }
 
     let disks = space::disks(&snapshot.brokers, false);
     let brokers = snapshot.brokers.iter().map(|(id, broker)| {
-        let Load { replicas, leaders, bytes } = loads.get(id).copied().unwrap_or_default();
+        let Load { replicas, leaders } = loads.get(id).copied().unwrap_or_default();
         let state = match broker.state {
             BrokerState::Live => "running",
             BrokerState::Unreachable(_) | BrokerState::Misadvertised(_) => "unreachable",
@@ -36,7 +34,7 @@ pub(crate) fn view(snapshot: &Snapshot) -> Value {
         let space = space.as_ref();
         json!({
             "id": id, "state": state, "address": broker.address, "rack": broker.rack,
-            "replicas": replicas, "leaders": leaders, "bytes": bytes,
+            "replicas": replicas, "leaders": leaders, "bytes": broker.log_bytes(),
             "totalBytes": space.map(|space| space.total), "usableBytes": space.map(|space| space.usable),
             "roomBytes": space.map(|space| space.room), "mayShareDiskWith": space.map(|space| &space.sharers),
         })
@@ -50,6 +48,7 @@ pub(crate) fn view(snapshot: &Snapshot) -> Value {
         "ok": health::overall_health(&findings),
         "findings": Value::from_iter(findings.iter().map(|one| json!({"severity": one.severity, "message": one.message}))),
         "brokers": Value::from_iter(brokers),
+        "viewOf": snapshot.view_of.filter(|_| snapshot.has_disagreement()),
         "quorum": snapshot.quorum,
         "moves": Value::from_iter(moves),
         "topics": snapshot.topics.len(),

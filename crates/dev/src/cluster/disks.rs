@@ -29,6 +29,16 @@ pub struct Disk {
     pub latency: Span,
 }
 
+impl Disk {
+    fn in_words(self) -> String {
+        let latency = self.latency.0;
+        let slow = format!("slower by {} per write", humantime::format_duration(latency));
+        let faults = [(self.full, "full"), (self.failing, "failing"), (!latency.is_zero(), slow.as_str())];
+        let present = Vec::from_iter(faults.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)));
+        if present.is_empty() { "healthy".to_owned() } else { present.join(" and ") }
+    }
+}
+
 /// The disk faults to inject or clear. Omitted fields are left unchanged.
 #[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -84,7 +94,7 @@ impl Cluster {
 
         slot.faults.wake_writers();
         let disk = self.disk(node)?;
-        self.note_event(format!("The disk of node {node} is {}", serde_json::json!(disk)));
+        self.note_event(format!("The disk of node {node} is {}", disk.in_words()));
         if disk.full || disk.failing {
             return Ok(disk);
         }

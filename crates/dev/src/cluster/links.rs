@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub use self::racks::{RACK_DELAY_MAX, RackChange, RackLinkChange, RackLinkView, RackList, RackView};
-pub use self::reads::{PartitionRead, RackConsumer, RackTraffic};
+pub use self::reads::{PartitionRead, RackConsumer, RackTraffic, ReadState};
 use super::Cluster;
 use super::nodes::NodePath;
 use super::route::Route;
@@ -37,6 +37,17 @@ pub enum LinkState {
     Refuse,
 }
 
+impl LinkState {
+    /// The end of a sentence about a link.
+    fn in_words(self) -> &'static str {
+        match self {
+            Self::Up => "is up",
+            Self::Drop => "drops traffic",
+            Self::Refuse => "refuses connections",
+        }
+    }
+}
+
 /// The state of a node's network links.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
 pub struct LinkView {
@@ -47,6 +58,15 @@ pub struct LinkView {
     /// One-way faults, by destination node id. A fault affects everything sent there, including responses.
     #[schema(value_type = BTreeMap<String, LinkState>)]
     pub to: BTreeMap<i32, LinkState>,
+}
+
+impl LinkView {
+    fn in_words(&self) -> String {
+        let common = [("clients".to_owned(), self.clients), ("other nodes".to_owned(), self.nodes)];
+        let one_way = self.to.iter().map(|(node, state)| (format!("node {node}"), *state));
+        let links = common.into_iter().chain(one_way);
+        Vec::from_iter(links.map(|(to, state)| format!("the link to {to} {}", state.in_words()))).join(", ")
+    }
 }
 
 /// The network faults to inject or clear. Omitted fields are left unchanged.
@@ -94,6 +114,11 @@ impl Links {
         let link_states = self.link_states.lock();
         let of_node = link_states.nodes.get(&node).map(|link| link.clients.max(link.nodes));
         of_node.max(link_states.racks.get(&node).map(|(_, link)| *link)).unwrap_or_default() != LinkState::Up
+    }
+
+    /// Whether the link between a node and its clients is up.
+    pub(super) fn reaches_clients(&self, node: i32) -> bool {
+        to_clients(&self.link_states.lock(), node) == LinkState::Up
     }
 
     /// Whether the links between two nodes are up in both directions.
@@ -162,7 +187,7 @@ impl Cluster {
         }
 
         self.apply_links(&link_states);
-        self.note_event(format!("The link of node {node} is {}", serde_json::json!(link)));
+        self.note_event(format!("Node {node}: {}", link.in_words()));
         Ok(link)
     }
 
@@ -174,7 +199,7 @@ impl Cluster {
         }
 
         self.apply_links(&link_states);
-        self.note_event(format!("The link of rack {rack} is {}", serde_json::json!(link)));
+        self.note_event(format!("The link of rack {rack} {}", link.in_words()));
     }
 
     /// A link between two nodes depends on the link states of both, so this recomputes the blocked directions
@@ -216,12 +241,16 @@ fn between(link_states: &LinkStates, from: i32, to: Option<i32>) -> LinkState {
     of_nodes.chain(of_racks).max().filter(|_| to != Some(from)).unwrap_or_default()
 }
 
+fn to_clients(link_states: &LinkStates, node: i32) -> LinkState {
+    let of_node = link_states.nodes.get(&node).map(|link| link.clients);
+    let of_rack = link_states.racks.get(&node).map(|(_, link)| *link);
+    of_node.max(of_rack).unwrap_or_default()
+}
+
 fn cuts(link_states: &LinkStates, nodes: &[i32], ports: &[(u16, Option<i32>)]) -> Cuts {
     let mut ways = Vec::new();
     for &node in nodes {
-        let of_node = link_states.nodes.get(&node).map(|link| link.clients);
-        let of_rack = link_states.racks.get(&node).map(|(_, link)| *link);
-        ways.push(((node, Way::Clients), of_node.max(of_rack).unwrap_or_default()));
+        ways.push(((node, Way::Clients), to_clients(link_states, node)));
 
         for &(port, owner) in ports {
             let out = between(link_states, node, owner);

@@ -4,6 +4,7 @@
 //! to the same directory.
 
 mod failover;
+mod warnings;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -55,6 +56,9 @@ pub struct ClusterView {
     pub controller: Option<i32>,
     /// All nodes, including those that are down.
     pub nodes: Vec<NodeView>,
+    /// Why no leaders can be elected at present, and whose metadata this API shows while nodes are cut off from each other.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A node.
@@ -123,6 +127,7 @@ impl Cluster {
             admin,
             controller: self.controller().map(|slot| slot.id()),
             nodes: self.slots.iter().map(|slot| view(slot)).collect(),
+            warnings: self.warnings(),
         }
     }
 

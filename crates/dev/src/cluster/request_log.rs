@@ -107,10 +107,14 @@ fn rule_number(id: &str) -> Option<u64> {
 
 /// The matching entries of the request log.
 #[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 struct Requests {
     /// The requests, in order of arrival.
     #[schema(value_type = Vec<RequestView>)]
     requests: Found,
+    /// Up to 1,000 older requests that got an error or lost their connection, in order of arrival.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    earlier_failures: Vec<RequestView>,
     /// Pass this value as `since` to get only newer entries.
     next: u64,
 }
@@ -167,6 +171,9 @@ pub struct RequestView {
     pub response_bytes: Option<usize>,
     /// The first error in the response.
     pub error: Option<&'static str>,
+    /// The first error message in the response to a Produce request, such as why a record is invalid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error_message: Option<String>,
     /// The time from arrival to completion, in milliseconds.
     pub took_ms: Option<f64>,
     /// The id of the rule that fired for the request.
@@ -222,7 +229,16 @@ impl Cluster {
         self.check_filter(filter)?;
         let query = filter.query()?;
         let (entries, next) = self.request_log.find(&query);
-        Ok(Requests { requests: Found { request_log: self.request_log.clone(), query, entries }, next })
+
+        // An entry that was evicted between the two reads must not be listed twice.
+        let oldest = entries.first().map_or(next, |entry| entry.seq);
+        let failures = self.request_log.earlier_failures(&query);
+        let failures = failures.iter().filter(|entry| entry.seq < oldest);
+        let earlier_failures =
+            failures.map(|entry| RequestView::new(&self.request_log, entry, &query)).collect();
+
+        let requests = Found { request_log: self.request_log.clone(), query, entries };
+        Ok(Requests { requests, earlier_failures, next })
     }
 
     /// Returns two lists of up to `limit` requests. The first has the latest requests that match `filter`. The second has the near misses: the requests that do not match `filter`, but meet the most `conditions`.
@@ -372,6 +388,7 @@ impl RequestView {
             // Exclude the frame's 4-byte length prefix, as `request_bytes` does.
             response_bytes: entry.ending.and_then(|ending| ending.response_bytes?.checked_sub(4)),
             error: query.error.or_else(|| entry.error(selector)).map(ErrorCode::name),
+            error_message: entry.error_message().map(str::to_owned),
             took_ms: entry.ending.map(|ending| ending.took.as_micros() as f64 / 1e3),
             rule: entry.rule(selector).map(rule_id),
         }

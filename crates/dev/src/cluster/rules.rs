@@ -213,7 +213,7 @@ impl Cluster {
             }
             *last_number += 1;
             let added = Arc::new(ActiveRule::new(*last_number, rule, selector, effect, recovery));
-            let text = serde_json::to_string(&added.rule).unwrap_or_default();
+            let text = in_words(&serde_json::json!(added.rule));
             self.note_event(format!("Rule {} was added: {text}", added.id));
             rules.push(added.clone());
             Ok(added)
@@ -288,4 +288,23 @@ fn index_of(rules: &[Arc<ActiveRule>], id: &str) -> Result<usize, Problem> {
         let id = &id[..id.floor_char_boundary(32)];
         Problem::not_found("rule", format!("there is no rule {id}; the newest rules are {newest:?}"))
     })
+}
+
+/// Lists the fields of a rule that are set, as in `then (error NOT_ENOUGH_REPLICAS), times 1, when (api Produce)`.
+fn in_words(value: &serde_json::Value) -> String {
+    use serde_json::Value;
+
+    let field = |(name, value): (&String, &Value)| match value {
+        Value::Null | Value::Bool(false) => None,
+        Value::Bool(true) => Some(name.clone()),
+        Value::Object(fields) if fields.is_empty() => None,
+        Value::Object(_) => Some(format!("{name} ({})", in_words(value))),
+        _ => Some(format!("{name} {}", in_words(value))),
+    };
+    match value {
+        Value::Object(fields) => Vec::from_iter(fields.iter().filter_map(field)).join(", "),
+        Value::Array(items) => Vec::from_iter(items.iter().map(in_words)).join(" and "),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
 }

@@ -86,7 +86,13 @@ impl Cluster {
     pub fn set_settings(&self, change: SettingsChange) -> Settings {
         self.links.network.change_waits(|waits| Settings::of(waits).with(change).waits());
         let settings = self.settings();
-        self.note_event(format!("The settings are {}", serde_json::json!(settings)));
+
+        let verb = |waits: bool| if waits { "waits" } else { "does not wait" };
+        self.note_event(format!(
+            "The cluster {} for slow nodes, and {} for auto-created topics",
+            verb(settings.wait_for_slow_nodes),
+            verb(settings.wait_for_auto_created_topics)
+        ));
         settings
     }
 

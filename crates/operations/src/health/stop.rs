@@ -41,7 +41,9 @@ pub(super) fn check_stop(snapshot: &Snapshot, stopped: &BTreeSet<i32>) -> Subjec
         let voters = quorum.voters.len();
         match impact(voters, &quorum.caught_up, voters / 2 + 1, stopped) {
             Impact::Harmless => {}
-            Impact::Unavoidable => found.add(Kind::SmallQuorum, list(&quorum.voters)),
+            Impact::Unavoidable => {
+                found.add(Kind::SmallQuorum, list(quorum.voters.iter().map(|id| format!("node {id}"))))
+            }
             Impact::Harmful { remaining } => {
                 found.add(Kind::WouldLoseQuorum, format!("{remaining} of {voters} voters would be left"))
             }

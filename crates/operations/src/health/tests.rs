@@ -4,7 +4,7 @@
 use client::Reassignment;
 
 use super::*;
-use crate::snapshot::{Quorum, THROTTLED_REPLICAS};
+use crate::snapshot::{Quorum, THROTTLED_REPLICAS, Unsupported};
 
 fn checked(snapshot: &Snapshot) -> (Option<bool>, Vec<Kind>) {
     let findings = check(snapshot, &BTreeSet::new());
@@ -119,4 +119,28 @@ fn internal_topic_that_needs_more_brokers_is_reported_until_it_exists() {
 
     let snapshot = snapshot.with_topic(OFFSETS_TOPIC, &[[1, 2, 3]]);
     assert_eq!(checked(&snapshot), (Some(true), vec![Kind::NoInternalTopic]));
+}
+
+#[test]
+fn message_names_a_node_so_that_its_id_does_not_read_as_a_count() {
+    let finding = Finding::new(Kind::AbsentBroker, vec!["3".to_owned()]);
+    assert_eq!(finding.message, "Brokers that are down: broker 3");
+    assert_eq!(finding.subjects, ["3"]);
+}
+
+#[test]
+fn missing_api_is_a_warning_but_leaves_a_stop_in_doubt() {
+    let mut snapshot = cluster();
+    snapshot.unsupported.insert(Unsupported::LogDirs);
+    assert_eq!(checked(&snapshot), (Some(true), vec![Kind::NotSupported]));
+    assert_eq!(may_stop(&snapshot, 3), None);
+}
+
+#[test]
+fn size_of_a_broker_is_that_of_its_own_logs_or_unknown() {
+    let mut snapshot = cluster();
+    snapshot.add_dir(1, 500).logs.insert(("t", 0).into(), 100);
+    snapshot.add_dir(2, 500).logs.insert(("t", 0).into(), 10);
+    snapshot.measure_partitions();
+    assert_eq!([1, 2, 3].map(|id| snapshot.brokers[&id].log_bytes()), [Some(100), Some(10), None]);
 }

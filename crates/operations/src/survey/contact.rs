@@ -15,7 +15,7 @@ use protocol::versions::ApiKey;
 
 use super::agreement::View;
 use super::{is_denied, lacks};
-use crate::snapshot::{Broker, BrokerState, CORDONED_DIRS, INTERNAL_TOPICS, MIN_ISR};
+use crate::snapshot::{Broker, BrokerState, CORDONED_DIRS, INTERNAL_TOPICS, MIN_ISR, Unsupported};
 use crate::words::list;
 
 /// The code in DescribeConfigs for a value that is set for one broker.
@@ -36,6 +36,7 @@ pub(super) struct Contact {
     pub(super) broker: Broker,
     pub(super) is_kraft: bool,
     pub(super) gaps: BTreeSet<String>,
+    pub(super) unsupported: BTreeSet<Unsupported>,
     /// The cluster as this broker described it at first.
     cluster: ClusterDescription,
     /// The value of `cordoned.log.dirs`.
@@ -114,9 +115,10 @@ async fn open(admin: &Admin, node: &Node, listed: &BTreeMap<i32, Node>) -> Resul
             || error.code() == Some(ErrorCode::INVALID_REQUEST)
     });
     let tries = others.map(|other| async {
-        // Without the permission, the response does not show which broker has sent it.
+        // Without its configuration, the response does not show which broker has sent it.
         let contact = Contact::new(connect_once(admin, other).await?, node).await.ok();
-        let mut contact = contact.filter(|contact| contact.gaps.is_empty() && !contact.is_cut_off())?;
+        let is_identified = |contact: &Contact| contact.gaps.is_empty() && contact.unsupported.is_empty();
+        let mut contact = contact.filter(|contact| is_identified(contact) && !contact.is_cut_off())?;
         contact.broker.state = BrokerState::Misadvertised(format!(
             "responds at {}, but advertises {}",
             other.address(),
@@ -125,6 +127,23 @@ async fn open(admin: &Admin, node: &Node, listed: &BTreeMap<i32, Node>) -> Resul
         Some(contact)
     });
     join_all(tries).await.into_iter().flatten().next().ok_or(error)
+}
+
+async fn broker_configs(admin: &Admin, id: i32) -> Result<Vec<ConfigEntry>> {
+    let configs = admin.describe_configs(&[Resource::Broker(Some(id))]).await.and_then(Each::all)?;
+    Ok(configs.into_iter().flat_map(|(_, entries)| entries).collect())
+}
+
+/// Whether `error` means that the node behind `admin` describes no broker's configuration at all.
+async fn hides_configs(admin: &Admin, cluster: &ClusterDescription, error: &Error) -> bool {
+    if error.code() != Some(ErrorCode::INVALID_REQUEST) {
+        return error.is_unsupported() || (error.code().is_some() && !error.is_retriable());
+    }
+
+    // A broker that is asked about another one responds with the same code, but does describe itself.
+    let tries = cluster.nodes.iter().chain(&cluster.fenced).map(|node| broker_configs(admin, node.id));
+    let is_rejected = |error: &Error| error.code() == Some(ErrorCode::INVALID_REQUEST);
+    join_all(tries).await.iter().all(|result| result.as_ref().is_err_and(is_rejected))
 }
 
 impl Contacts {
@@ -140,8 +159,11 @@ impl Contacts {
             }
             if contact.is_kraft || named.contains(id) {
                 let result = contact.admin.list_reassignments(Some(&[])).await.map(drop);
-                contact.controller =
-                    Some(result.or_else(|error| if is_denied(&error) { Ok(()) } else { Err(error) }));
+                contact.controller = Some(match result {
+                    // The survey reports these as gaps. They are no sign of a missing controller.
+                    Err(error) if is_denied(&error) || error.is_unsupported() => Ok(()),
+                    result => result,
+                });
             }
         });
         join_all(checks).await;
@@ -203,20 +225,24 @@ impl Contact {
         let is_kraft = connection.versions().best(ApiKey::DESCRIBE_QUORUM, 0..=i16::MAX).is_some();
 
         let (mut gaps, mut unreachable_peers) = (BTreeSet::new(), Vec::new());
-        let entries =
-            match admin.describe_configs(&[Resource::Broker(Some(node.id))]).await.and_then(Each::all) {
-                Ok(configs) => configs.into_iter().flat_map(|(_, entries)| entries).collect(),
-                Err(error) if is_denied(&error) => {
-                    gaps.insert(lacks("DESCRIBE_CONFIGS", "the cluster"));
-                    Vec::new()
-                }
-                // The broker has just responded to a request for which it does not read from ZooKeeper.
-                Err(error) if !is_kraft && error.is_retriable() => {
-                    unreachable_peers.push(Peer::ZooKeeper);
-                    Vec::new()
-                }
-                Err(error) => return Err(error),
-            };
+        let mut unsupported = BTreeSet::new();
+        let entries = match broker_configs(&admin, node.id).await {
+            Ok(entries) => entries,
+            Err(error) if is_denied(&error) => {
+                gaps.insert(lacks("DESCRIBE_CONFIGS", "the cluster"));
+                Vec::new()
+            }
+            // The broker has just responded to a request for which it does not read from ZooKeeper.
+            Err(error) if !is_kraft && error.is_retriable() => {
+                unreachable_peers.push(Peer::ZooKeeper);
+                Vec::new()
+            }
+            Err(error) if hides_configs(&admin, &cluster, &error).await => {
+                unsupported.insert(Unsupported::BrokerConfigs);
+                Vec::new()
+            }
+            Err(error) => return Err(error),
+        };
 
         let value = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
         let number = |name: &str| value(name)?.trim().parse().ok();
@@ -234,7 +260,7 @@ impl Contact {
             ..Broker::default()
         };
         let cordoned = value(CORDONED_DIRS).unwrap_or_default().to_owned();
-        Ok(Self { admin, broker, is_kraft, gaps, cluster, cordoned, controller: None })
+        Ok(Self { admin, broker, is_kraft, gaps, unsupported, cluster, cordoned, controller: None })
     }
 
     /// Whether it cannot learn of changes to the metadata.
@@ -272,7 +298,13 @@ impl Contact {
     /// Reads the broker's log directories, and returns its metadata.
     pub(super) async fn read(&mut self) -> Result<View> {
         let view = View::new(self.admin.describe_cluster().await?, self.admin.list_topics().await?);
-        let response = self.log_dirs(Depth::Dirs.request()).await?;
+        let response = match self.log_dirs(Depth::Dirs.request()).await {
+            Err(error) if error.is_unsupported() => {
+                self.unsupported.insert(Unsupported::LogDirs);
+                return Ok(view);
+            }
+            response => response?,
+        };
         if ErrorCode(response.error_code) == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
             self.gaps.insert(lacks("DESCRIBE", "the cluster"));
         }

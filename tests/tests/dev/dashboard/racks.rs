@@ -1,5 +1,7 @@
 //! The dashboard's view of the racks of `dev`.
 
+mod faults;
+
 use bytes::BytesMut;
 use minikafka_tests::browser::Browser;
 use minikafka_tests::dev::Dev;
@@ -14,8 +16,17 @@ use super::open;
 
 /// Fetches partition 0 of `orders` from its start. The connection keeps the consumer connected.
 fn fetch(kafka: &Dev, node: i64, client: &str, client_rack: &'static str) -> Wire {
-    let partition = FetchPartition::default().with_partition_max_bytes(1 << 20);
-    let topic = FetchTopic::default().with_topic(name("orders")).with_partitions(vec![partition]);
+    let mut wire = Wire::connect(kafka.address(node)).unwrap();
+    fetch_on(&mut wire, client, client_rack, &[0]);
+    wire
+}
+
+fn fetch_on(wire: &mut Wire, client: &str, client_rack: &'static str, partitions: &[i32]) {
+    let partition =
+        |index: &i32| FetchPartition::default().with_partition(*index).with_partition_max_bytes(1 << 20);
+    let topic = FetchTopic::default()
+        .with_topic(name("orders"))
+        .with_partitions(partitions.iter().map(partition).collect());
     // A follower holds the request until it has learned the high watermark.
     let request = FetchRequest::default()
         .with_max_wait_ms(10_000)
@@ -26,9 +37,7 @@ fn fetch(kafka: &Dev, node: i64, client: &str, client_rack: &'static str) -> Wir
     let mut frame = BytesMut::new();
     RequestHeader::put(FetchRequest::KEY, 12, 1, Some(client), &mut frame);
     request.encode(&mut frame, 12).unwrap();
-    let mut wire = Wire::connect(kafka.address(node)).unwrap();
     wire.exchange(&frame).unwrap();
-    wire
 }
 
 /// Waits until an element that matches the selector shows all these texts.

@@ -119,7 +119,7 @@ impl Cluster {
 
     fn read_from_own_racks(&self, expected: &[ExpectedRead<'_>], assigned_at: Option<u64>) -> Verdict {
         let racks = self.links.network.racks();
-        let (consumers, is_truncated) = self.links.reads.consumers(&racks, None);
+        let (consumers, is_truncated) = self.links.reads.consumers(&racks, &self.available_nodes(), None);
         let available = self.available_nodes();
         match judge_reads(&Layout { racks: &racks, available: &available }, &consumers, expected, assigned_at)
         {
@@ -295,6 +295,7 @@ mod tests {
             node,
             leader: 1,
             bytes: 0,
+            state: crate::cluster::ReadState::Reading,
             is_connected: true,
             arrival: 11,
         };

@@ -7,7 +7,6 @@ use std::time::Duration;
 use hyper::Method;
 use net::dev::links::{Distance, Racks};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
 
 use super::LinkState;
@@ -159,8 +158,11 @@ impl Cluster {
         let pairs =
             names.iter().flat_map(|one| names.range::<&str, _>(one..).skip(1).map(move |other| (one, other)));
 
-        let (consumers, truncated) =
-            self.links.reads.consumers(&racks, self.newest_metadata().ok().as_deref());
+        let (consumers, truncated) = self.links.reads.consumers(
+            &racks,
+            &self.available_nodes(),
+            self.newest_metadata().ok().as_deref(),
+        );
         RackList {
             racks: names.iter().map(|name| self.rack_view(&racks, name)).collect(),
             links: pairs.map(|(one, other)| link_view(&racks, one, other)).collect(),
@@ -177,7 +179,10 @@ impl Cluster {
         let before = self.rack_view(&racks, name);
         if let Some(patterns) = &change.clients {
             self.links.network.change_racks(|racks| place_clients(racks, name, patterns))?;
-            self.note_event(format!("The clients in rack {name} are {}", json!(patterns)));
+            self.note_event(match patterns.as_slice() {
+                [] => format!("No clients are placed in rack {name}"),
+                placed => format!("The clients in rack {name} are {}", placed.join(", ")),
+            });
         }
 
         let mut warning = None;
@@ -219,7 +224,14 @@ impl Cluster {
             racks.set_between(one, other, Distance { delay, bytes_per_second });
             (link_view(racks, one, other), racks.delay)
         });
-        self.note_event(format!("The link between two racks is {}", json!(view)));
+        let delay = humantime::format_duration(view.delay.0);
+        let limit = match view.bytes_per_second {
+            0 => "no rate limit".to_owned(),
+            rate => format!("a limit of {rate} bytes per second"),
+        };
+        self.note_event(format!(
+            "The link between racks {one} and {other} has a delay of {delay} and {limit}"
+        ));
 
         Ok(RackLinkView { warning: timeout_warning(&view, at_startup), ..view })
     }

@@ -3,7 +3,7 @@
 //!
 //! Invariant: clients choose their ids and racks, so everything here is bounded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -27,6 +27,11 @@ const CLIENT_RACKS_MAX: usize = 64;
 const OTHER_RACKS: &str = "(other)";
 /// How often a full table is searched for consumers that have disconnected.
 const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
+/// A read has ended if its connection has fetched without the partition for this long. Consumers briefly leave
+/// out a partition of which they still have records in their buffer.
+const OMISSION_TIMEOUT: Duration = Duration::from_secs(2);
+/// A read has also ended if its connection has sent no fetch for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The bytes that the brokers of one rack have sent to one kind of reader in a rack.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -73,12 +78,27 @@ pub struct PartitionRead {
     pub leader: i32,
     /// The size of the record batches that the consumer has received, from all replicas.
     pub bytes: u64,
+    /// Whether the consumer still fetches the partition.
+    pub state: ReadState,
     /// Whether the connection to `node` is still open.
     #[serde(skip)]
     pub(super) is_connected: bool,
     /// The sequence number in the request log that followed the latest fetch.
     #[serde(skip)]
     pub(super) arrival: u64,
+}
+
+/// Whether a consumer still fetches a partition: `reading`, `ended` or `disconnected`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum ReadState {
+    /// It fetches the partition, or waits for a node that does not respond.
+    Reading,
+    /// It has stopped fetching the partition, or the topic is deleted.
+    Ended,
+    /// It fetched the partition until the connection closed.
+    Disconnected,
 }
 
 /// What the brokers of a cluster have served.
@@ -105,6 +125,31 @@ struct Read {
     arrival: u64,
     bytes: u64,
     connection: Weak<()>,
+    served_at: Instant,
+    activity: Arc<Mutex<Activity>>,
+}
+
+/// The latest fetches of one connection, whichever partitions they were for.
+#[derive(Clone, Copy, Default)]
+struct Activity {
+    served_at: Option<Instant>,
+    is_waiting: bool,
+}
+
+impl Read {
+    fn state(&self, is_node_available: bool, now: Instant) -> ReadState {
+        let Activity { served_at, is_waiting } = *self.activity.lock();
+        if served_at.is_some_and(|latest| latest - self.served_at > OMISSION_TIMEOUT) {
+            return ReadState::Ended;
+        }
+        if self.connection.strong_count() == 0 {
+            return ReadState::Disconnected;
+        }
+
+        // A node that is frozen or cut off does not see the fetches that are sent to it.
+        let is_idle = is_node_available && !is_waiting && now - self.served_at > IDLE_TIMEOUT;
+        if is_idle { ReadState::Ended } else { ReadState::Reading }
+    }
 }
 
 /// Reports the fetches of one connection.
@@ -116,6 +161,7 @@ pub(in crate::cluster) struct ConnectionReads {
     client: String,
     /// Set by the first fetch.
     peer: OnceLock<Peer>,
+    activity: Arc<Mutex<Activity>>,
     connection: Weak<()>,
 }
 
@@ -134,6 +180,7 @@ impl Cluster {
             node,
             client: shortened(client),
             peer: OnceLock::new(),
+            activity: Arc::default(),
             connection: Arc::downgrade(connection),
         }
     }
@@ -145,6 +192,7 @@ fn shortened(name: &str) -> String {
 
 impl FetchObserver for ConnectionReads {
     fn arrived(&self) -> u64 {
+        self.activity.lock().is_waiting = true;
         self.request_log.next_seq()
     }
 
@@ -153,8 +201,14 @@ impl FetchObserver for ConnectionReads {
         let peer = self.peer.get_or_init(|| fetch.follower.map_or_else(consumer, Peer::Node));
         let is_follower = matches!(peer, Peer::Node(_));
         let racks = self.network.racks();
-        let read =
-            Read { node: self.node, arrival: fetch.arrival, bytes: 0, connection: self.connection.clone() };
+        let read = Read {
+            node: self.node,
+            arrival: fetch.arrival,
+            bytes: 0,
+            connection: self.connection.clone(),
+            served_at: Instant::now(),
+            activity: self.activity.clone(),
+        };
 
         let (mut table, mut bytes) = (self.reads.0.lock(), 0);
         for partition in fetch.partitions {
@@ -163,6 +217,7 @@ impl FetchObserver for ConnectionReads {
                 table.record(peer, &partition, &read);
             }
         }
+        *self.activity.lock() = Activity { served_at: Some(read.served_at), is_waiting: false };
         if bytes > 0 {
             table.add_traffic(&racks, racks.of(peer).unwrap_or_default(), (self.node, is_follower), bytes);
         }
@@ -253,21 +308,28 @@ impl Reads {
     pub(super) fn consumers(
         &self,
         racks: &Racks,
+        available: &BTreeSet<i32>,
         image: Option<&MetadataImage>,
     ) -> (Vec<RackConsumer>, bool) {
         let leader = |topic: &str, index| Some(image?.topics.by_name(topic)?.partitions.get(&index)?.leader);
+        let now = Instant::now();
+        let state = |topic: &str, read: &Read| match image {
+            Some(image) if image.topics.by_name(topic).is_none() => ReadState::Ended,
+            _ => read.state(available.contains(&read.node), now),
+        };
         let view = |topic: &str, (&partition, read): (&i32, &Read)| PartitionRead {
             topic: topic.to_owned(),
             partition,
             node: read.node,
             leader: leader(topic, partition).unwrap_or(-1),
             bytes: read.bytes,
+            state: state(topic, read),
             is_connected: read.connection.strong_count() > 0,
             arrival: read.arrival,
         };
 
         let (mut table, mut consumers) = (self.0.lock(), Vec::new());
-        table.make_room(Instant::now());
+        table.make_room(now);
         for (peer, topics) in &table.consumers {
             let Peer::Client { id, rack } = peer else { continue };
             let reads = topics.iter().flat_map(|(topic, reads)| reads.iter().map(|read| view(topic, read)));
@@ -288,16 +350,35 @@ impl Reads {
 mod tests {
     use super::*;
 
+    fn read_on(connection: Weak<()>) -> Read {
+        Read {
+            node: 1,
+            arrival: 0,
+            bytes: 0,
+            connection,
+            served_at: Instant::now(),
+            activity: Arc::default(),
+        }
+    }
+
+    #[test]
+    fn silent_connection_ends_a_read_unless_its_fetch_may_be_waiting() {
+        let open = Arc::new(());
+        let read = read_on(Arc::downgrade(&open));
+        let later = read.served_at + 2 * IDLE_TIMEOUT;
+        assert_eq!(read.state(true, later), ReadState::Ended);
+        assert_eq!(read.state(false, later), ReadState::Reading);
+
+        read.activity.lock().is_waiting = true;
+        assert_eq!(read.state(true, later), ReadState::Reading);
+    }
+
     #[test]
     fn full_table_makes_room_by_forgetting_disconnected_consumers() {
         let (mut table, open) = (Table::default(), Arc::new(()));
         let mut fetch = |id: &str, index, connection: Weak<()>| {
             let peer = Peer::Client { id: id.to_owned(), rack: None };
-            table.record(
-                &peer,
-                &ServedPartition { topic: "orders", index, bytes: 1 },
-                &Read { node: 1, arrival: 0, bytes: 0, connection },
-            );
+            table.record(&peer, &ServedPartition { topic: "orders", index, bytes: 1 }, &read_on(connection));
             (table.partitions, table.is_truncated)
         };
 

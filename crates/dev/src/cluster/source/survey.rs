@@ -2,16 +2,17 @@
 //! is an `operations` snapshot, which is unrelated to the snapshots that a reset restores.
 
 use client::{Reassignment, TopicPartition};
+use metadata::MetadataImage;
 use metadata::image::TopicImage;
 use operations::snapshot::{Broker, BrokerState, Partition, Quorum, Snapshot, Topic};
 use protocol::diagnosis::Depth;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, NodeState, NodeView};
 use crate::problem::Problem;
 
 pub(super) async fn read(cluster: &Cluster) -> Result<Snapshot, Problem> {
-    let mut snapshot = Snapshot::default();
-    let image = cluster.newest_metadata()?;
+    let (view_of, image) = cluster.newest_node().map(|(id, broker)| (id, broker.image()))?;
+    let mut snapshot = Snapshot { view_of: Some(view_of), ..Snapshot::default() };
     for topic in image.topics.iter() {
         let configs = cluster.newest_broker()?.topic_configs(&topic.name);
         let min_isr = configs.iter().find(|config| &*config.name == "min.insync.replicas");
@@ -22,19 +23,18 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Snapshot, Problem> {
         );
     }
 
-    // A broker is live only if it is unfenced and responds to the request for its log directories.
     for node in cluster.view().nodes {
         let mut broker = Broker {
-            state: BrokerState::Absent,
+            state: state_of(cluster, &node, view_of, &image),
             address: node.address,
             rack: node.rack,
             ..Broker::default()
         };
-        let is_in_service = image.cluster.broker(node.id).is_some_and(|registered| !registered.fenced);
-        let request = Depth::Dirs.request();
-        if is_in_service && let Ok(response) = cluster.request_at(node.id, 4, request).await {
-            broker.state = BrokerState::Live;
-            broker.set_log_dirs(&response);
+        if broker.state == BrokerState::Live {
+            match cluster.request_at(node.id, 4, Depth::Dirs.request()).await {
+                Ok(response) => broker.set_log_dirs(&response),
+                Err(problem) => broker.state = BrokerState::Unreachable(problem.detail),
+            }
         }
         snapshot.brokers.insert(node.id, broker);
     }
@@ -42,6 +42,9 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Snapshot, Problem> {
 
     match cluster.controller() {
         None => snapshot.controller_error = Some("its node is down or cut off".to_owned()),
+        Some(leader) if !cluster.links.are_up(leader.id(), view_of) => {
+            snapshot.controller_error = Some(format!("node {} is cut off", leader.id()));
+        }
         Some(_) if cluster.setup.has_zookeeper => {}
         Some(leader) => {
             let voters =
@@ -51,6 +54,22 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Snapshot, Problem> {
         }
     }
     Ok(snapshot)
+}
+
+/// The state of a node for clients, and for the node `view_of`, whose metadata is `image`.
+fn state_of(cluster: &Cluster, node: &NodeView, view_of: i32, image: &MetadataImage) -> BrokerState {
+    let is_in_service = image.cluster.broker(node.id).is_some_and(|registered| !registered.fenced);
+    match node.state {
+        NodeState::Frozen => BrokerState::Unreachable("frozen".to_owned()),
+        NodeState::Running if !cluster.links.reaches_clients(node.id) => {
+            BrokerState::Unreachable("cut off from clients".to_owned())
+        }
+        NodeState::Running if is_in_service => BrokerState::Live,
+        NodeState::Running if !cluster.links.are_up(node.id, view_of) => {
+            BrokerState::Unreachable(format!("cut off from node {view_of}"))
+        }
+        _ => BrokerState::Absent,
+    }
 }
 
 fn add_topic(snapshot: &mut Snapshot, image: &TopicImage, min_isr: usize) {

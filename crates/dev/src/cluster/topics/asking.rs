@@ -53,22 +53,30 @@ impl ReadLog for LocalLog {
 }
 
 impl Cluster {
-    /// Returns the newest metadata that any broker has.
+    /// Returns the metadata of [`Self::newest_node`].
     pub(in crate::cluster) fn newest_metadata(&self) -> Result<Arc<MetadataImage>, Problem> {
         Ok(self.newest_broker()?.image())
     }
 
-    /// Returns the broker with the newest metadata. A frozen broker is chosen only if none is running.
+    /// Returns the broker of [`Self::newest_node`].
     pub(in crate::cluster) fn newest_broker(&self) -> Result<Arc<BrokerService>, Problem> {
+        Ok(self.newest_node()?.1)
+    }
+
+    /// Returns the id and the broker of the node with the newest metadata. A frozen node is chosen only if none
+    /// is running. An isolated one comes next to last, because no client learns what it decides.
+    pub(in crate::cluster) fn newest_node(&self) -> Result<(i32, Arc<BrokerService>), Problem> {
         let controller = self.controller().map(|slot| slot.id());
         let known = self.slots.iter().filter_map(|slot| {
             let broker = slot.life.lock().running.as_ref()?.broker.clone();
             // In ZooKeeper mode, the metadata offsets of different brokers cannot be compared, so prefer the
             // broker on the controller's node.
             let offset = if self.setup.has_zookeeper { 0 } else { broker.image().provenance.last_offset };
-            Some(((slot.state() == NodeState::Running, offset, controller == Some(slot.id())), broker))
+            let is_running = slot.state() == NodeState::Running;
+            let rank = (is_running, !self.is_isolated(slot.id()), offset, controller == Some(slot.id()));
+            Some((rank, (slot.id(), broker)))
         });
-        let newest = known.max_by_key(|(rank, _)| *rank).map(|(_, broker)| broker);
+        let newest = known.max_by_key(|(rank, _)| *rank).map(|(_, node)| node);
         newest.ok_or_else(|| Problem::conflict("all nodes are down; start one"))
     }
 
