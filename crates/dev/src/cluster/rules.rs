@@ -213,7 +213,7 @@ impl Cluster {
             }
             *last_number += 1;
             let added = Arc::new(ActiveRule::new(*last_number, rule, selector, effect, recovery));
-            let text = in_words(&serde_json::json!(added.rule));
+            let text = rule_in_words(&added.rule);
             self.note_event(format!("Rule {} was added: {text}", added.id));
             rules.push(added.clone());
             Ok(added)
@@ -290,7 +290,17 @@ fn index_of(rules: &[Arc<ActiveRule>], id: &str) -> Result<usize, Problem> {
     })
 }
 
-/// Lists the fields of a rule that are set, as in `then (error NOT_ENOUGH_REPLICAS), times 1, when (api Produce)`.
+/// Describes a rule, as in `when (api Produce), then (error NOT_ENOUGH_REPLICAS), times 1`.
+fn rule_in_words(rule: &Rule) -> String {
+    let mut fields = Vec::from_iter(serde_json::json!(rule).as_object().cloned().unwrap_or_default());
+    fields.retain(|(name, _)| name != "after" || rule.after > 0);
+    fields.sort_by_key(|(name, _)| (name != "when", name != "then"));
+
+    let phrases = fields.into_iter().map(|(name, value)| in_words(&serde_json::json!({name: value})));
+    Vec::from_iter(phrases.filter(|phrase| !phrase.is_empty())).join(", ")
+}
+
+/// Lists the fields of a value that are set.
 fn in_words(value: &serde_json::Value) -> String {
     use serde_json::Value;
 
