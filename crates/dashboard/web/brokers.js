@@ -35,8 +35,8 @@ const chosenBroker = () => knownBrokers()?.find(broker => String(broker.id) === 
 
 export function loadBroker() {
   const id = chosenId();
-  // A request to a broker that is down would only wait for its timeout.
-  if (!/^\d+$/.test(id) || (knownBrokers() && (chosenBroker()?.state ?? "down") === "down")) return;
+  // A request to a broker that is not running would only wait for its timeout.
+  if (!/^\d+$/.test(id) || (knownBrokers() && chosenBroker()?.state !== "running")) return;
   load(`broker ${id}`, async () => described.set(id, await read("broker", { id })), BROKER_MS);
 }
 
@@ -128,14 +128,14 @@ export function drawBrokers() {
   update(byId("broker-list"), brokers?.map(one =>
     link(href("brokers", String(one.id)), one === broker, make("span", {}, `Broker ${one.id}`), brokerTag(one))));
 
-  const details = broker && broker.state !== "down" ? described.get(chosenId()) : undefined;
+  const details = broker?.state === "running" ? described.get(chosenId()) : undefined;
   byId("broker-configuration").hidden = !details;
   if (!broker) {
     return update(byId("broker"), empty(brokers ? `The cluster has no broker ${chosenId()}.` : "Looking for the brokers…"));
   }
 
-  const absence = broker.state === "down"
-    ? "This broker is down. Only a running broker reports its disks and its configuration." : "Waiting for the broker…";
+  const absence = broker.state === "running" ? "Waiting for the broker…"
+    : `This broker is ${broker.state}. Only a running broker reports its disks and its configuration.`;
   update(byId("broker"), heading(broker), details ? sections(details) : empty(absence));
   update(byId("broker-configs"), details && configTable(details.configs));
 }

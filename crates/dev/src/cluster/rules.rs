@@ -213,7 +213,7 @@ impl Cluster {
             }
             *last_number += 1;
             let added = Arc::new(ActiveRule::new(*last_number, rule, selector, effect, recovery));
-            let text = serde_json::to_string(&added.rule).unwrap_or_default();
+            let text = rule_in_words(&added.rule);
             self.note_event(format!("Rule {} was added: {text}", added.id));
             rules.push(added.clone());
             Ok(added)
@@ -288,4 +288,33 @@ fn index_of(rules: &[Arc<ActiveRule>], id: &str) -> Result<usize, Problem> {
         let id = &id[..id.floor_char_boundary(32)];
         Problem::not_found("rule", format!("there is no rule {id}; the newest rules are {newest:?}"))
     })
+}
+
+/// Describes a rule, as in `when (api Produce), then (error NOT_ENOUGH_REPLICAS), times 1`.
+fn rule_in_words(rule: &Rule) -> String {
+    let mut fields = Vec::from_iter(serde_json::json!(rule).as_object().cloned().unwrap_or_default());
+    fields.retain(|(name, _)| name != "after" || rule.after > 0);
+    fields.sort_by_key(|(name, _)| (name != "when", name != "then"));
+
+    let phrases = fields.into_iter().map(|(name, value)| in_words(&serde_json::json!({name: value})));
+    Vec::from_iter(phrases.filter(|phrase| !phrase.is_empty())).join(", ")
+}
+
+/// Lists the fields of a value that are set.
+fn in_words(value: &serde_json::Value) -> String {
+    use serde_json::Value;
+
+    let field = |(name, value): (&String, &Value)| match value {
+        Value::Null | Value::Bool(false) => None,
+        Value::Bool(true) => Some(name.clone()),
+        Value::Object(fields) if fields.is_empty() => None,
+        Value::Object(_) => Some(format!("{name} ({})", in_words(value))),
+        _ => Some(format!("{name} {}", in_words(value))),
+    };
+    match value {
+        Value::Object(fields) => Vec::from_iter(fields.iter().filter_map(field)).join(", "),
+        Value::Array(items) => Vec::from_iter(items.iter().map(in_words)).join(" and "),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
 }

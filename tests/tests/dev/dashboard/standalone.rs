@@ -194,7 +194,7 @@ fn the_same_scenario_passes_in_dev_and_on_its_own_in_both_modes() {
         browser.wait_for("no authorizer");
         browser.click("#health");
         kafka.put("nodes/3", json!({"state": "killed"}));
-        browser.wait_for("Brokers that are down: 3");
+        browser.wait_for("Brokers that are down: broker 3");
         assert_eq!(browser.complaints(), [Value::Null; 0]);
     }
 }
