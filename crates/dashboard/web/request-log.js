@@ -158,7 +158,7 @@ export function drawRequests() {
   });
 
   const heads = ["Time", "Node", "Client", "Request", "About", "Part.:offset", "Outcome", "#Bytes in", "#Bytes out", "#ms"];
-  const list = table(heads, matching.toReversed(), request => request.seq, request => [
+  const list = table(heads, matching.reverse(), request => request.seq, request => [
     time(request.time), request.node, request.from === undefined ? request.client : `node ${request.from}`,
     [request.api, soft(`\u00a0v${request.version}`)], subject(request), offsetLinks(request),
     [outcome(request), " ", request.rule && tag(`rule ${request.rule}`, "warn"), explanation(request)],
