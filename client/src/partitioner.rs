@@ -66,7 +66,7 @@ pub enum KeyHash {
 
 impl KeyHash {
     /// The partition for a key. `None` if the key does not determine it.
-    pub(crate) fn partition(self, key: &[u8], partitions: i32) -> Option<i32> {
+    pub fn partition(self, key: &[u8], partitions: i32) -> Option<i32> {
         match self {
             Self::Murmur2 => Some(partition_for_key(key, partitions)),
             Self::Crc32 if key.is_empty() => None,

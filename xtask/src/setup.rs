@@ -82,6 +82,16 @@ const KAFKA: &[(&str, &[&str], &[&str])] = &[
         ],
         &["Client.java"],
     ),
+    // A client with the libraries of Avro and Protobuf. Confluent's deserializers are not on Maven Central.
+    (
+        "serdes",
+        &[
+            "org.apache.kafka:kafka-clients:4.1.2",
+            "org.apache.avro:avro:1.12.2",
+            "com.google.protobuf:protobuf-java:4.33.0",
+        ],
+        &["Deserialize.java"],
+    ),
 ];
 
 /// Sets up all that the tests need. What the system does not allow is no reason to fail.

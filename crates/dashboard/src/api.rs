@@ -3,9 +3,11 @@
 //! Invariant: only `POST changes` changes anything.
 
 mod changes;
+mod produce;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use client::Acl;
@@ -13,7 +15,7 @@ use hyper::Method;
 use hyper::header::CONTENT_TYPE;
 use hyper::http::request::Parts;
 use percent_encoding::percent_decode_str;
-use registry::{Request, Response, Schemas};
+use registry::{Request, Response, Schemas, UNREACHABLE};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -32,6 +34,14 @@ pub const BODY_BYTES: usize = 2 * 1024 * 1024;
 
 /// Bounds the memory, however many pages are open.
 static PERMITS: Semaphore = Semaphore::const_new(8);
+/// Requests that may wait for the registry have permits of their own, so that it delays no other view.
+static REGISTRY_PERMITS: Semaphore = Semaphore::const_new(8);
+static CHANGE_PERMITS: Semaphore = Semaphore::const_new(8);
+
+/// The routes that only ask the registry.
+const REGISTRY_ROUTES: [&str; 2] = ["registry", "example"];
+/// It includes the wait for a permit, and ends before the page gives up on the dashboard itself.
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// What the dashboard shows, and what a visitor may do.
 #[derive(Clone, Default, Serialize)]
@@ -67,12 +77,19 @@ pub async fn respond(
         return to_json(about);
     }
 
-    let _permit = PERMITS.acquire().await;
     match (&head.method, route, &about.read_only) {
         (&Method::GET, ..) => {
             let query = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
                 .into_owned()
                 .collect();
+            if REGISTRY_ROUTES.contains(&route) {
+                let viewed =
+                    tokio::time::timeout(REGISTRY_TIMEOUT, Box::pin(registry_view(source, route, query)));
+                let why = format!("{UNREACHABLE}: it has not responded within {REGISTRY_TIMEOUT:?}");
+                return viewed.await.unwrap_or_else(|_| Err(Problem::new(504, why)));
+            }
+
+            let _permit = PERMITS.acquire().await;
             Box::pin(view(source, about, route, query)).await
         }
         (.., Some(why)) => Err(Problem::new(403, why)),
@@ -80,6 +97,12 @@ pub async fn respond(
         (&Method::POST, "changes", None)
             if head.headers.get(CONTENT_TYPE).is_some_and(|content_type| content_type == JSON) =>
         {
+            let _permit = CHANGE_PERMITS.acquire().await;
+            if produce::Request::is_in(body) {
+                let request = serde_json::from_slice(body).map_err(invalid)?;
+                return to_json(Box::pin(produce::run(source, request)).await?);
+            }
+
             let request = serde_json::from_slice(body).map_err(invalid)?;
             to_json(Box::pin(changes::run(source, request)).await?)
         }
@@ -109,13 +132,20 @@ async fn view(
                 query.into_iter().partition(|(name, _)| ShownQuery::NAMES.contains(&name.as_str()));
             to_json(shown::read(shared.clone(), about.has_registry, parse(&paging)?, parse(&shown)?).await?)
         }
-        "registry" => read_registry(source, &take("path")).await,
-        "example" => {
-            let schemas = Schemas::new(shared.clone());
-            let id = schemas.latest(&take("subject")).await.map_err(Problem::conflict)?;
-            to_json(schemas.for_writing(id).await.map_err(Problem::conflict)?.example())
-        }
+        "placement" => to_json(produce::placement(source, &source.find_topic(&take("topic")).await?).await?),
         _ => Err(Problem::new(404, "there is no such route")),
+    }
+}
+
+async fn registry_view(
+    source: Arc<dyn Source>,
+    route: &str,
+    query: BTreeMap<String, String>,
+) -> Result<Bytes, Problem> {
+    let _permit = REGISTRY_PERMITS.acquire().await;
+    match route {
+        "example" => to_json(produce::example(&Schemas::new(source), parse(&query)?).await?),
+        _ => read_registry(&*source, query.get("path").map_or("", String::as_str)).await,
     }
 }
 

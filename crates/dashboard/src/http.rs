@@ -29,6 +29,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/page/nodes.js", SCRIPT, include_str!("../web/nodes.js")),
     ("/page/offsets.js", SCRIPT, include_str!("../web/offsets.js")),
     ("/page/overview.js", SCRIPT, include_str!("../web/overview.js")),
+    ("/page/produce-part.js", SCRIPT, include_str!("../web/produce-part.js")),
     ("/page/produce.js", SCRIPT, include_str!("../web/produce.js")),
     ("/page/rack-consumers.js", SCRIPT, include_str!("../web/rack-consumers.js")),
     ("/page/rack-picture.js", SCRIPT, include_str!("../web/rack-picture.js")),

@@ -66,6 +66,8 @@ pub struct Piece {
     pub batches: Bytes,
     /// Records below this offset are deleted, though their batch may be there.
     pub log_start: i64,
+    /// The last stable offset. It may be `None` if no transaction is open.
+    pub last_stable: Option<i64>,
     /// What has become of a transactional batch.
     pub fate: Box<dyn Fn(&BatchHeader) -> RecordFate>,
 }
@@ -76,6 +78,8 @@ pub struct Batch<'a> {
     pub header: BatchHeader,
     /// `None` outside of a transaction.
     pub fate: Option<RecordFate>,
+    /// Whether `read_committed` consumers will get it, but must first wait for another transaction to end.
+    pub(crate) is_held: bool,
     raw: RawBatch<'a>,
     log_start: i64,
 }
@@ -142,7 +146,9 @@ pub fn walk(
             // The header of a wrapper has only its last offset.
             let is_behind = header.base_offset >= offsets.end && !header.is_wrapper();
             let fate = header.is_transactional().then(|| (piece.fate)(&header));
-            let batch = Batch { header, fate, raw, log_start: piece.log_start };
+            let is_unstable = piece.last_stable.is_some_and(|stable| header.base_offset >= stable);
+            let is_held = is_unstable && matches!(fate, None | Some(RecordFate::Committed));
+            let batch = Batch { header, fate, is_held, raw, log_start: piece.log_start };
             if is_behind || visit(&batch)?.is_break() || header.next_offset() >= offsets.end {
                 return Some(());
             }

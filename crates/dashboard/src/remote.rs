@@ -2,7 +2,9 @@
 
 mod changes;
 mod groups;
+mod impatient;
 mod log;
+mod produce;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,9 +14,13 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use operations::Snapshot;
 use registry::{Decoded, Request, Response, Schemas, Style, Transport};
+use transfer::record::Content;
 
+use self::impatient::Impatient;
 use crate::problem::Problem;
-use crate::source::{Change, ClientTraffic, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
+use crate::source::{
+    Change, ClientTraffic, Decode, GroupState, LogDirs, Logs, Source, SourceFuture, Written,
+};
 
 /// Client properties with which a dead broker delays the page only briefly, and leaves time to ask another
 /// one.
@@ -38,6 +44,8 @@ pub struct Remote {
     /// It has its own connections, because a request that waits for a missing controller blocks one.
     surveyor: Admin,
     registry: Option<Arc<dyn Transport>>,
+    /// The same registry, for decoding.
+    impatient: Option<Arc<dyn Transport>>,
 }
 
 impl Remote {
@@ -52,6 +60,7 @@ impl Remote {
         Ok(Self {
             admin: Client::new(config.clone())?.admin(),
             surveyor: Client::new(config)?.admin(),
+            impatient: registry.clone().map(|registry| Arc::new(Impatient::new(registry)) as _),
             registry,
         })
     }
@@ -160,11 +169,19 @@ impl Source for Remote {
 
     /// Schemas are fetched again for each page, because a registry that was recreated reuses its ids.
     fn decoder(&self, style: Style) -> BoxFuture<'_, Decode> {
-        let decode: Decode = match &self.registry {
+        let decode: Decode = match &self.impatient {
             Some(registry) => Box::new(Schemas::new(registry.clone()).into_decoder(style)),
-            None => Box::new(|data, header| Decoded::without_registry(data, header, NO_REGISTRY)),
+            None => Box::new(|_, data, header| Decoded::without_registry(data, header, NO_REGISTRY)),
         };
         async { decode }.boxed()
+    }
+
+    fn impatient_registry(&self) -> Option<Arc<dyn Transport>> {
+        self.impatient.clone()
+    }
+
+    fn produce<'a>(&'a self, topic: &'a str, content: Content) -> SourceFuture<'a, Written> {
+        produce::send(self.admin.client().config().clone(), topic, content).boxed()
     }
 
     fn apply(&self, change: Change) -> SourceFuture<'_, ()> {

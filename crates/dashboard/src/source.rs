@@ -7,12 +7,14 @@
 mod change;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use client::{Acl, ConfigEntry, LogDir, Topic, TopicPartition};
 use futures_util::future::BoxFuture;
 use operations::Snapshot;
 use registry::{Decoded, Style, Transport};
 use serde::Serialize;
+use transfer::record::Content;
 use utoipa::ToSchema;
 
 pub use self::change::Change;
@@ -25,8 +27,8 @@ pub type SourceFuture<'a, T> = BoxFuture<'a, Result<T, Problem>>;
 pub type Logs = BTreeMap<TopicPartition, Log>;
 /// The log directories of a broker by path. One that is offline has the name of its error.
 pub type LogDirs = BTreeMap<String, Result<LogDir, String>>;
-/// Decodes a key or a value, given the header that may name its schema. It may block.
-pub type Decode = Box<dyn FnMut(&[u8], Option<&[u8]>) -> Option<Decoded> + Send>;
+/// Decodes a key or a value, given its subject and the header that may name its schema. It may block.
+pub type Decode = Box<dyn FnMut(&str, &[u8], Option<&[u8]>) -> Option<Decoded> + Send>;
 
 /// A cluster, and its Schema Registry.
 pub trait Source: Transport {
@@ -63,8 +65,25 @@ pub trait Source: Transport {
     /// A decoder for one page of records.
     fn decoder(&self, style: Style) -> BoxFuture<'_, Decode>;
 
+    /// The registry with the short timeout that [`Self::decoder`] has. `None` if the source itself never hangs.
+    fn impatient_registry(&self) -> Option<Arc<dyn Transport>> {
+        None
+    }
+
+    /// Writes a record, and waits for all in-sync replicas.
+    fn produce<'a>(&'a self, topic: &'a str, content: Content) -> SourceFuture<'a, Written>;
+
     /// Changes the cluster.
     fn apply(&self, change: Change) -> SourceFuture<'_, ()>;
+}
+
+/// Where a record was written.
+#[derive(Serialize)]
+pub struct Written {
+    /// The partition number.
+    pub partition: i32,
+    /// `None` if the leader does not tell it, as after a retry.
+    pub offset: Option<i64>,
 }
 
 /// What one user and client id has done on a broker.

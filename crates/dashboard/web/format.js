@@ -131,3 +131,16 @@ export function pairs(text) {
     return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
   });
 }
+
+/**
+ * Throws an error again. If it comes from the JSON parser, it says where to look, without the parser's terms.
+ * @param {Error} error
+ * @returns {never}
+ */
+export function explainSyntax(error) {
+  error.message = error.message.replace(/invalid JSON: (.*) at line (\d+) column (\d+)/, (_, reason, line, column) =>
+    reason.startsWith("EOF")
+      ? "the JSON ends too early. Check its brackets and quotes"
+      : `this is not JSON. Check the quotes and commas near line ${line}, column ${column}`);
+  throw error;
+}

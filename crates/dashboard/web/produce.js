@@ -2,97 +2,128 @@
 
 import { change, read, readRegistry } from "./api.js";
 import { byId, dialog, field, make, update } from "./dom.js";
-import { hexToBase64, pairs, pretty } from "./format.js";
+import { counted, explainSyntax } from "./format.js";
+import { encodingOf, entered, offerForms, showEncoding, usualEncoding } from "./produce-part.js";
+import { readPage } from "./scan.js";
 import { href, place, state } from "./state.js";
 
 /** @import { KafkaRecord } from "./api.js" */
+/** @import { Encoding, Part } from "./produce-part.js" */
+/**
+ * @typedef {{topic: string, partition: number, offset: number | null}} Written
+ * @typedef {{partitioner: string | null, keys: number, agreeing: number}} Placement
+ */
 
-const SUBJECT = "subject:";
-const FORMS = [["text", "text"], ["hex", "bytes, written as hex"], ["null", "null"]];
+/** @type {Part[]} */
 const PARTS = ["key", "value"];
+/** Among so many of the newest records, one is likely to have a key, and one to have a value. */
+const SAMPLED_RECORDS = 50;
 
 /** The topic that the form was opened for. */
 let target = "";
-/** The forms of the key and the value that it was opened with. */
-let defaults = "";
-/** @type {Map<string, string>} the example in each field, which another one may replace */
-const examples = new Map();
+/** @type {Encoding[]} the encodings of the key and the value that it was opened with */
+let defaults = [];
 
-/** @param {string} topic */
-function showNewest(topic) {
+/** @param {Written} written */
+function showNewest(written) {
   // If the topic's records are open, their address stays, because it holds the chosen decoders.
   const { name, query } = place();
-  if (name !== topic || !query) location.hash = href("topics", topic);
-  dispatchEvent(new Event("recordschanged"));
+  if (name !== written.topic || !query) location.hash = href("topics", written.topic);
+  dispatchEvent(new CustomEvent("recordschanged", { detail: written }));
 }
 
-/** @param {string} part */
-function entered(part) {
-  const form = field(`new-${part}-form`).value, text = field(`new-${part}`).value;
-  if (form === "null" || (part === "key" && !text)) return null;
-  if (form.startsWith(SUBJECT)) return { json: { subject: form.slice(SUBJECT.length), text } };
-  return form === "hex" ? { base64: hexToBase64(text) } : { text };
+/** Reads lines of the form `name=value`. Spaces in a value belong to it. */
+function enteredHeaders() {
+  return field("new-headers").value.split("\n").filter(line => line.trim()).map(line => {
+    const at = line.indexOf("=");
+    if (at < 0) throw new Error(`Expected name=value, but got: ${line}`);
+    return [line.slice(0, at).trim(), line.slice(at + 1)];
+  });
 }
 
 const openForm = dialog("record-dialog", async () => {
-  const [key, value] = PARTS.map(entered), headers = pairs(field("new-headers").value);
+  const [key, value] = PARTS.map(entered);
   const partition = field("new-partition").value ? field("new-partition").valueAsNumber : null;
-  await change({ produce: { topic: target, partition, key, value, headers } });
-  showNewest(target);
+  const partitioner = field("new-partitioner").value;
+  const produce = { topic: target, partition, partitioner, key, value, headers: enteredHeaders() };
+  showNewest({ topic: target, ...await change({ produce }).catch(explainSyntax) });
 });
 
 /** @param {Error} error */
 const complain = error => update(byId("record-alert"), error.message);
 
-/** @param {string} part */
-async function fillIn(part) {
-  const form = field(`new-${part}-form`).value, input = field(`new-${part}`);
-  input.disabled = form === "null";
-
-  const example = form.startsWith(SUBJECT) ? await read("example", { subject: form.slice(SUBJECT.length) }) : "";
-  if (form !== field(`new-${part}-form`).value || (input.value && input.value !== examples.get(part))) return;
-  input.value = example && part === "value" ? pretty(example) : example;
-  examples.set(part, input.value);
-}
-
 /**
- * Chooses the topic's own subjects, if it has any. Plain text in such a topic would stop its consumers.
+ * Finds out how the topic's other producers write. A login that may only write learns less.
  * @param {string} topic
  */
+async function study(topic) {
+  /** @type {[string[] | Error, KafkaRecord[], Placement | null]} */
+  const [listed, records, placement] = await Promise.all([
+    state.about?.hasRegistry ? readRegistry("/subjects").catch(error => error) : [],
+    readPage(topic, { limit: SAMPLED_RECORDS, maxBytes: 1 }).then(page => page.records, () => []),
+    read("placement", { topic }).catch(() => null),
+  ]);
+
+  const subjects = listed instanceof Error ? [] : listed;
+  const newestFirst = records.reverse();
+  const encodings = await Promise.all(PARTS.map(part => {
+    const data = newestFirst.map(record => record.shown[part]);
+    return usualEncoding(topic, part, subjects, data.find(datum => datum?.schema && !datum.error) ?? data.find(Boolean));
+  }));
+  return { subjects, encodings, placement, failure: listed instanceof Error ? listed : null };
+}
+
+/** @param {Placement | null} placement */
+function showPlacement(placement) {
+  const note = byId("new-placement");
+  const { partitioner = null, keys = 0, agreeing = 0 } = placement ?? {};
+  if (partitioner) field("new-partitioner").value = partitioner;
+  note.className = agreeing < keys ? "warn" : "soft";
+
+  if (partitioner) update(note, `Chosen because it fits ${agreeing} of ${counted(keys, "recent key")}.`);
+  else if (keys) update(note, "No partitioner fits the recent keys. To follow a key's other records, enter their partition.");
+  else update(note, "No keys could be read that show which partitioner other producers use.");
+}
+
+/** @param {string} topic */
 export async function produceTo(topic) {
   byId("produce").ariaBusy = "true";
-  const found = state.about?.hasRegistry ? await readRegistry("/subjects").catch(error => error) : [];
-  /** @type {string[]} */
-  const subjects = found instanceof Error ? [] : found;
-  const forms = [...FORMS, ...subjects.map(subject => [SUBJECT + subject, `JSON for the subject ${subject}`])];
+  const { subjects, encodings, placement, failure } = await study(topic);
   byId("produce").ariaBusy = null;
 
-  // A draft stays together with its forms, but does not fit another topic or subject.
-  const own = PARTS.map(part => (subjects.includes(`${topic}-${part}`) ? `${SUBJECT}${topic}-${part}` : "text"));
-  const keepsDraft = topic === target && own.join() === defaults
-    && PARTS.every(part => forms.some(([value]) => value === field(`new-${part}-form`).value));
+  // A draft does not fit another topic or subject. Its choices stay as long as the topic's records suggest no others.
+  const keepsDraft = topic === target && encodings.every(({ form }, at) => form === defaults[at].form);
+  const keepsChoices = keepsDraft && JSON.stringify(encodings) === JSON.stringify(defaults);
+  const chosen = keepsChoices ? PARTS.map(encodingOf) : encodings;
   if (!keepsDraft) field("new-key").form?.reset();
   target = topic;
-  defaults = own.join();
+  defaults = encodings;
+
   update(byId("record-title"), `New record for ${topic}`);
+  showPlacement(placement);
   openForm();
-  if (found instanceof Error) complain(found);
+  if (failure) complain(failure);
 
   for (const [at, part] of PARTS.entries()) {
-    const form = keepsDraft ? field(`new-${part}-form`).value : own[at];
-    update(byId(`new-${part}-form`), forms.map(([value, text]) => make("option", { value }, text)));
-    field(`new-${part}-form`).value = form;
-    fillIn(part).catch(complain);
+    offerForms(part, subjects, chosen[at].form);
+    const isOffered = encodingOf(part).form === chosen[at].form;
+    if (!isOffered) offerForms(part, subjects, encodings[at].form);
+    showEncoding(part, isOffered ? chosen[at] : encodings[at]).catch(complain);
   }
 }
 
-for (const part of PARTS) byId(`new-${part}-form`).onchange = () => fillIn(part).catch(complain);
+for (const part of PARTS) {
+  /** @param {Partial<Encoding>} forgotten */
+  const show = forgotten => showEncoding(part, { ...encodingOf(part), ...forgotten }).catch(complain);
+  byId(`new-${part}-form`).onchange = () => show({ version: "", message: "" });
+  byId(`new-${part}-version`).onchange = byId(`new-${part}-message`).onchange = () => show({});
+}
+byId("new-partitioner").onchange = () => update(byId("new-placement"));
 
 let original = { topic: "", partition: 0, offset: 0 };
 const openResend = dialog("resend-dialog", async () => {
   const to = field("resend-topic").value;
-  await change({ resend: { ...original, to } });
-  showNewest(to);
+  showNewest({ topic: to, ...await change({ resend: { ...original, to } }) });
 });
 
 /**

@@ -6,8 +6,10 @@ import { coloured, counted, time } from "./format.js";
 
 /** @import { Datum, KafkaRecord } from "./api.js" */
 /** @import { Child } from "./dom.js" */
+/** @typedef {(id: number, part: string) => (string | Element)[]} SubjectsOf links to the subjects that have a schema */
 
 const PREVIEW_CHARS = 240;
+const HELD = "A transaction before it is open, so read_committed consumers do not get it yet.";
 
 /** @param {string} text */
 const note = text => make("span", { class: "soft note" }, text);
@@ -28,20 +30,22 @@ function whole(datum) {
 }
 
 /**
- * @param {Datum | null} datum
- * @param {(id: number) => (string | Element)[]} subjectsOf
+ * @param {(Datum & {message?: string}) | null} datum
+ * @param {string} part
+ * @param {SubjectsOf} subjectsOf
  */
-function decodingNote(datum, subjectsOf) {
+function decodingNote(datum, part, subjectsOf) {
   const [id, format] = datum?.schema ?? [];
   return [
-    id === undefined ? [] : make("p", { class: "soft" }, `${format} schema ${id || ""}`, subjectsOf(id)),
+    id === undefined ? [] : make("p", { class: "soft" }, `${format} schema ${id || ""}`, subjectsOf(id, part),
+      datum?.message && ` · message ${datum.message}`),
     datum?.error ? make("p", { class: "warn" }, `Not decoded: ${datum.error}.`) : [],
   ].flat();
 }
 
 /**
  * @param {KafkaRecord} record
- * @param {{subjectsOf: (id: number) => (string | Element)[], loadInFull: (() => void) | null, resend: () => void}} actions
+ * @param {{subjectsOf: SubjectsOf, loadInFull: (() => void) | null, resend: () => void}} actions
  */
 export function details(record, { subjectsOf, loadInFull, resend }) {
   const { key, value, headers } = record.shown;
@@ -52,8 +56,8 @@ export function details(record, { subjectsOf, loadInFull, resend }) {
     record.transaction && `transaction ${record.transaction}`];
 
   return make("dl", {},
-    part("Key", whole(key), ...decodingNote(key, subjectsOf)),
-    part("Value", whole(value), ...decodingNote(value, subjectsOf)),
+    part("Key", whole(key), ...decodingNote(key, "key", subjectsOf)),
+    part("Value", whole(value), ...decodingNote(value, "value", subjectsOf)),
     headers.flatMap(([name, datum]) => part("Header", make("pre", { class: "json-name" }, name), whole(datum))),
     record.cut ? part("", tag("truncated", "warn"),
       loadInFull && make("button", { onclick: loadInFull }, "Load up to 1 MiB")) : null,
@@ -61,8 +65,8 @@ export function details(record, { subjectsOf, loadInFull, resend }) {
       make("button", { class: "steers resend", onclick: resend }, "Send again")));
 }
 
-/** @param {KafkaRecord} record */
-export function summary({ timestamp, partition, offset, transaction, shown: { key, value } }) {
+/** @param {KafkaRecord & {held?: boolean}} record */
+export function summary({ timestamp, partition, offset, transaction, held, shown: { key, value } }) {
   const error = key?.error ?? value?.error;
   return [
     time(timestamp),
@@ -71,6 +75,7 @@ export function summary({ timestamp, partition, offset, transaction, shown: { ke
     make("span", { class: "value" }, inline(value)),
     make("span", {},
       error && make("span", { title: error }, tag("not decoded", "warn")),
+      held && make("span", { title: HELD }, tag("held back", "warn")),
       transaction === "aborted" && tag("aborted", "bad"),
       transaction === "open" && tag("not committed yet", "warn")),
   ];

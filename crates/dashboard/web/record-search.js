@@ -31,6 +31,19 @@ export function queryOfForm() {
 export const decodersOf = query =>
   new URLSearchParams([...new URLSearchParams(query)].filter(([name]) => name === "keyAs" || name === "valueAs")).toString();
 
+/**
+ * Splits the query of the address into the search, and the cursor of its page if it has one.
+ * @param {string} query
+ */
+export function splitCursor(query) {
+  const values = new URLSearchParams(query);
+  const name = ["before", "after"].find(one => values.has(one));
+  const cursor = name ? { [name]: values.get(name) ?? "" } : null;
+  values.delete("before");
+  values.delete("after");
+  return { search: values.toString(), cursor };
+}
+
 /** @param {string} query */
 export function fillForm(query) {
   const values = new URLSearchParams(query);

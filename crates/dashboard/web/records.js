@@ -4,12 +4,13 @@ import { byId, empty, field, hasSelection, make, update } from "./dom.js";
 import { count, counted } from "./format.js";
 import { resend } from "./produce.js";
 import { details, summary } from "./record-row.js";
-import { decodersOf, fillForm, isFiltered, queryOfForm, selection } from "./record-search.js";
+import { decodersOf, fillForm, isFiltered, queryOfForm, selection, splitCursor } from "./record-search.js";
 import { MOST_BYTES, download, fillPage, readPage } from "./scan.js";
 import { versionsOf } from "./schemas.js";
-import { href, place, redraw, refresh, state } from "./state.js";
+import { href, place, recordHref, redraw, refresh, state } from "./state.js";
 
 /** @import { KafkaRecord, Query, RecordPage, Topic } from "./api.js" */
+/** @import { Written } from "./produce.js" */
 
 const PAGE = 50;
 /** The most partitions that a message names. */
@@ -41,7 +42,7 @@ const newSearch = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
   isDownloading: false,
   /** What the last download has saved. */
   saved: /** @type {Awaited<ReturnType<typeof download>>} */ (null),
-  /** @type {Map<number, {subject: string, version: number}[]>} where each schema is registered */
+  /** @type {Map<string, {subject: string, version: number}[]>} where the schema of each part and id is registered */
   versions: new Map(),
   isHeld: false,
   isDrawn: false,
@@ -54,6 +55,8 @@ const newSearch = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
 let shown = newSearch(null);
 /** The `partition:offset` and the query in the address that `shown` was made for. */
 let followed = "";
+/** @type {Written | null} the record that the visitor has just produced */
+let written = null;
 
 /** @param {KafkaRecord} record */
 const keyOf = record => `${record.partition}:${record.offset}:${record.timestamp}`;
@@ -73,16 +76,18 @@ function choose(topic) {
   fillForm(offset ? `partition=${partition}&from=offset&offset=${offset}` : query);
 
   const { filter, from, isOldestFirst } = selection();
-  shown = newSearch(topic, filter, from, isOldestFirst);
+  shown = newSearch(topic, filter, splitCursor(query).cursor ?? from, isOldestFirst);
+  if (written?.topic !== topic.topic) written = null;
   if (offset) Object.assign(shown, { filter: { ...filter, partition }, linked: Number(offset) });
 }
 
 /**
  * Puts a search into the address. That also removes a linked record, so that the same link works again.
  * @param {string} query
+ * @param {"pushState" | "replaceState"} how
  */
-function setAddress(query) {
-  if (addressed() !== `?${query}`) history.pushState(null, "", href("topics", shown.topic?.topic ?? "") + (query && `?${query}`));
+function setAddress(query, how = "pushState") {
+  if (addressed() !== `?${query}`) history[how](null, "", href("topics", shown.topic?.topic ?? "") + (query && `?${query}`));
   followed = addressed();
 }
 
@@ -135,9 +140,15 @@ export async function loadRecords(topic) {
     const linked = page.records.find(record => record.offset === mine.linked);
     if (linked && !mine.page && !field("open-all").checked) mine.toggled.add(keyOf(linked));
     mine.isHeld = mine.page !== null && wouldDisturb(page);
-    if (!mine.isHeld) Object.assign(mine, { page, readAt: page.unavailable.length ? "" : now, isDrawn: false });
+    // A partition or the registry may come back without any new record.
+    const isIncomplete = page.unavailable.length > 0 || page.whyUndecoded?.includes("Schema Registry");
+    if (!mine.isHeld) Object.assign(mine, { page, readAt: isIncomplete ? "" : now, isDrawn: false });
     // Whoever has paged up to the newest records follows them again.
-    if (!mine.isOldestFirst && !page.hasNewer) mine.from = {};
+    if (!mine.isOldestFirst && !page.hasNewer) {
+      mine.from = {};
+      const { search, cursor } = splitCursor(place().query);
+      if (cursor && mine === shown && addressed() === followed) setAddress(search, "replaceState");
+    }
     mine.restsUntil = performance.now() + REST * (performance.now() - began);
     mine.failure = "";
   } catch (error) {
@@ -170,14 +181,16 @@ async function loadInFull(record) {
 /**
  * Links to the subjects that have a schema. They appear once they are loaded.
  * @param {number} id
+ * @param {string} part
  */
-function subjectsOf(id) {
+function subjectsOf(id, part) {
   const { versions, topic } = shown;
-  if (id && !versions.has(id)) {
-    versions.set(id, []);
-    versionsOf(id, topic?.topic ?? "").then(found => versions.set(id, found) && drawAgain());
+  const key = `${part} ${id}`;
+  if (id && !versions.has(key)) {
+    versions.set(key, []);
+    versionsOf(id, topic?.topic ?? "", part).then(found => versions.set(key, found) && drawAgain());
   }
-  return versions.get(id)?.flatMap(({ subject, version }) =>
+  return versions.get(key)?.flatMap(({ subject, version }) =>
     [" · ", make("a", { href: href("schemas", subject, String(version)) }, `${subject} v${version}`)]) ?? [];
 }
 
@@ -206,10 +219,12 @@ function row(record) {
 /** @param {RecordPage} page */
 function status({ records, older, hasNewer, stoppedEarly, unavailable }) {
   const aborted = records.filter(record => record.transaction === "aborted").length;
+  const held = records.filter(record => "held" in record && record.held).length;
   const isPart = older || hasNewer || unavailable.length;
   return [
     counted(records.length, isFiltered(shown.filter) ? "matching record" : "record"), isPart ? " on this page" : "",
     aborted ? `, ${aborted} aborted` : "", records.length > 1 ? `, ${shown.isOldestFirst ? "oldest" : "newest"} first. ` : ". ",
+    held > 0 && `An open transaction holds ${counted(held, "record")} back from read_committed consumers. `,
     stoppedEarly && isFiltered(shown.filter) ? "Go to the next page to continue searching. " : "",
     shown.linked !== null && records[0]?.offset !== shown.linked && !unavailable.length
       && make("span", { class: "warn" }, `There is no record at offset ${shown.linked}. `),
@@ -237,13 +252,27 @@ function gaps(page) {
   ].filter(Boolean).join("");
 }
 
+/** @param {Written} record */
+function confirmation({ topic, partition, offset }) {
+  const where = `partition ${partition}`;
+  return make("strong", { id: "written", role: "status" }, "Produced to ",
+    offset === null ? where : make("a", { href: recordHref(topic, partition, offset) }, `${where} at offset ${offset}`), ". ");
+}
+
+function noMatch() {
+  if (!isFiltered(shown.filter)) return [empty("No records here.")];
+  const hint = "A field's path begins at the top of the JSON value, and its whole value must be equal, in the same case. "
+    + 'Examples: customer.name="Ann Lee", total=20, items[0].sku=A1, or items.sku=A1 for any item.';
+  return [empty(`No matching records found. ${shown.filter.field ? hint : ""}`)];
+}
+
 /** @param {Topic} topic */
 export function drawRecords(topic) {
   choose(topic);
   const { page, failure } = shown;
   drawPartitionChoice(topic);
-  update(byId("record-status"), shown.progress || (page ? status(page) : !failure && "Reading…"),
-    make("span", { class: "bad" }, failure));
+  update(byId("record-status"), written && confirmation(written),
+    shown.progress || (page ? status(page) : !failure && "Reading…"), make("span", { class: "bad" }, failure));
   update(byId("record-gaps"), (page && gaps(page)) || null);
   byId("stop").hidden = !shown.progress;
   byId("older").ariaDisabled = String(!page?.older);
@@ -252,13 +281,13 @@ export function drawRecords(topic) {
   shown.isDrawn = true;
   const rows = page?.records.map(row) ?? [];
   update(byId("record-list"), shown.isOldestFirst ? rows : rows.reverse(),
-    page?.records.length === 0 && empty(isFiltered(shown.filter) ? "No matching records found." : "No records here."));
+    page?.records.length === 0 && noMatch());
 }
 
 async function save() {
   if (shown.isDownloading || !field("where").reportValidity()) return;
   // The file and the list must have the same filter.
-  if (queryOfForm() !== place().query) search();
+  if (queryOfForm() !== splitCursor(place().query).search) search();
   const mine = shown, { from, filter, isOldestFirst } = selection();
   if (!mine.topic) return;
   await loadRecords(mine.topic);
@@ -275,10 +304,18 @@ async function save() {
 
 /** @param {Query} from */
 function turn(from, filter = shown.filter, isOldestFirst = shown.isOldestFirst) {
-  if (place().record) setAddress("");
+  written = null;
   // The old rows stay until the new ones are here, or the window would scroll.
   shown = { ...newSearch(shown.topic, filter, from, isOldestFirst), isDrawn: true };
   refresh();
+}
+
+/** @param {Record<string, string>} cursor */
+function turnTo(cursor) {
+  // The link to a record stands for the search that it has put into the form.
+  const search = place().record ? queryOfForm() : splitCursor(place().query).search;
+  setAddress([search, new URLSearchParams(cursor).toString()].filter(Boolean).join("&"));
+  turn(cursor);
 }
 
 function search() {
@@ -293,14 +330,15 @@ byId("seek").onsubmit = event => {
 };
 byId("stop").onclick = () => (shown.isStopped = true);
 byId("download").onclick = save;
-byId("older").onclick = () => shown.page?.older && turn({ before: shown.page.older });
-byId("newer").onclick = () => shown.page?.hasNewer && turn({ after: shown.page.newer });
+byId("older").onclick = () => shown.page?.older && turnTo({ before: shown.page.older });
+byId("newer").onclick = () => shown.page?.hasNewer && turnTo({ after: shown.page.newer });
 byId("records-live").onchange = refresh;
 byId("open-all").onchange = () => {
   shown.toggled.clear();
   drawAgain();
 };
-addEventListener("recordschanged", () => {
+addEventListener("recordschanged", event => {
+  written = event instanceof CustomEvent ? event.detail : null;
   // The newest page without a filter shows the change.
   if (place().query) setAddress(decodersOf(place().query));
   shown = newSearch(null);

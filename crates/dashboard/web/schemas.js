@@ -3,7 +3,7 @@
 import { change, readRegistry } from "./api.js";
 import { diff } from "./diff.js";
 import { ROWS, byId, dialog, empty, field, link, make, soft, tag, update } from "./dom.js";
-import { pretty, whole } from "./format.js";
+import { explainSyntax, pretty, whole } from "./format.js";
 import { href, place, redraw, refresh, state } from "./state.js";
 
 /**
@@ -33,21 +33,38 @@ export async function loadSchemas() {
 }
 
 /**
- * Where a schema is registered: in the topic's own subjects, or else in a few others.
+ * Whether a subject is the default one for the keys or the values of a topic, in any context.
+ * @param {string} subject
+ * @param {string} topic
+ * @param {string} part
+ */
+export const isSubjectOf = (subject, topic, part) => subject.replace(/^:\.[^:]*:/, "") === `${topic}-${part}`;
+
+/**
+ * Where a schema is registered: in the topic's own subject, or else in a few others. The subject selects the context of the id.
  * @param {number} id
  * @param {string} topic
+ * @param {string} part
  */
-export async function versionsOf(id, topic) {
+export async function versionsOf(id, topic, part) {
   /** @type {{subject: string, version: number}[]} */
-  const all = await readRegistry(`/schemas/ids/${id}/versions`).catch(() => []);
-  const own = all.filter(({ subject }) => [`${topic}-key`, `${topic}-value`].includes(subject));
+  const all = await readRegistry(`/schemas/ids/${id}/versions?subject=${topic}-${part}`).catch(() => []);
+  const own = all.filter(({ subject }) => isSubjectOf(subject, topic, part));
   return (own.length ? own : all).slice(0, 3);
 }
 
+function enteredReferences() {
+  try {
+    return JSON.parse(field("schema-references").value || "[]");
+  } catch {
+    throw new Error('Write the references as JSON, such as [{"name": "a.proto", "subject": "a", "version": 1}].');
+  }
+}
+
 const openForm = dialog("schema-dialog", async () => {
-  const subject = field("schema-subject").value.trim(), references = JSON.parse(field("schema-references").value || "[]");
-  const schema = { schemaType: field("schema-type").value, schema: field("schema-text").value, references };
-  await change({ register: { subject, schema } });
+  const subject = field("schema-subject").value.trim();
+  const schema = { schemaType: field("schema-type").value, schema: field("schema-text").value, references: enteredReferences() };
+  await change({ register: { subject, schema } }).catch(explainSyntax);
   location.hash = href("schemas", subject);
   refresh();
 });
@@ -73,6 +90,13 @@ function detail() {
   if (described?.shown.subject !== chosen()) return [];
 
   const { versions, level, shown, other } = described, { subject, version, id, schemaType = "AVRO", references = [] } = shown;
+  const { part, record } = place();
+  const missing = [part, record].find(number => number && number !== "latest" && !versions.includes(Number(number)));
+  if (missing) {
+    return [empty(`Subject ${subject} has no version ${missing}.`),
+      make("p", { class: "empty" }, make("a", { href: href("schemas", subject) }, "Show the latest version"))];
+  }
+
   const others = versions.slice(-ROWS).filter(number => number !== version).map(number =>
     link(href("schemas", subject, String(version), String(number)), number === other?.version, `v${number}`));
   return [

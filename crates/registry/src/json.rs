@@ -10,7 +10,7 @@ use std::vec;
 use indexmap::IndexMap;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use crate::limits::{JSON_VALUES, NESTING};
+use crate::limits::NESTING;
 
 pub(crate) type Object = IndexMap<String, Json>;
 
@@ -130,38 +130,6 @@ impl From<&str> for Json {
     fn from(text: &str) -> Self {
         Self::String(text.to_owned())
     }
-}
-
-/// Whether `text` is JSON with this value at a path such as `customer.id`. In an array, any item may have it.
-/// Returns `None` if the text begins like JSON and may have the value, but is invalid or too large to parse.
-pub fn has_field(text: &str, path: &str, expected: &str) -> Option<bool> {
-    fn has(json: &Json, path: Option<&str>, expected: &str) -> bool {
-        match (json, path) {
-            (Json::Array(items), _) => items.iter().any(|item| has(item, path, expected)),
-            // A key may have dots itself.
-            (Json::Object(entries), Some(path)) => {
-                entries.iter().any(|(key, inner)| match path.strip_prefix(key) {
-                    Some("") => has(inner, None, expected),
-                    rest => rest
-                        .and_then(|rest| rest.strip_prefix('.'))
-                        .is_some_and(|rest| has(inner, Some(rest), expected)),
-                })
-            }
-            (_, Some(_)) => false,
-            (Json::String(text), None) => text == expected,
-            (other, None) => other.compact(str::to_owned) == expected,
-        }
-    }
-
-    // Most records are ruled out without parsing them.
-    let text = text.trim_start_matches('\u{feff}');
-    if !text.trim_start().starts_with(['{', '[']) || !text.contains(expected) && !text.contains('\\') {
-        return Some(false);
-    }
-
-    let json =
-        (count_values(text.as_bytes()) <= JSON_VALUES).then(|| Json::parse(text, Dialect::WithTrailingText));
-    Some(has(&json?.ok()?, Some(path), expected))
 }
 
 /// Appends a string literal, with the escapes that Confluent's server chooses.
@@ -384,14 +352,5 @@ mod tests {
         let text = "{\"a\\\"1\": /* 2 */ [3.0, \"// 4\"], // 5\n \"b\": 6.00}";
         let json = Json::parse(text, Dialect::WithComments).unwrap();
         assert_eq!(json.compact(as_decimal), r#"{"a\"1":[3.0,"// 4"],"b":6.00}"#);
-    }
-
-    #[test]
-    fn field_matches_as_a_whole_and_with_all_its_digits() {
-        let has = |(path, expected)| {
-            has_field(r#"{"a": [{"id": 12345678901234567891}], "b.c": "t\u0065a"}"#, path, expected).unwrap()
-        };
-        assert_eq!([("a.id", "12345678901234567891"), ("b.c", "tea")].map(has), [true; 2]);
-        assert_eq!([("a.id", "12345678901234567890"), ("b.c", "te"), ("b", "tea")].map(has), [false; 3]);
     }
 }

@@ -19,6 +19,7 @@ pub mod bitnami;
 mod config;
 mod error;
 mod fencing;
+mod field;
 pub mod http;
 mod json;
 mod kafka;
@@ -36,12 +37,15 @@ mod workers;
 
 pub use self::api::{MEDIA_TYPE, Request, Response, has_path};
 pub use self::config::{Config, KEYS, Listener, https_settings};
-pub use self::json::has_field;
+pub use self::field::has_field;
 pub use self::limits::BODY_BYTES;
 pub use self::record::Reference;
 pub use self::remote::Remote;
 pub use self::schema::{EncodeOptions, Feature, Format, Style, fuzz};
-pub use self::schemas::{SchemaText, Schemas, Transport, subject_path};
+pub use self::schemas::{
+    SchemaText, Schemas, Transport, UNREACHABLE, in_context_of, schema_path, split_context, subject_path,
+    subject_query,
+};
 pub use self::server::Server;
 pub use self::service::{
     Fetched, Registry, SYNC_CONFIG, Suspended, Syncs, Topic, TopicDescription, TopicError,

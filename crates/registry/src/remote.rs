@@ -1,11 +1,17 @@
 //! The connection to any Schema Registry over HTTP, with the properties of Confluent's clients.
+//!
+//! A request goes to the instance that responded last, and then to the others. If none has served it and one
+//! was busy, it is repeated after a backoff.
 
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use net::http::Endpoint;
 use net::tls::{Lookup, TlsSettings};
@@ -20,9 +26,51 @@ const DEFAULT_URL: &str = "http://localhost:8081";
 /// Longer than a registry waits for Kafka, so that its own error arrives.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const RESPONSE_BYTES: usize = 8 * 1024 * 1024;
+/// After this time without a response, a read also goes to the next instance.
+const FAILOVER_DELAY: Duration = Duration::from_secs(1);
+/// The statuses after which Confluent's clients try again.
+const RETRIABLE: [u16; 6] = [408, 429, 500, 502, 503, 504];
+/// The properties with which Confluent Cloud maps a token to a registry and to permissions, and their headers.
+const BEARER_HEADERS: [(&str, &str); 2] = [
+    ("bearer.auth.logical.cluster", "target-sr-cluster"),
+    ("bearer.auth.identity.pool.id", "Confluent-Identity-Pool-Id"),
+];
 
 /// The instances of a registry.
-pub struct Remote(Vec<Instance>);
+pub struct Remote {
+    instances: Vec<Instance>,
+    /// The index of the instance that responded last.
+    preferred: AtomicUsize,
+    headers: Vec<(&'static str, String)>,
+    retries: Retries,
+}
+
+struct Retries {
+    max: u32,
+    first_wait: Duration,
+    max_wait: Duration,
+}
+
+impl Retries {
+    fn read(get: Lookup<'_>) -> Result<Self, String> {
+        let number = |key: &str, default: u32| match get(key) {
+            Some(text) => text.trim().parse().map_err(|_| format!("{key}={text} is not a number from 0 up")),
+            None => Ok(default),
+        };
+        Ok(Self {
+            max: number("max.retries", 3)?,
+            first_wait: Duration::from_millis(number("retries.wait.ms", 1_000)?.into()),
+            max_wait: Duration::from_millis(number("retries.max.wait.ms", 20_000)?.into()),
+        })
+    }
+
+    /// A random part of the exponential backoff, so that clients that were rejected together do not return together.
+    fn wait(&self, retry: u32) -> Duration {
+        let longest = self.first_wait.saturating_mul(2_u32.saturating_pow(retry)).min(self.max_wait);
+        let permille = RandomState::new().hash_one(retry) % 1000;
+        longest * permille as u32 / 1000
+    }
+}
 
 struct Instance {
     url: String,
@@ -52,7 +100,16 @@ impl Remote {
                 authorization: authorization(&get, user_info)?,
             })
         });
-        instances.collect::<Result<_, _>>().map(Self)
+        let headers = BEARER_HEADERS.into_iter().filter_map(|(key, header)| {
+            Some((header, get(key)?.trim().to_owned())).filter(|(_, value)| !value.is_empty())
+        });
+
+        Ok(Self {
+            instances: instances.collect::<Result<_, String>>()?,
+            preferred: AtomicUsize::new(0),
+            headers: headers.collect(),
+            retries: Retries::read(&get)?,
+        })
     }
 
     /// Uses these certificates for the next requests.
@@ -61,7 +118,7 @@ impl Remote {
     ///
     /// A store cannot be read.
     pub fn renew(&self, tls: &TlsSettings) -> Result<(), String> {
-        for instance in &self.0 {
+        for instance in &self.instances {
             let renewed = Endpoint::new(&instance.url, tls, TIMEOUT)?;
             *instance.endpoint.lock() = renewed;
         }
@@ -70,43 +127,71 @@ impl Remote {
 
     /// Whether any request carries credentials in its headers.
     pub fn has_login(&self) -> bool {
-        self.0.iter().any(|instance| instance.authorization.is_some())
+        self.instances.iter().any(|instance| instance.authorization.is_some())
     }
 
-    async fn send_to_any(
-        &self,
-        Request { method, path, query, body, .. }: Request,
-    ) -> Result<Response, String> {
-        let target = if query.is_empty() { path } else { format!("{path}?{query}") };
-        let mut failure = String::new();
-        for Instance { endpoint, authorization, .. } in &self.0 {
-            let endpoint = endpoint.lock().clone();
-            let mut request = hyper::Request::builder()
-                .method(&*method)
-                .uri(&target)
-                .header(ACCEPT, MEDIA_TYPE)
-                .header(CONTENT_TYPE, MEDIA_TYPE);
-            if let Some(authorization) = authorization {
-                request = request.header(AUTHORIZATION, authorization);
+    async fn send_with_retries(&self, request: Request) -> Result<Response, String> {
+        for retry in 0..self.retries.max {
+            let response = self.send_to_any(&request).await?;
+            if !RETRIABLE.contains(&response.status) {
+                return Ok(response);
             }
+            tokio::time::sleep(self.retries.wait(retry)).await;
+        }
+        self.send_to_any(&request).await
+    }
 
-            match endpoint
-                .call(request.body(body.clone()).map_err(|error| error.to_string())?, RESPONSE_BYTES)
-                .await
-            {
-                Ok(response) => {
-                    return Ok(Response { status: response.status().as_u16(), body: response.into_body() });
+    async fn send_to_any(&self, request: &Request) -> Result<Response, String> {
+        let first = self.preferred.load(Ordering::Relaxed);
+        let mut unasked = (first..self.instances.len()).chain(0..first);
+        let mut pending = FuturesUnordered::new();
+        let mut failure = Err(UNREACHABLE.to_owned());
+
+        loop {
+            let ask = |index| async move { (index, self.send_to(&self.instances[index], request).await) };
+            pending.extend(unasked.next().map(ask));
+
+            // A write is never under way at two instances.
+            let patience = if request.method == "GET" { FAILOVER_DELAY } else { TIMEOUT * 2 };
+            match tokio::time::timeout(patience, pending.next()).await {
+                Ok(None) => return failure,
+                Ok(Some((index, Ok(response)))) if !RETRIABLE.contains(&response.status) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return Ok(response);
                 }
-                Err(error) => failure = format!("{UNREACHABLE}: {error}"),
+                // The response of a busy instance is kept, because it is worth a retry.
+                Ok(Some((_, outcome))) => failure = failure.or(outcome),
+                Err(_elapsed) => {}
             }
         }
-        Err(failure)
+    }
+
+    async fn send_to(&self, instance: &Instance, request: &Request) -> Result<Response, String> {
+        let Request { method, path, query, body, .. } = request;
+        let target = if query.is_empty() { path.clone() } else { format!("{path}?{query}") };
+        let mut head = hyper::Request::builder()
+            .method(&**method)
+            .uri(target)
+            .header(ACCEPT, MEDIA_TYPE)
+            .header(CONTENT_TYPE, MEDIA_TYPE);
+        if let Some(authorization) = &instance.authorization {
+            head = head.header(AUTHORIZATION, authorization);
+        }
+        for (name, value) in &self.headers {
+            head = head.header(*name, value);
+        }
+
+        let request = head.body(body.clone()).map_err(|error| error.to_string())?;
+        let endpoint = instance.endpoint.lock().clone();
+        let response = endpoint.call(request, RESPONSE_BYTES).await;
+        let response = response.map_err(|error| format!("{UNREACHABLE}: {error}"))?;
+        Ok(Response { status: response.status().as_u16(), body: response.into_body() })
     }
 }
 
 impl Transport for Remote {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, String>> {
-        self.send_to_any(request).boxed()
+        self.send_with_retries(request).boxed()
     }
 }
 

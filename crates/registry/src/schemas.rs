@@ -1,4 +1,7 @@
 //! A client of the REST API, which fetches and registers schemas as a serializer does.
+//!
+//! Invariant: an id is only looked up together with a subject. In a registry with contexts, each context has
+//! its own ids, and the subject selects the context.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -19,7 +22,7 @@ use crate::schema::{Feature, Format, Import, Parsed, Style};
 use crate::wire::{Codec, Codecs, Decoded, SchemaId};
 
 /// The start of the error of a [`Transport`].
-pub(crate) const UNREACHABLE: &str = "cannot reach the Schema Registry";
+pub const UNREACHABLE: &str = "cannot reach the Schema Registry";
 const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// The ends of the errors for an id and for a subject that the registry does not have.
@@ -30,23 +33,25 @@ const SUBJECT_NOT_FOUND: &str = "error code: 40401";
 /// failures.
 const MAX_FAILED_IDS: usize = 50;
 
+type IdInSubject = (SchemaId, String);
+
 /// The ids that a decoder could not load.
 #[derive(Default)]
 struct FailedIds {
-    reasons: HashMap<SchemaId, String>,
+    reasons: HashMap<IdInSubject, String>,
     outage: Option<String>,
 }
 
 impl FailedIds {
     /// Returns the error for an id that is not worth a request.
-    fn without_asking(&self, id: SchemaId) -> Option<String> {
+    fn without_asking(&self, id: &IdInSubject) -> Option<String> {
         let has_given_up = self.reasons.len() >= MAX_FAILED_IDS;
         let given_up =
             || has_given_up.then(|| format!("{MAX_FAILED_IDS} other ids on this page have failed"));
-        self.reasons.get(&id).or(self.outage.as_ref()).cloned().or_else(given_up)
+        self.reasons.get(id).or(self.outage.as_ref()).cloned().or_else(given_up)
     }
 
-    fn add(&mut self, id: SchemaId, why: &str) {
+    fn add(&mut self, id: IdInSubject, why: &str) {
         self.reasons.insert(id, why.to_owned());
         if why.starts_with(UNREACHABLE) {
             self.outage = Some(why.to_owned());
@@ -63,7 +68,7 @@ pub trait Transport: Send + Sync {
 /// A client that remembers the schemas of ids. Its errors are messages for the user.
 pub struct Schemas {
     transport: Arc<dyn Transport>,
-    codecs: Mutex<Codecs>,
+    codecs: Mutex<Codecs<IdInSubject>>,
 }
 
 /// A schema in a request or a response.
@@ -75,6 +80,9 @@ pub struct SchemaText {
     references: Option<Vec<Reference>>,
     #[serde(default, skip_serializing)]
     rule_set: Value,
+    /// The subject in whose context the references are resolved.
+    #[serde(default, skip_serializing)]
+    subject: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -90,7 +98,7 @@ impl SchemaText {
     /// `references` has another form.
     pub fn new(format: Format, schema: String, references: &str) -> Result<Self, String> {
         let references = serde_json::from_str(references).map_err(|error| error.to_string())?;
-        Ok(Self { schema, schema_type: Some(format), references, rule_set: Value::Null })
+        Ok(Self { schema, schema_type: Some(format), references, rule_set: Value::Null, subject: None })
     }
 }
 
@@ -99,8 +107,31 @@ pub fn subject_path(subject: &str) -> String {
     format!("/subjects/{}", utf8_percent_encode(subject, PATH_SEGMENT))
 }
 
-fn schema_path(id: SchemaId) -> String {
-    format!("/schemas/{}/{id}", if matches!(id, SchemaId::Guid(_)) { "guids" } else { "ids" })
+/// The query parameter that makes a registry look for an id in the context of a subject.
+pub fn subject_query(subject: &str) -> String {
+    format!("subject={}", utf8_percent_encode(subject, PATH_SEGMENT))
+}
+
+/// Splits `:.shop:orders-value` into `:.shop:` and `orders-value`. The default context is empty.
+pub fn split_context(subject: &str) -> (&str, &str) {
+    let end = subject.strip_prefix(":.").and_then(|rest| rest.find(':'));
+    subject.split_at(end.map_or(0, |end| end + ":.:".len()))
+}
+
+/// The subject that a schema of `owner` means when it refers to `subject`.
+pub fn in_context_of(owner: &str, subject: &str) -> String {
+    match split_context(subject) {
+        ("", name) => format!("{}{name}", split_context(owner).0),
+        _ => subject.to_owned(),
+    }
+}
+
+/// The path of the schema that the records of a subject name by this id.
+pub fn schema_path(id: SchemaId, subject: &str) -> String {
+    match id {
+        SchemaId::Number(id) => format!("/schemas/ids/{id}?{}", subject_query(subject)),
+        SchemaId::Guid(guid) => format!("/schemas/guids/{guid}"),
+    }
 }
 
 impl Schemas {
@@ -109,28 +140,39 @@ impl Schemas {
         Self { transport, codecs: Mutex::default() }
     }
 
-    /// The schema that a record names.
-    pub async fn for_reading(&self, id: SchemaId) -> Result<Arc<Codec>, String> {
-        if let Some(known) = self.codecs.lock().get(id) {
+    /// The schema that a record names. `subject` need not exist, and is usually `TOPIC-key` or `TOPIC-value`.
+    pub async fn for_reading(&self, id: SchemaId, subject: &str) -> Result<Arc<Codec>, String> {
+        let key = (id, subject.to_owned());
+        if let Some(known) = self.codecs.lock().get(&key) {
             return known;
         }
 
         // Failures are not kept, because the registry may come back.
-        let codec = self.parse(self.get(&schema_path(id)).await?).await?;
-        self.codecs.lock().keep(id, Ok(codec))
+        let codec = self.parse(self.text_of(id, subject).await?).await?;
+        self.codecs.lock().keep(key, Ok(codec))
     }
 
-    /// A decoder like [`Decoder`](crate::Decoder), for a blocking thread of the current runtime. The id of a
-    /// GUID is 0.
-    pub fn into_decoder(self, style: Style) -> impl FnMut(&[u8], Option<&[u8]>) -> Option<Decoded> + Send {
+    async fn text_of(&self, id: SchemaId, subject: &str) -> Result<SchemaText, String> {
+        let mut text: SchemaText = self.get(&schema_path(id, subject)).await?;
+        text.subject = Some(in_context_of(subject, text.subject.as_deref().unwrap_or(subject)));
+        Ok(text)
+    }
+
+    /// A decoder like [`Decoder`](crate::Decoder), for a blocking thread of the current runtime. Its first
+    /// argument is the subject. The id of a GUID is 0.
+    pub fn into_decoder(
+        self,
+        style: Style,
+    ) -> impl FnMut(&str, &[u8], Option<&[u8]>) -> Option<Decoded> + Send {
         let (runtime, mut failures) = (tokio::runtime::Handle::current(), FailedIds::default());
-        move |data, header| {
+        move |subject, data, header| {
             let (id, payload) =
                 SchemaId::split(data, header).filter(|(id, _)| !matches!(id, SchemaId::Number(..=0)))?;
 
-            let known = self.codecs.lock().get(id).or_else(|| failures.without_asking(id).map(Err));
+            let key = (id, subject.to_owned());
+            let known = self.codecs.lock().get(&key).or_else(|| failures.without_asking(&key).map(Err));
             let codec = known.unwrap_or_else(|| {
-                runtime.block_on(self.for_reading(id)).inspect_err(|why| failures.add(id, why))
+                runtime.block_on(self.for_reading(id, subject)).inspect_err(|why| failures.add(key, why))
             });
             if codec.as_ref().is_err_and(|why| why.ends_with(NOT_FOUND)) {
                 return None;
@@ -140,6 +182,7 @@ impl Schemas {
             Some(Decoded {
                 id: id.number(),
                 format,
+                message: codec.as_ref().ok().and_then(|codec| codec.message_of(&payload)),
                 json: codec.and_then(|codec| codec.decode(&payload, style)),
             })
         }
@@ -147,8 +190,8 @@ impl Schemas {
 
     /// The schema with an id, unless it has rules. Ignoring those could write a field in clear that must be
     /// encrypted.
-    pub async fn for_writing(&self, id: i32) -> Result<Arc<Codec>, String> {
-        let text: SchemaText = self.get(&schema_path(SchemaId::Number(id))).await?;
+    pub async fn for_writing(&self, id: i32, subject: &str) -> Result<Arc<Codec>, String> {
+        let text = self.text_of(SchemaId::Number(id), subject).await?;
         if is_set(&text.rule_set) {
             return Err(format!("schema {id} has a ruleSet, and data contracts are not supported"));
         }
@@ -165,19 +208,25 @@ impl Schemas {
 
     /// The id of a subject's latest version.
     pub async fn latest(&self, subject: &str) -> Result<i32, String> {
-        Ok(self.get::<WithId>(&format!("{}/versions/latest", subject_path(subject))).await?.id)
+        self.id_of_version(subject, None).await
+    }
+
+    /// The id of a version of a subject, or else of its latest one.
+    pub async fn id_of_version(&self, subject: &str, version: Option<i32>) -> Result<i32, String> {
+        let version = version.map_or_else(|| "latest".to_owned(), |version| version.to_string());
+        Ok(self.get::<WithId>(&format!("{}/versions/{version}", subject_path(subject))).await?.id)
     }
 
     /// The GUID of a schema.
-    pub async fn guid_of(&self, id: i32) -> Result<Uuid, String> {
-        let schema: Value = self.get(&schema_path(SchemaId::Number(id))).await?;
+    pub async fn guid_of(&self, id: i32, subject: &str) -> Result<Uuid, String> {
+        let schema: Value = self.get(&schema_path(SchemaId::Number(id), subject)).await?;
         let guid = schema["guid"].as_str().and_then(|guid| guid.parse().ok());
         guid.ok_or_else(|| format!("the registry has no GUID for schema {id}"))
     }
 
     /// The id of the schema with a GUID in a subject.
     pub async fn id_of_guid(&self, subject: &str, guid: Uuid) -> Result<i32, String> {
-        let text = self.get(&schema_path(SchemaId::Guid(guid))).await?;
+        let text = self.get(&schema_path(SchemaId::Guid(guid), subject)).await?;
         self.id_of(subject, &text, false, false).await
     }
 
@@ -223,7 +272,8 @@ impl Schemas {
 
     /// Fetches the references of a schema, and parses it.
     pub async fn parse(&self, mut text: SchemaText) -> Result<Arc<Codec>, String> {
-        let imports = self.imports(text.references.take().unwrap_or_default()).await?;
+        let references = text.references.take().unwrap_or_default();
+        let imports = self.imports(text.subject.as_deref().unwrap_or_default(), references).await?;
         Self::parse_with(text, imports).await
     }
 
@@ -245,10 +295,16 @@ impl Schemas {
     }
 
     /// The names and texts of all references, each after those that it refers to.
-    async fn imports(&self, references: Vec<Reference>) -> Result<Vec<(String, String)>, String> {
-        let unfetched =
-            |references: Vec<Reference>| references.into_iter().rev().map(|reference| (reference, None));
-        let mut stack = Vec::from_iter(unfetched(references));
+    async fn imports(
+        &self,
+        owner: &str,
+        references: Vec<Reference>,
+    ) -> Result<Vec<(String, String)>, String> {
+        let unfetched = |owner: &str, references: Vec<Reference>| {
+            let qualified = |one: Reference| Reference { subject: in_context_of(owner, &one.subject), ..one };
+            Vec::from_iter(references.into_iter().rev().map(|reference| (qualified(reference), None)))
+        };
+        let mut stack = unfetched(owner, references);
         let (mut imports, mut seen, budget) = (Vec::new(), BTreeSet::new(), Budget::new());
 
         while let Some((reference, fetched)) = stack.pop() {
@@ -266,8 +322,9 @@ impl Schemas {
                 let SchemaText { schema, references, .. } = self.get(&target).await?;
 
                 budget.spend(schema.len())?;
+                let its_own = unfetched(&reference.subject, references.unwrap_or_default());
                 stack.push((reference, Some(schema)));
-                stack.extend(unfetched(references.unwrap_or_default()));
+                stack.extend(its_own);
             }
         }
         Ok(imports)

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -36,9 +37,8 @@ pub struct Codec {
 }
 
 /// Parsed schemas, which together are about as large as the largest one.
-#[derive(Default)]
-pub(crate) struct Codecs {
-    known: HashMap<SchemaId, Result<Arc<Codec>, String>>,
+pub(crate) struct Codecs<K> {
+    known: HashMap<K, Result<Arc<Codec>, String>>,
     share: f64,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct Codecs {
 pub struct Decoder {
     state: State,
     style: Style,
-    codecs: Codecs,
+    codecs: Codecs<SchemaId>,
     /// For parsing all schemas together.
     budget: Budget,
 }
@@ -59,6 +59,8 @@ pub struct Decoded {
     pub id: i32,
     /// `AVRO`, `PROTOBUF` or `JSON`. It is empty if the schema cannot be loaded.
     pub format: &'static str,
+    /// The full name of the Protobuf message.
+    pub message: Option<String>,
     /// The content as JSON, or why it cannot be decoded.
     pub json: Result<String, String>,
 }
@@ -67,7 +69,7 @@ impl Decoded {
     /// The result where there is no registry to ask.
     pub fn without_registry(data: &[u8], header: Option<&[u8]>, why: &str) -> Option<Self> {
         let (id, _) = SchemaId::split(data, header)?;
-        Some(Self { id: id.number(), format: "", json: Err(why.to_owned()) })
+        Some(Self { id: id.number(), format: "", message: None, json: Err(why.to_owned()) })
     }
 }
 
@@ -185,6 +187,24 @@ impl Codec {
         self.parsed.example()
     }
 
+    /// Like [`Self::example`], for one of [`Self::messages`].
+    pub fn example_of(&self, message: &str) -> Option<String> {
+        let Parsed::Protobuf(schema) = &self.parsed else { return None };
+        Some(schema.example_of(message)?.compact(str::to_owned))
+    }
+
+    /// The full names of the messages of a Protobuf schema, each before those that are nested in it.
+    pub fn messages(&self) -> Vec<String> {
+        let Parsed::Protobuf(schema) = &self.parsed else { return Vec::new() };
+        schema.message_names()
+    }
+
+    /// The full name of the Protobuf message of a payload.
+    pub fn message_of(&self, mut payload: &[u8]) -> Option<String> {
+        let Parsed::Protobuf(schema) = &self.parsed else { return None };
+        Some(schema.take_message(&mut payload).ok()?.full_name().to_owned())
+    }
+
     /// The Protobuf message of a payload, unless it is the first one of its file, which [`Self::encode`] assumes.
     pub fn other_message(&self, mut payload: &[u8]) -> Option<String> {
         let Parsed::Protobuf(schema) = &self.parsed else { return None };
@@ -200,19 +220,21 @@ impl Codec {
     }
 }
 
-impl Codecs {
+impl<K> Default for Codecs<K> {
+    fn default() -> Self {
+        Self { known: HashMap::new(), share: 0.0 }
+    }
+}
+
+impl<K: Eq + Hash> Codecs<K> {
     /// The share of an entry itself, so that there are at most a thousand.
     const ENTRY_SHARE: f64 = 0.001;
 
-    pub(crate) fn get(&self, id: SchemaId) -> Option<Result<Arc<Codec>, String>> {
-        self.known.get(&id).cloned()
+    pub(crate) fn get(&self, id: &K) -> Option<Result<Arc<Codec>, String>> {
+        self.known.get(id).cloned()
     }
 
-    pub(crate) fn keep(
-        &mut self,
-        id: SchemaId,
-        codec: Result<Arc<Codec>, String>,
-    ) -> Result<Arc<Codec>, String> {
+    pub(crate) fn keep(&mut self, id: K, codec: Result<Arc<Codec>, String>) -> Result<Arc<Codec>, String> {
         let share = Self::ENTRY_SHARE + codec.as_ref().map_or(0.0, |codec| codec.share);
         // A key and a value always fit.
         if self.share + share > 1.0 && self.known.len() > 1 {
@@ -238,11 +260,12 @@ impl Decoder {
             SchemaId::Guid(guid) => self.state.with_guid(guid).next()?,
         };
 
-        let codec = self.codecs.get(id).unwrap_or_else(|| {
+        let codec = self.codecs.get(&id).unwrap_or_else(|| {
             let parsed = self.state.parse(&schema.content, &self.budget);
             self.codecs.keep(id, parsed.map(|parsed| Codec::new(parsed, Vec::new(), &self.budget)))
         });
+        let message = codec.as_ref().ok().and_then(|codec| codec.message_of(&payload));
         let json = codec.and_then(|codec| codec.decode(&payload, self.style));
-        Some(Decoded { id: schema.id, format: schema.content.format.name(), json })
+        Some(Decoded { id: schema.id, format: schema.content.format.name(), message, json })
     }
 }

@@ -18,7 +18,7 @@ use self::ledger::Ledger;
 use self::target::Target;
 use crate::contents::Contents;
 use crate::lines::{Group, Lines};
-use crate::record::{Encoder, PARTS, Texts};
+use crate::record::{Encoder, PARTS, Partitioner, Texts};
 use crate::schemas::{Origin, Registration};
 use crate::topics::{self, Step};
 use crate::{Cluster, Error, Report, Result};
@@ -38,6 +38,9 @@ pub struct Options {
     /// Write to the topic even if it already has records
     #[arg(long)]
     append: bool,
+    /// How to hash the keys of records that name no partition
+    #[arg(long, value_name = "HASH", default_value = "murmur2")]
+    partitioner: Partitioner,
     /// Leave out the offsets of groups that the file has
     #[arg(long)]
     no_groups: bool,
@@ -102,6 +105,7 @@ pub async fn run(
         topic: &topic,
         outline: &target.outline,
         codec,
+        partitioner: options.partitioner,
         largest: contents.largest,
         stop: on_writing(),
     };

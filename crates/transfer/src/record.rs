@@ -14,6 +14,7 @@
 //! [`write()`] writes a line. [`JsonRecord`] reads one, and an [`Encoder`] turns it into bytes.
 
 mod encode;
+mod partitioning;
 mod write;
 
 use client::ErrorCode;
@@ -24,6 +25,7 @@ use utoipa::ToSchema;
 
 pub(crate) use self::encode::Writer;
 pub use self::encode::{Encoder, Invalid, Texts};
+pub use self::partitioning::{Partitioner, Partitioning};
 pub use self::write::{Datum, Place, write};
 
 /// The errors that prove that a leader has not appended a batch. Any other error, even NOT_LEADER_OR_FOLLOWER,
@@ -130,32 +132,6 @@ impl Content {
     /// The most bytes that the record takes in a batch.
     pub fn size(&self) -> usize {
         self.with_data(|data| protocol::batch::record_size(i32::MAX, i64::MAX, data))
-    }
-}
-
-/// Chooses the partitions of a sequence of records. The same sequence always gets the same partitions.
-pub struct Partitioning {
-    count: i32,
-    next_keyless: i32,
-}
-
-impl Partitioning {
-    /// For a topic with `count` partitions.
-    pub fn new(count: i32) -> Self {
-        Self { count: count.max(1), next_keyless: 0 }
-    }
-
-    /// The partition of the next record.
-    pub fn of(&mut self, record: &Content) -> i32 {
-        match (record.partition, &record.key) {
-            (Some(partition), _) => partition,
-            (None, Some(key)) => client::partition_for_key(key, self.count),
-            (None, None) => {
-                let partition = self.next_keyless;
-                self.next_keyless = (partition + 1) % self.count;
-                partition
-            }
-        }
     }
 }
 

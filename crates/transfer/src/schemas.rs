@@ -5,7 +5,9 @@ mod registration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use registry::{Codec, Format, Reference, SchemaId, SchemaText, Schemas, subject_path};
+use registry::{
+    Codec, Format, Reference, SchemaId, SchemaText, Schemas, in_context_of, split_context, subject_path,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -39,6 +41,9 @@ pub(crate) struct Schema {
     /// The subject's compatibility level in the source, which a new subject of the target gets too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) compatibility: Option<String>,
+    /// Its context in the source, such as `:.shop:`. A file leaves it out, because the target may have none.
+    #[serde(skip)]
+    pub(crate) context: String,
 }
 
 impl Schema {
@@ -59,7 +64,10 @@ impl Schema {
         let mut all = Vec::new();
         for Reference { subject, version, .. } in &self.references {
             if known.insert((subject.clone(), *version)) {
-                let schema = Self::fetch(registry, subject, &version.to_string()).await?;
+                let qualified = in_context_of(&self.context, subject);
+                let schema = Self::fetch(registry, &qualified, &version.to_string()).await?;
+                let context = split_context(&qualified).0.to_owned();
+                let schema = Self { subject: subject.clone(), context, ..schema };
                 all.extend(Box::pin(schema.with_references(registry, known)).await?);
             }
         }

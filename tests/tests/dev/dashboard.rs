@@ -1,7 +1,9 @@
 //! The dashboard in a real browser.
 
 mod offsets;
+mod produce;
 mod racks;
+mod records;
 mod search;
 mod standalone;
 mod topics_and_brokers;

@@ -40,6 +40,11 @@ pub struct LogPiece {
 }
 
 impl LogPiece {
+    /// The offset at which the partition's oldest open transaction begins.
+    pub fn first_open_offset(&self) -> Option<i64> {
+        self.open.iter().map(|(_, first)| *first).min()
+    }
+
     /// Whether a transactional batch of this piece is aborted.
     pub fn is_aborted(&self, batch: &BatchHeader) -> bool {
         self.aborted.iter().any(|aborted| {

@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 
 use client::{
-    Admin, Alteration, Client, Committed, Config, ErrorCode, Record, Resource, Result, Topic, TopicPartition,
+    Admin, Alteration, Client, Committed, Config, ErrorCode, Resource, Result, Topic, TopicPartition,
 };
 
 use super::groups::is_share_group;
-use transfer::record::Content;
 
 use crate::problem::Problem;
 use crate::source::Change;
 
 /// A change may take longer than a view, but somebody is waiting for it.
-const TIMEOUTS: [(&str, &str); 4] = [
+pub(super) const TIMEOUTS: [(&str, &str); 4] = [
     ("request.timeout.ms", "15000"),
     ("default.api.timeout.ms", "20000"),
     ("delivery.timeout.ms", "20000"),
@@ -51,22 +50,10 @@ async fn send(admin: &Admin, change: Change) -> Result<()> {
             );
             admin.delete_records(ends).await.all().map(drop)
         }
-        Change::Produce { topic, content } => produce(admin.client(), &topic, &content).await,
         Change::SetOffsets { group, offsets } => set_offsets(admin, &group, offsets).await,
         Change::DeleteOffsets { group, topic } => delete_offsets(admin, &group, &topic).await,
         Change::DeleteGroup(group) => admin.delete_groups(&[&group]).await.all().map(drop),
     }
-}
-
-async fn produce(client: &Client, topic: &str, content: &Content) -> Result<()> {
-    let headers = content.header_refs();
-    let record = Record::to(topic).headers(&headers);
-    let record = content.partition.into_iter().fold(record, Record::partition);
-    let record = content.key.iter().fold(record, Record::key);
-    let record = content.value.iter().fold(record, Record::value);
-
-    let producer = client.producer()?;
-    producer.send(record).await?.await.map(drop)
 }
 
 async fn set_offsets(admin: &Admin, group: &str, offsets: BTreeMap<TopicPartition, i64>) -> Result<()> {

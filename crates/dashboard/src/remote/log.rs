@@ -143,5 +143,6 @@ fn piece(fetched: PartitionData, unless_aborted: RecordFate) -> Piece {
         });
         if is_aborted { RecordFate::Aborted } else { unless_aborted }
     };
-    Piece { batches: bytes, log_start: fetched.log_start_offset, fate: Box::new(fate) }
+    let last_stable = Some(fetched.last_stable_offset).filter(|offset| *offset >= 0);
+    Piece { batches: bytes, log_start: fetched.log_start_offset, last_stable, fate: Box::new(fate) }
 }

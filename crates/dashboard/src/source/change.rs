@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use client::{NewTopic, Topic, TopicPartition};
-use transfer::record::Content;
 
 /// A change that the dashboard has validated.
 #[expect(missing_docs, reason = "the names describe the variants")]
@@ -21,10 +20,6 @@ pub enum Change {
         partitions: i32,
     },
     EmptyTopic(Topic),
-    Produce {
-        topic: String,
-        content: Content,
-    },
     SetOffsets {
         group: String,
         offsets: BTreeMap<TopicPartition, i64>,

@@ -40,20 +40,22 @@ pub(super) fn schema_headers<'a>(record: &RecordRef<'a>) -> [Option<&'a [u8]>; 2
 /// The decoder of one page.
 pub(super) struct Decoding {
     decoder: RefCell<Decode>,
+    subjects: [String; 2],
     /// The bytes of JSON that were made since they were last counted.
     work: Cell<usize>,
     schemas: RefCell<BTreeMap<(i32, i64), RecordSchemas>>,
 }
 
 impl Decoding {
-    pub(super) fn new(decoder: Decode) -> Self {
-        Self { decoder: decoder.into(), work: Cell::new(0), schemas: RefCell::default() }
+    pub(super) fn new(decoder: Decode, topic: &str) -> Self {
+        let subjects = ["key", "value"].map(|part| format!("{topic}-{part}"));
+        Self { decoder: decoder.into(), subjects, work: Cell::new(0), schemas: RefCell::default() }
     }
 
     fn decode(&self, record: &RecordRef<'_>) -> [Option<Decoded>; 2] {
         let [of_key, of_value] = schema_headers(record);
-        [(record.key, of_key), (record.value, of_value)]
-            .map(|(data, header)| self.decoder.borrow_mut()(data?, header))
+        [(&self.subjects[0], record.key, of_key), (&self.subjects[1], record.value, of_value)]
+            .map(|(subject, data, header)| self.decoder.borrow_mut()(subject, data?, header))
     }
 
     /// The JSON of the key and the value, where they have any.

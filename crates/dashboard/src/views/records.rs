@@ -171,7 +171,7 @@ pub async fn read(
     style: Option<Style>,
 ) -> Result<DecodedPage, Problem> {
     let decoding = match style {
-        Some(style) => Some(Decoding::new(source.decoder(style).await)),
+        Some(style) => Some(Decoding::new(source.decoder(style).await, &query.topic)),
         None => None,
     };
     let lens = StoredLens { text: query.search.clone().filter(|text| !text.is_empty()), decoding };

@@ -10,13 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::{
     Acl, ConfigEntry, Operation, Partition, PatternType, Permission, ResourceType, Topic, TopicPartition,
 };
-use dashboard::source::{Change, ClientTraffic, Decode, GroupState, LogDirs, Logs, Source, SourceFuture};
+use dashboard::source::{
+    Change, ClientTraffic, Decode, GroupState, LogDirs, Logs, Source, SourceFuture, Written,
+};
 use futures_util::future::BoxFuture;
 use metadata::image::TopicImage;
 use protocol::ErrorCode;
 use protocol::messages::DescribeAclsRequest;
 use protocol::messages::describe_acls_response::DescribeAclsResource;
 use registry::{Request, Response, Style, Transport};
+use transfer::record::Content;
 
 use super::Cluster;
 use super::topics::asking::topic_in;
@@ -125,7 +128,16 @@ impl Source for Cluster {
     fn decoder(&self, style: Style) -> BoxFuture<'_, Decode> {
         Box::pin(async move {
             let mut decoder = self.schemas.registry.decoder(style).await;
-            Box::new(move |data: &[u8], header: Option<&[u8]>| decoder.decode(data, header)) as Decode
+            Box::new(move |_subject: &str, data: &[u8], header: Option<&[u8]>| decoder.decode(data, header))
+                as Decode
+        })
+    }
+
+    fn produce<'a>(&'a self, topic: &'a str, content: Content) -> SourceFuture<'a, Written> {
+        Box::pin(async move {
+            let produced = Cluster::produce(self, topic, &[content]).await?;
+            let place = produced.records.first().ok_or_else(|| Problem::new(500, "no record was written"))?;
+            Ok(Written { partition: place.partition, offset: Some(place.offset) })
         })
     }
 

@@ -6,7 +6,7 @@ use minikafka_registry::{Codec, EncodeOptions, Format, Remote, SchemaText, Schem
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-fn codec(format: Format, schema: impl ToString) -> Arc<Codec> {
+pub(crate) fn codec(format: Format, schema: impl ToString) -> Arc<Codec> {
     // Without references, nothing is fetched.
     let schemas = Schemas::new(Arc::new(Remote::new(&|_| None).unwrap()));
     let parsed = schemas.parse(SchemaText::new(format, schema.to_string(), "[]").unwrap());

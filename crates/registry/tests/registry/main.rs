@@ -7,6 +7,8 @@ mod limits;
 mod log;
 mod paging;
 mod recorded;
+mod remote;
+mod round_trip;
 mod spellings;
 mod storage;
 

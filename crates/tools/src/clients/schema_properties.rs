@@ -188,7 +188,8 @@ const PROPERTIES: &[(&str, Support)] = &[
     ("json.envelope.detection json.type.allowed.packages type.property", NoEffect),
     // The connection. The registry's client refuses the logins that it does not support.
     ("schema.registry.* basic.auth.* bearer.auth.* ssl.* sasl.*", Honored),
-    ("http.* proxy.* request.header.* max.retries retries.* url.randomize use.apache.http.client", NoEffect),
+    ("max.retries retries.wait.ms retries.max.wait.ms", Honored),
+    ("http.* proxy.* request.header.* retries.* url.randomize use.apache.http.client", NoEffect),
     ("max.schemas.per.subject latest.cache.* missing.* subject.name.strategy.cache.*", NoEffect),
 ];
 

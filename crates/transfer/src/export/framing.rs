@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use client::Received;
-use registry::{Codec, SchemaId, Schemas, Style};
+use registry::{Codec, SchemaId, Schemas, Style, in_context_of, schema_path, split_context, subject_query};
 use serde::Deserialize;
 
 use crate::record::{Datum, PARTS, SCHEMA_HEADERS};
@@ -165,11 +165,16 @@ impl<'a> Framing<'a> {
     async fn look_up(&self, id: SchemaId, part: usize) -> Result<Option<Known>> {
         let registry = self.cluster.schemas()?;
         let own = format!("{}-{}", self.topic, PARTS[part]);
-        let (path, uses) = match id {
-            SchemaId::Number(_) => (format!("/schemas/ids/{id}"), uses(registry, id).await?),
-            SchemaId::Guid(_) => (format!("/schemas/guids/{id}"), Vec::new()),
+        let Some(schema) = registry.call::<Schema>("GET", &schema_path(id, &own), None).await? else {
+            return Ok(None);
         };
-        let Some(schema) = registry.call::<Schema>("GET", &path, None).await? else { return Ok(None) };
+
+        // All uses of an id are in one context.
+        let mut uses = uses(registry, id, &own).await?;
+        let context = split_context(uses.first().map_or(&schema.subject, |used| &used.subject)).0.to_owned();
+        for used in &mut uses {
+            used.subject.replace_range(..split_context(&used.subject).0.len(), "");
+        }
 
         // A subject of the other part is a sign of a false id. Any other may come from another naming strategy.
         let is_of_topic = uses.iter().any(|used| used.subject == own);
@@ -178,15 +183,16 @@ impl<'a> Framing<'a> {
         }
         let is_shared = |used: &&Use| !PARTS.iter().any(|part| used.subject.ends_with(&format!("-{part}")));
         let used = uses.iter().find(|used| used.subject == own).or_else(|| uses.iter().find(is_shared));
-        let (subject, version) = used.map_or((own, 0), |used| (used.subject.clone(), used.version));
+        let (subject, version) = used.map_or((own.clone(), 0), |used| (used.subject.clone(), used.version));
 
         let schema = match id {
-            SchemaId::Number(id) => Schema { id: Some(id), guid: None, subject, version, ..schema },
+            SchemaId::Number(id) => Schema { id: Some(id), guid: None, subject, version, context, ..schema },
             SchemaId::Guid(guid) => {
-                Schema { id: None, guid: Some(guid.to_string()), subject, version, ..schema }
+                Schema { id: None, guid: Some(guid.to_string()), subject, version, context, ..schema }
             }
         };
-        let codec = if self.decodes || !is_of_topic { registry.for_reading(id).await.ok() } else { None };
+        let codec =
+            if self.decodes || !is_of_topic { registry.for_reading(id, &own).await.ok() } else { None };
         Ok(Some(Known { codec, is_of_topic, schema: Some(schema) }))
     }
 
@@ -195,15 +201,18 @@ impl<'a> Framing<'a> {
         let registry = self.cluster.schemas()?;
         for mut schema in schema.with_references(registry, &mut self.described).await? {
             // Not every user of a registry may read its settings.
-            schema.compatibility = level(registry, &schema.subject).await.ok().flatten();
+            let subject = in_context_of(&schema.context, &schema.subject);
+            schema.compatibility = level(registry, &subject).await.ok().flatten();
             self.new_schemas.push(schema);
         }
         Ok(())
     }
 }
 
-async fn uses(registry: &Schemas, id: SchemaId) -> Result<Vec<Use>> {
-    let uses = registry.call("GET", &format!("/schemas/ids/{id}/versions?deleted=true"), None).await?;
+async fn uses(registry: &Schemas, id: SchemaId, subject: &str) -> Result<Vec<Use>> {
+    let SchemaId::Number(id) = id else { return Ok(Vec::new()) };
+    let target = format!("/schemas/ids/{id}/versions?deleted=true&{}", subject_query(subject));
+    let uses = registry.call("GET", &target, None).await?;
     Ok(uses.unwrap_or_default())
 }
 

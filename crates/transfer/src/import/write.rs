@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ledger::{Ledger, Outcome};
 use crate::lines::{Line, Lines};
-use crate::record::{Content, Encoder, Partitioning, REJECTIONS};
+use crate::record::{Content, Encoder, Partitioner, Partitioning, REJECTIONS};
 use crate::topics::Outline;
 use crate::{Cluster, Error, Result};
 
@@ -20,6 +20,7 @@ const RECORDS_PER_CHECK: u64 = 64;
 
 pub(super) struct Job<'a> {
     pub(super) topic: &'a str,
+    pub(super) partitioner: Partitioner,
     pub(super) outline: &'a Outline,
     /// The compression that the largest record needs, and its size without any.
     pub(super) codec: Codec,
@@ -55,7 +56,7 @@ pub(super) async fn run(
         Some(partitions) => partitions,
         None => cluster.client.topic(job.topic).await?.partitions.len() as i32,
     };
-    let mut partitioning = Partitioning::new(partitions);
+    let mut partitioning = Partitioning::with(job.partitioner, partitions);
     let mut sender =
         Sender { producer: producer(cluster, &job)?, pending: VecDeque::new(), ledger, failure: None };
     let mut progress = Progress::new(lines.size);

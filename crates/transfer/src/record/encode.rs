@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use registry::{Codec, EncodeOptions, SchemaId, Schemas, Style, subject_path};
+use registry::{Codec, EncodeOptions, SchemaId, Schemas, Style, split_context, subject_path, subject_query};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -192,11 +192,12 @@ impl<'a> Encoder<'a> {
         let subject = format!("{}-{part}", self.topic);
         let subjects: Option<Vec<String>> = match self.registry {
             Some(registry) => {
-                Box::pin(registry.call("GET", &format!("/schemas/ids/{id}/subjects"), None)).await?
+                let target = format!("/schemas/ids/{id}/subjects?{}", subject_query(&subject));
+                Box::pin(registry.call("GET", &target, None)).await?
             }
             None => None,
         };
-        if !subjects.is_some_and(|subjects| subjects.contains(&subject)) {
+        if !subjects.is_some_and(|subjects| subjects.iter().any(|one| split_context(one).1 == subject)) {
             return Err(format!(
                 "no earlier line has schema {id}, nor has subject {subject}. Remove this field to write the bytes as they are"
             ));
@@ -233,7 +234,7 @@ async fn latest(registry: &Schemas, subject: &str) -> Result<Option<Writer>, Str
 
     let target = format!("{}/versions/latest", subject_path(subject));
     let Some(Latest { id }) = registry.call("GET", &target, None).await? else { return Ok(None) };
-    Ok(Some(Writer { id, codec: registry.for_writing(id).await? }))
+    Ok(Some(Writer { id, codec: registry.for_writing(id, subject).await? }))
 }
 
 /// Checks the fields that need no schema.

@@ -111,7 +111,7 @@ impl Registration {
         let mut found: Option<Registered> =
             registry.call("POST", &subject_path(&self.subjects[index]), Some(body)).await?;
         if let Some(found) = found.as_mut().filter(|_| self.schemas[index].guid.is_some()) {
-            found.guid = registry.guid_of(found.id).await?;
+            found.guid = registry.guid_of(found.id, &self.subjects[index]).await?;
         }
         self.registered[index] = found;
         Ok(())
@@ -140,7 +140,7 @@ impl Registration {
         let previous = match self.missing().rfind(|at| *at < index && self.subjects[*at] == *subject) {
             Some(previous) => parse(&self.schemas, previous).await?,
             None if body.is_none() && !is_new => {
-                registry.for_reading(SchemaId::Number(registry.latest(subject).await?)).await?
+                registry.for_reading(SchemaId::Number(registry.latest(subject).await?), subject).await?
             }
             None => return Ok(()),
         };

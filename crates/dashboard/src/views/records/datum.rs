@@ -75,6 +75,8 @@ pub(super) struct Datum<'a> {
     pub(super) text: Cow<'a, str>,
     /// The id and the format of the schema that the bytes name, if it was found.
     pub(super) schema: Option<(i32, &'static str)>,
+    /// The Protobuf message that they name.
+    pub(super) message: Option<String>,
     /// Why the bytes are not shown in the form that they should have.
     pub(super) error: Option<String>,
 }
@@ -127,7 +129,7 @@ impl<'a> Datum<'a> {
     }
 
     fn new(bytes: &'a [u8], (form, text): Read<'a>) -> Self {
-        Self { bytes, form, text, schema: None, error: None }
+        Self { bytes, form, text, schema: None, message: None, error: None }
     }
 
     fn failed(bytes: &'a [u8], why: String) -> Self {
@@ -159,9 +161,9 @@ impl<'a> Datum<'a> {
         }
 
         match registry.decode(bytes, header) {
-            Some(Decoded { id, format, json: Ok(json), .. }) => {
+            Some(Decoded { id, format, message, json: Ok(json), .. }) => {
                 let text = json_text::compact(&json).into_owned().into();
-                Self { schema: Some((id, format)), ..Self::new(bytes, (Form::Json, text)) }
+                Self { schema: Some((id, format)), message, ..Self::new(bytes, (Form::Json, text)) }
             }
             Some(Decoded { format: "", json: Err(why), .. }) => {
                 Self::failed(bytes, format!("schema {id} cannot be loaded: {why}"))

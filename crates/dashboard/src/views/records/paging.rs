@@ -72,11 +72,12 @@ pub(super) struct Position {
     pub(super) offset: i64,
     timestamp: i64,
     transaction: Option<RecordFate>,
+    pub(super) is_held: bool,
 }
 
 impl Position {
     pub(super) fn place(self) -> Place {
-        let Self { partition, offset, timestamp, transaction } = self;
+        let Self { partition, offset, timestamp, transaction, .. } = self;
         let transaction = transaction.map(|fate| match fate {
             RecordFate::Committed => "committed",
             RecordFate::Aborted => "aborted",
@@ -86,7 +87,7 @@ impl Position {
     }
 
     pub(super) fn of(self, content: RecordView) -> RecordView {
-        let Self { partition, offset, timestamp, transaction } = self;
+        let Self { partition, offset, timestamp, transaction, .. } = self;
         RecordView { partition, offset, timestamp, transaction, ..content }
     }
 }
@@ -368,7 +369,8 @@ impl Reader {
                 batch.records_while(|offset, record| {
                     if self.chosen.binary_search(&offset).is_ok() {
                         let (timestamp, transaction) = (batch.header.timestamp_of(record), batch.fate);
-                        let position = Position { partition, offset, timestamp, transaction };
+                        let position =
+                            Position { partition, offset, timestamp, transaction, is_held: batch.is_held };
                         views.insert(
                             (partition, offset),
                             search.lens.view(position, record, search.limits.max_bytes),

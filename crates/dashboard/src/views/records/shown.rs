@@ -59,6 +59,8 @@ enum ShownRecord {
         #[serde(flatten)]
         stored: Box<RecordView>,
         shown: Box<ShownParts>,
+        /// Whether an open transaction before it keeps it from `read_committed` consumers.
+        held: bool,
     },
     Download {
         line: String,
@@ -84,14 +86,16 @@ struct Shown {
     #[serde(skip_serializing_if = "Option::is_none")]
     schema: Option<(i32, &'static str)>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
 }
 
 impl Shown {
     fn of(datum: Datum<'_>, max_bytes: usize) -> Self {
         let (text, expanded) = (beginning(&datum.text, max_bytes), datum.expanded(max_bytes));
-        let Datum { form, schema, error, .. } = datum;
-        Self { form, label: form.label(), text, expanded, schema, error }
+        let Datum { form, schema, message, error, .. } = datum;
+        Self { form, label: form.label(), text, expanded, schema, message, error }
     }
 
     fn len(&self) -> usize {
@@ -129,7 +133,7 @@ impl Registry for PartRegistry<'_> {
     }
 
     fn decode(&self, bytes: &[u8], header: Option<&[u8]>) -> Option<Decoded> {
-        self.0.decode.borrow_mut()(bytes, header)
+        self.0.decode.borrow_mut()(&self.0.subjects[self.1].0, bytes, header)
     }
 }
 
@@ -155,16 +159,19 @@ impl ShownLens {
     /// The record as `minikafka export --decode` writes it.
     fn line(&self, position: Position, record: &RecordRef<'_>) -> String {
         let DecodedRecord { key, value, .. } = self.decode(record);
-        let decoded = |datum: Datum<'_>, header| {
+        let decoded = |datum: Datum<'_>, header, subject: &str| {
             let (number, _) = datum.schema.filter(|_| datum.error.is_none())?;
             let (id, payload) = SchemaId::split(datum.bytes, header)?;
-            let codec = Handle::current().block_on(self.schemas.as_ref()?.for_reading(id)).ok()?;
+            let codec = Handle::current().block_on(self.schemas.as_ref()?.for_reading(id, subject)).ok()?;
             record::Datum::decode(&codec, number, &payload)
         };
         let [of_key, of_value] = schema_headers(record);
-        let parts = [(key, of_key, record.key), (value, of_value, record.value)];
-        let parts = parts.map(|(datum, header, bytes)| {
-            datum.and_then(|datum| decoded(datum, header)).unwrap_or_else(|| record::Datum::readable(bytes))
+        let [(key_subject, _), (value_subject, _)] = &self.subjects;
+        let parts = [(key, of_key, record.key, key_subject), (value, of_value, record.value, value_subject)];
+        let parts = parts.map(|(datum, header, bytes, subject)| {
+            datum
+                .and_then(|datum| decoded(datum, header, subject))
+                .unwrap_or_else(|| record::Datum::readable(bytes))
         });
 
         let mut line = Vec::new();
@@ -236,7 +243,11 @@ impl Lens for ShownLens {
             })
         });
         let stored = position.of(RecordView::with(record, content, max_bytes));
-        ShownRecord::Row { stored: Box::new(stored), shown: Box::new(shown_parts(decoded, max_bytes)) }
+        ShownRecord::Row {
+            stored: Box::new(stored),
+            shown: Box::new(shown_parts(decoded, max_bytes)),
+            held: position.is_held,
+        }
     }
 
     fn take_work(&self) -> usize {
@@ -265,7 +276,8 @@ pub(crate) async fn read(
         is_download: download,
         decoders: [key_as, value_as],
         subjects: ["key", "value"].map(|part| (format!("{}-{part}", query.topic), OnceCell::new())),
-        schemas: has_registry.then(|| Schemas::new(source.clone())),
+        schemas: has_registry
+            .then(|| Schemas::new(source.impatient_registry().unwrap_or_else(|| source.clone()))),
         decode: source.decoder(Style::Readable).await.into(),
         work: Cell::new(0),
     };

@@ -52,7 +52,6 @@ pub(super) async fn apply(cluster: &Cluster, change: Change) -> Result<(), Probl
             .await
             .map(drop),
         Change::EmptyTopic(topic) => empty(cluster, topic).await,
-        Change::Produce { topic, content } => cluster.produce(&topic, &[content]).await.map(drop),
         Change::SetOffsets { group, offsets } => {
             let offsets = offsets.into_iter().map(|(name, offset)| NewOffset {
                 topic: name.topic,

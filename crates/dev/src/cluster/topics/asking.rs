@@ -39,12 +39,13 @@ impl ReadLog for LocalLog {
             if piece.slice.len == 0 { Default::default() } else { piece.slice.read().ok()? },
             piece.log_start,
         );
+        let last_stable = piece.first_open_offset();
         let fate = move |batch: &BatchHeader| match () {
             () if piece.is_open(batch) => RecordFate::Open,
             () if piece.is_aborted(batch) => RecordFate::Aborted,
             () => RecordFate::Committed,
         };
-        Some(Piece { batches, log_start, fate: Box::new(fate) })
+        Some(Piece { batches, log_start, last_stable, fate: Box::new(fate) })
     }
 
     fn offset_at(&self, timestamp: i64) -> Option<i64> {

@@ -44,14 +44,15 @@ impl<'a> Decoder<'a> {
                 decoder.value(item, depth + 1)
             }),
             Type::Union(branches) => {
-                let (earlier, rest) = branches.split_at_checked(self.count()?).unwrap_or_default();
-                self.branch(rest.first().ok_or("the union has no such branch")?, earlier, depth + 1)
+                let index = self.count()?;
+                self.branch(branches, index, depth + 1)
             }
             Type::Named(name) => self.named(&self.schema.names[name], depth + 1),
         }
     }
 
-    fn branch(&mut self, branch: &Type, earlier: &[Type], depth: usize) -> Result<(), String> {
+    fn branch(&mut self, branches: &[Type], index: usize, depth: usize) -> Result<(), String> {
+        let branch = branches.get(index).ok_or("the union has no such branch")?;
         let start = self.output.len();
         self.value(branch, depth)?;
 
@@ -59,7 +60,7 @@ impl<'a> Decoder<'a> {
         let is_named = match self.style {
             _ if matches!(branch, Type::Primitive(Primitive::Null, _)) => false,
             Style::Compact => false,
-            Style::Readable => self.schema.fits_any(earlier, &self.output[start..]),
+            Style::Readable => self.schema.needs_label(branches, index, &self.output[start..]),
             Style::Console | Style::ConsoleWithFieldNames => true,
         };
         if !is_named {

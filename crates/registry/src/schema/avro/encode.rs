@@ -43,16 +43,24 @@ impl Schema {
         encoded.map(|()| output).map_err(|mismatch| mismatch.to_string())
     }
 
-    /// Whether a readable value that is not null could be encoded in one of these branches of a union.
-    pub(super) fn fits_any(&self, branches: &[Type], text: &str) -> bool {
-        let mut branches = branches.iter().filter(|branch| branch.name() != "null").peekable();
-        let value = branches.peek().and_then(|_| Json::parse(text, Dialect::WithComments).ok());
-        value.is_some_and(|value| {
-            let budget = Budget::for_value(text.len());
-            let encoder = Encoder { schema: self, notation: Notation::Readable, budget: &budget };
-            branches.any(|branch| encoder.value(branch, &value, &mut Vec::new()).is_ok())
-        })
+    /// Whether a readable value that is not null must name its branch, to be encoded in that one again.
+    pub(super) fn needs_label(&self, branches: &[Type], index: usize, text: &str) -> bool {
+        // Most unions are a single type that may be null.
+        if branches.iter().filter(|branch| branch.name() != "null").count() < 2 {
+            return false;
+        }
+        let Ok(value) = Json::parse(text, Dialect::WithComments) else { return true };
+
+        let budget = Budget::for_value(text.len());
+        let encoder = Encoder { schema: self, notation: Notation::Readable, budget: &budget };
+        encoder.needs_label(branches, index, &value) || budget.check().is_err()
     }
+}
+
+/// The index of the branch that a value such as `{"long": 7}` names, and the value within it.
+fn label<'v>(branches: &[Type], value: &'v Json) -> Option<(usize, &'v Json)> {
+    let (name, inner) = value.as_object().filter(|entries| entries.len() == 1)?.first()?;
+    Some((branches.iter().position(|branch| branch.name() == name)?, inner))
 }
 
 fn expected(what: &str, found: &Json) -> Mismatch {
@@ -88,7 +96,8 @@ impl Encoder<'_> {
 
     /// Describes a type for an error.
     fn type_name(self, underlying: &str, properties: &Object) -> String {
-        let logical = logical::name(properties).filter(|_| self.notation == Notation::Readable);
+        let logical =
+            logical::name(properties).filter(|name| self.notation == Notation::Readable || *name == "uuid");
         match (logical, Binary::of(properties)) {
             (Some(_), Some(Binary::Decimal { precision: Some(precision), scale })) => {
                 format!("decimal({precision}, {scale})")
@@ -119,9 +128,29 @@ impl Encoder<'_> {
         self.value(&branches[index], inner, output)
     }
 
+    /// Whether the bare value would go to an earlier branch, or be taken for a label itself.
+    fn needs_label(self, branches: &[Type], index: usize, value: &Json) -> bool {
+        let fits = |branch: &Type| self.value(branch, value, &mut Vec::new()).is_ok();
+        branches[..index].iter().any(fits) || self.has_needed_label(branches, value)
+    }
+
+    fn has_needed_label(self, branches: &[Type], value: &Json) -> bool {
+        self.budget.spend(branches.len()).is_ok()
+            && label(branches, value).is_some_and(|(index, inner)| self.needs_label(branches, index, inner))
+    }
+
     /// Uses the first branch that the value fits. A value can still name its branch, to choose a later one.
     fn first_branch(self, branches: &[Type], value: &Json, output: &mut Vec<u8>) -> Result<(), Mismatch> {
         let (start, mut failure) = (output.len(), None);
+
+        // Such a label could also fit a map, or a record with one field.
+        if self.notation == Notation::Readable && self.has_needed_label(branches, value) {
+            if self.named_branch(branches, value, output).is_ok() {
+                return Ok(());
+            }
+            output.truncate(start);
+        }
+
         for (index, branch) in branches.iter().enumerate() {
             write_zigzag(output, index as i64);
             let Err(mismatch) = self.value(branch, value, output) else { return Ok(()) };
@@ -190,7 +219,11 @@ impl Encoder<'_> {
                 output.extend(self.bytes(properties, value, 0)?)
             }
             (Primitive::Bytes, _) => self.with_length(&self.bytes(properties, value, 0)?, output).ok()?,
-            (Primitive::String, _) => self.with_length(value.as_str()?.as_bytes(), output).ok()?,
+            (Primitive::String, _) => {
+                let is_valid =
+                    |text: &&str| self.notation == Notation::Default || logical::allows(properties, text);
+                self.with_length(value.as_str().filter(is_valid)?.as_bytes(), output).ok()?;
+            }
         }
         Some(())
     }

@@ -43,6 +43,11 @@ pub(super) fn is_known(properties: &Object) -> bool {
         || matches!(name(properties), Some("decimal" | "big-decimal" | "uuid" | "duration"))
 }
 
+/// Whether a string is valid for its logical type. Java reads a UUID only with its hyphens.
+pub(super) fn allows(properties: &Object, text: &str) -> bool {
+    name(properties) != Some("uuid") || text.parse::<uuid::fmt::Hyphenated>().is_ok()
+}
+
 impl Temporal {
     pub(super) fn of(properties: &Object) -> Option<Self> {
         Some(match name(properties)? {

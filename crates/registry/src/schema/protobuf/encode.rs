@@ -14,6 +14,20 @@ use crate::schema::notation::{EncodeOptions, parse_decimal, rescaled};
 use crate::schema::varint::write_zigzag;
 
 impl Schema {
+    /// The messages that a record can have. The entry of a map is none.
+    pub(crate) fn message_names(&self) -> Vec<String> {
+        let mut unvisited = Vec::from_iter(self.linked.messages());
+        unvisited.reverse();
+
+        let mut names = Vec::new();
+        while let Some(message) = unvisited.pop() {
+            let nested = Vec::from_iter(message.child_messages().filter(|child| !child.is_map_entry()));
+            unvisited.extend(nested.into_iter().rev());
+            names.push(message.full_name().to_owned());
+        }
+        names
+    }
+
     pub(crate) fn message(&self, options: &EncodeOptions) -> Result<MessageDescriptor, String> {
         let Some(name) = &options.message else {
             return self.linked.messages().next().ok_or_else(|| "the schema has no message".to_owned());

@@ -1,4 +1,4 @@
-//! An example value for the first message of a Protobuf schema.
+//! An example value for a message of a Protobuf schema.
 
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 
@@ -10,6 +10,10 @@ use crate::schema::example::{Example, zero};
 impl Schema {
     pub(in crate::schema) fn example(&self) -> Option<Json> {
         of_message(&self.linked.messages().next()?, &mut Example::default())
+    }
+
+    pub(crate) fn example_of(&self, message: &str) -> Option<Json> {
+        of_message(&self.linked.parent_pool().get_message_by_name(message)?, &mut Example::default())
     }
 }
 

@@ -137,16 +137,18 @@ impl SchemaFormat {
 
     async fn json(&self, record: &Received, part: &Part, data: &[u8]) -> Result<String, String> {
         let header = record.headers().filter(|header| header.key == part.header.as_bytes()).last();
+        // It only selects the context of the id. The strategy may need the schema to name the real subject.
+        let subject = format!("{}-{}", record.topic, part.name);
         let named = match &part.id_source {
             IdSource::HeaderOrPrefix => SchemaId::split(data, header.and_then(|header| header.value)),
             IdSource::Prefix => SchemaId::split(data, None),
             IdSource::Configured(id, indexes) => {
-                Some((*id, self.schemas.for_reading(*id).await?.with_indexes(indexes, data).into()))
+                Some((*id, self.schemas.for_reading(*id, &subject).await?.with_indexes(indexes, data).into()))
             }
         };
         let (id, payload) = named.ok_or_else(|| part.without_schema())?;
 
-        let codec = self.schemas.for_reading(id).await?;
+        let codec = self.schemas.for_reading(id, &subject).await?;
         part.limits.check_schema(&codec)?;
         // Without rules, JSON is printed as it was written, whichever version is selected.
         if codec.format() != Format::Json || codec.has(Feature::RuleSet) {
@@ -187,7 +189,7 @@ impl SchemaFormat {
         let subject = part.strategy.subject(&self.schemas, topic, record_name).await?;
         let latest = match self.schemas.latest(&subject).await.map(SchemaId::Number) {
             Ok(latest) if latest == id => None,
-            Ok(latest) => Some(Latest { subject, codec: self.schemas.for_reading(latest).await? }),
+            Ok(latest) => Some(Latest { codec: self.schemas.for_reading(latest, &subject).await?, subject }),
             // A mirrored topic may have no subject of its own.
             Err(_) if self.schemas.has_subject(&subject).await == Ok(false) => None,
             Err(why) => return Err(why),

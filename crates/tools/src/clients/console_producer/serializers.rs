@@ -57,7 +57,7 @@ struct WithSchema {
 
 /// Where the id of the schema comes from.
 enum Source {
-    Id(i32),
+    Id { id: i32, subject: String },
     Text { subject: String, text: SchemaText, may_register: bool, normalize: bool },
 }
 
@@ -183,17 +183,18 @@ impl WithSchema {
 
     async fn register(&self, schemas: &Schemas) -> Result<Registered, String> {
         let (id, codec) = match &self.source {
-            Source::Id(id) => (*id, self.codec.clone()),
+            Source::Id { id, .. } => (*id, self.codec.clone()),
             Source::Text { subject, text, may_register, normalize } => {
                 let in_subject = |why| format!("Subject {subject}: {why}");
                 let id = schemas.id_of(subject, text, *may_register, *normalize).await.map_err(in_subject)?;
                 // The stored text may number its nested messages differently, and a new version inherits the
                 // rules of its subject.
-                (id, schemas.for_writing(id).await.map_err(in_subject)?)
+                (id, schemas.for_writing(id, subject).await.map_err(in_subject)?)
             }
         };
 
-        let guid = if self.uses_header { Some(schemas.guid_of(id).await) } else { None };
+        let (Source::Id { subject, .. } | Source::Text { subject, .. }) = &self.source;
+        let guid = if self.uses_header { Some(schemas.guid_of(id, subject).await) } else { None };
         let guid = guid.transpose().map_err(|why| format!("{}.schema.id.serializer: {why}", self.part))?;
         Ok(Registered { id, guid, codec })
     }
@@ -271,7 +272,8 @@ impl Settings<'_> {
         self.limits.check_sent(codec)?;
 
         if *may_register && self.limits.depends_on_latest() && schemas.has_subject(subject).await? {
-            let latest = schemas.for_reading(SchemaId::Number(schemas.latest(subject).await?)).await?;
+            let latest =
+                schemas.for_reading(SchemaId::Number(schemas.latest(subject).await?), subject).await?;
             self.limits.check_inherited(&latest)?;
         }
         Ok(())
@@ -281,7 +283,9 @@ impl Settings<'_> {
     async fn supplied(&self, schemas: &Schemas) -> Result<Option<(Source, Arc<Codec>)>, String> {
         if let Some(id) = self.get("schema.id") {
             let id = id.trim().parse().map_err(|_| format!("the id {id} is not a number"))?;
-            return Ok(Some((Source::Id(id), schemas.for_writing(id).await?)));
+            let subject = self.topic_subject();
+            let codec = schemas.for_writing(id, &subject).await?;
+            return Ok(Some((Source::Id { id, subject }, codec)));
         }
         let Some(text) = self.text()? else { return Ok(None) };
 
@@ -321,14 +325,16 @@ impl Settings<'_> {
         replacement: Replacement,
         supplied: Option<&Codec>,
     ) -> Result<(Source, Arc<Codec>), String> {
+        let subject = match replacement {
+            Replacement::Named(SchemaId::Number(_)) => self.topic_subject(),
+            _ => self.subject(schemas, supplied).await?,
+        };
         let id = match replacement {
             Replacement::Named(SchemaId::Number(id)) => id,
-            Replacement::Named(SchemaId::Guid(guid)) => {
-                schemas.id_of_guid(&self.subject(schemas, supplied).await?, guid).await?
-            }
-            Replacement::Latest => schemas.latest(&self.subject(schemas, supplied).await?).await?,
+            Replacement::Named(SchemaId::Guid(guid)) => schemas.id_of_guid(&subject, guid).await?,
+            Replacement::Latest => schemas.latest(&subject).await?,
         };
-        let codec = schemas.for_writing(id).await?;
+        let codec = schemas.for_writing(id, &subject).await?;
 
         if let Some(Err(why)) = supplied.map(|supplied| codec.can_read(supplied)) {
             let is_latest = matches!(replacement, Replacement::Latest);
@@ -340,7 +346,7 @@ impl Settings<'_> {
                 return Err(message);
             }
         }
-        Ok((Source::Id(id), codec))
+        Ok((Source::Id { id, subject }, codec))
     }
 
     fn text(&self) -> Result<Option<SchemaText>, String> {
@@ -351,6 +357,11 @@ impl Settings<'_> {
         };
         let text = SchemaText::new(self.format, schema, self.get("refs").unwrap_or("[]"));
         text.map(Some).map_err(|why| format!("{}.refs: {why}", self.part))
+    }
+
+    /// The subject that selects the context of an id. The strategy may need the schema to name the real one.
+    fn topic_subject(&self) -> String {
+        format!("{}-{}", self.topic, self.part)
     }
 
     async fn subject(&self, schemas: &Schemas, codec: Option<&Codec>) -> Result<String, String> {
