@@ -132,6 +132,7 @@ export async function showEncoding(part, encoding) {
   const { form, version, message } = encoding;
   wanted.set(part, encoding);
   field(`new-${part}`).disabled = form === "null";
+  byId(`new-${part}-schema`).hidden = !form.startsWith(SUBJECT);
 
   // The form can be sent before the lists are loaded, so the choices must be in them at once.
   offer(`new-${part}-version`, version ? [[version, `v${version}`]] : [], version);

@@ -63,9 +63,9 @@ async fn instance_that_hangs_or_is_busy_is_passed_over() {
 #[tokio::test]
 async fn cluster_and_pool_of_a_token_are_sent_as_headers() {
     let headers = ["target-sr-cluster: lsrc-1", "confluent-identity-pool-id: pool-1"];
-    let url = serve(
-        move |head| if headers.iter().all(|one| head.contains(one)) { found() } else { (401, Value::Null) },
-    );
+    let url = serve(move |head| {
+        if headers.iter().all(|one| head.to_lowercase().contains(one)) { found() } else { (401, Value::Null) }
+    });
     let properties = [("bearer.auth.logical.cluster", "lsrc-1"), ("bearer.auth.identity.pool.id", "pool-1")];
     assert_eq!(client(&url, &properties).latest("orders-value").await, Ok(7));
 }

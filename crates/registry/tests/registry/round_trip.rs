@@ -133,10 +133,16 @@ fn protobuf_fields() -> impl Strategy<Value = (String, Vec<u8>)> {
         for (number, ((of, wire_type, value), shape)) in (1_u64..).zip(fields) {
             text += &match shape {
                 0 => format!("optional {of} f_{number} = {number};"),
-                1 => format!("repeated {of} f_{number} = {number} [packed = false];"),
+                1 => format!("repeated {of} f_{number} = {number};"),
                 _ => format!("oneof o{number} {{ {of} g{number} = 1{number}; {of} f_{number} = {number}; }}"),
             };
-            bytes.extend([varint(number << 3 | wire_type), value].concat());
+
+            let is_packed = shape == 1 && wire_type != 2;
+            if is_packed {
+                bytes.extend([varint(number << 3 | 2), varint(value.len() as u64), value].concat());
+            } else {
+                bytes.extend([varint(number << 3 | wire_type), value].concat());
+            }
         }
         (text, bytes)
     })
