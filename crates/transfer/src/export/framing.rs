@@ -212,8 +212,11 @@ impl<'a> Framing<'a> {
 async fn uses(registry: &Schemas, id: SchemaId, subject: &str) -> Result<Vec<Use>> {
     let SchemaId::Number(id) = id else { return Ok(Vec::new()) };
     let target = format!("/schemas/ids/{id}/versions?deleted=true&{}", subject_query(subject));
-    let uses = registry.call("GET", &target, None).await?;
-    Ok(uses.unwrap_or_default())
+    match registry.call("GET", &target, None).await {
+        // Not every registry has this route. The bytes must then fit the schema to count as its data.
+        Err(why) if why.ends_with("error code: 404") => Ok(Vec::new()),
+        uses => Ok(uses?.unwrap_or_default()),
+    }
 }
 
 fn unreadable(id: SchemaId, error: Error) -> Error {
