@@ -382,7 +382,7 @@ impl<S: MetadataStore> Controller<S> {
                 // A tool has asked for these through an admin znode. The other events are reports of brokers.
                 let is_administrative =
                     matches!(event, Event::Request { .. } | Event::ReassignmentPlanned(_));
-                let author = is_administrative.then_some(Author::ZooKeeper);
+                let author = is_administrative.then_some(Author::External);
                 self.decide_for(&event, Caller { author, reply: None })?;
             }
             StoreEvent::Leading { epoch } => self.activate(epoch)?,
@@ -435,7 +435,7 @@ impl<S: MetadataStore> Controller<S> {
                 .any(|delta| !delta.changes.brokers.is_empty() || !delta.changes.partitions.is_empty());
 
             let last_offset = batch.last_offset;
-            let changes = Changes::log(Some(&Author::ZooKeeper), None, &deltas);
+            let changes = Changes::log(Some(&Author::External), None, &deltas);
             active.pending.push_back(Pending {
                 last_offset,
                 deltas,

@@ -57,7 +57,7 @@ function diskTable({ rows, error }) {
 /** @param {Replica[]} replicas */
 function replicaTable(replicas) {
   const largestFirst = [...replicas].sort((a, b) => b.bytes - a.bytes);
-  const key = (/** @type {Replica} */ { topic, partition, dir }) => JSON.stringify([topic, partition, dir]);
+  const key = (/** @type {Replica} */ { topic, partition, dir }) => `${topic}-${partition} ${dir}`;
   return table(["Partition", "Log directory", "#Size"], largestFirst, key, ({ topic, partition, dir, bytes, isFuture }) => [
     [make("a", { href: href("topics", topic, "partitions") }, `${topic}-${partition}`), " ",
       isFuture && tag("moving here")],

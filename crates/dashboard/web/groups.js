@@ -4,6 +4,7 @@ import { change, get, read } from "./api.js";
 import { lagChart, sampleGroups } from "./charts.js";
 import { byId, confirmDeletion, empty, field, link, make, soft, tag, update } from "./dom.js";
 import { age, count, counted, knownLag, totalLag } from "./format.js";
+import { groupLimits, noGroup } from "./group-limits.js";
 import { eventTable } from "./request-log.js";
 import { resetOffsets } from "./offsets.js";
 import { readPage } from "./scan.js";
@@ -25,14 +26,6 @@ const SKIP_RECORDS = 500;
 let chosen = "";
 /** @type {{group: string, time: number | null} | null} */
 let lastCommit = null;
-/** @type {string | null} why there may be groups that are not listed */
-let gap = null;
-
-/**
- * Says that no such group is listed, and whether there may be one all the same.
- * @param {string} statement
- */
-export const noGroup = statement => empty(gap ? `Unknown, because ${gap}.` : asFarAsVisible(statement));
 
 export async function loadGroups() {
   const response = await read("groups").catch(failure => {
@@ -40,7 +33,7 @@ export async function loadGroups() {
     state.groups = null;
     throw failure;
   });
-  gap = response.gap;
+  state.groupGap = response.gap;
   state.groups = /** @type {Group[]} */ (response.groups).sort((a, b) => knownLag(b.offsets) - knownLag(a.offsets));
   sampleGroups(state.groups);
 
@@ -223,7 +216,7 @@ export function drawGroups() {
   update(byId("group-list"), listed.slice(0, ROWS).map(({ group, offsets }) =>
     link(href("groups", group), group === chosen, make("span", {}, group),
       instability(group) && tag("unstable", "bad"), soft(`lag ${totalLag(offsets)}`))),
-  gap && empty(`Groups may be missing, because ${gap}.`),
+  groupLimits(),
   listed.length > ROWS && empty(`${listed.length - ROWS} more: use the filter.`));
   update(byId("group"), group ? detail(group) : noGroup(chosen ? `Group ${chosen} does not exist` : "No groups yet"));
 }

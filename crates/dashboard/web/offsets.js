@@ -56,6 +56,8 @@ document.body.append(make("dialog", { id: "offsets-dialog", "aria-labelledby": "
 let target = { group: "", offsets: [] };
 /** @type {Preview[]} */
 let shown = [];
+/** Counts how often the dialog was opened, so that each time its table starts without a filter. */
+let openings = 0;
 /** Counts the changes of the form, so that the response for an earlier one is dropped. */
 let revision = 0;
 
@@ -112,7 +114,7 @@ function drawPreview() {
   const rows = [...shown].sort((a, b) => Math.abs(b.distance ?? b.lag) - Math.abs(a.distance ?? a.lag));
   update(byId("offsets-preview"), rows.length > 0 && table(["Partition", "#Current", "#New", "Records"], rows, name, row => [
     name(row), row.current === null ? soft("none") : count(row.current), count(row.offset),
-    [effect(row), ...notes(row).map(note => make("div", { class: "soft" }, note))]]));
+    [effect(row), ...notes(row).map(note => make("div", { class: "soft" }, note))]], { name: `preview ${openings}` }));
 }
 
 /**
@@ -161,7 +163,8 @@ function listPartitions(chosen) {
 
 /** @param {Group} group */
 function remarks({ kind, members }) {
-  const running = state.cluster ? "Running consumers are removed from the group, and rejoin at the new offsets."
+  const running = state.cluster ? "Running consumers are removed from the group, and rejoin at the new offsets. "
+    + "If they keep committing, no preview holds, so stop them first."
     : "The group has members. Stop its consumers first.";
   return [
     members?.length && running,
@@ -178,6 +181,7 @@ function remarks({ kind, members }) {
  */
 export function resetOffsets(group, { title, topic, partition, offset } = {}) {
   target = group;
+  openings++;
   update(byId("offsets-title"), title ?? `Reset offsets of ${group.group}`);
   update(byId("offsets-text"), remarks(group));
 

@@ -4,6 +4,7 @@ import { read } from "./api.js";
 import { lagChart, rateChart, recentWrites } from "./charts.js";
 import { byId, empty, make, soft, tag, update } from "./dom.js";
 import { count, counted, knownLag, size, totalLag } from "./format.js";
+import { groupLimits } from "./group-limits.js";
 import { CLUSTER, href, state } from "./state.js";
 import { table } from "./table.js";
 
@@ -92,7 +93,7 @@ const controllers = ({ leader, voters, caughtUp }) => make("p", { class: "bar" }
 
 /** @param {Move[]} moves */
 const reassignments = moves => make("div", { "data-key": "moves" }, make("h3", {}, counted(moves.length, "running reassignment")),
-  table(["Topic", "Partition", "Adding", "Removing"], moves.slice(0, 2 * LISTED), move => `${move.topic}-${move.partition}`,
+  table(["Topic", "Partition", "Adding", "Removing"], moves, move => `${move.topic}-${move.partition}`,
     ({ topic, partition, adding, removing }) =>
       [make("a", { href: href("topics", topic, "partitions") }, topic), partition, adding.join(", "), removing.join(", ")]));
 
@@ -114,7 +115,7 @@ function lagOf(name) {
 function ranking(title, view, ranks, chart) {
   const rows = ranks?.sort((a, b) => b[1] - a[1]).slice(0, LISTED).map(([name]) =>
     make("a", { href: href(view, name), "data-key": name }, make("span", {}, name), chart(name)));
-  return make("div", {}, make("h3", {}, title), make("div", { class: "list" }, rows?.length === 0 ? soft("None.") : rows));
+  return make("div", {}, make("h3", {}, title), make("div", { class: "list" }, rows?.length === 0 ? soft(view === "groups" && state.groupGap ? "Unknown." : "None.") : rows));
 }
 
 export function drawOverview() {
@@ -126,7 +127,7 @@ export function drawOverview() {
   const running = brokers.filter(broker => broker.state === "running").length;
   const racks = new Set(brokers.map(broker => broker.rack).filter(Boolean)).size;
   const facts = [racks && counted(racks, "rack"), counted(topics, "topic") + " (including internal)",
-    counted(partitions, "partition"), state.groups && counted(state.groups.length, "group")];
+    counted(partitions, "partition"), state.groups && (state.groupGap ? "at least " : "") + counted(state.groups.length, "group")];
 
   const ordinary = state.topics?.filter(topic => !topic.internal);
   update(byId("overview"), make("div", {},
@@ -139,6 +140,8 @@ export function drawOverview() {
     moves.length > 0 && reassignments(moves),
     make("div", { class: "columns" },
       ranking("Busiest topics", "topics", ordinary?.map(({ topic }) => [topic, recentWrites(topic)]), rateChart),
-      ranking("Largest lags", "groups", state.groups?.map(({ group, offsets }) => [group, knownLag(offsets)]), lagOf)),
+      make("div", {},
+        ranking("Largest lags", "groups", state.groups?.map(({ group, offsets }) => [group, knownLag(offsets)]), lagOf),
+        state.groups && groupLimits())),
     make("h3", {}, "Brokers"), brokerTable(shown)));
 }

@@ -18,6 +18,8 @@ export const state = {
   topics: null,
   /** @type {Group[] | null} */
   groups: null,
+  /** @type {string | null} why there may be groups that are not listed */
+  groupGap: null,
   /** @type {ClusterEvent[]} oldest first */
   events: [],
   /** Why the last change for a node or a rack has failed. */

@@ -55,16 +55,21 @@ function sorted(rows, column, { isNumeric, isDescending }) {
 }
 
 /**
- * The rows that have every word of the filter. A word that is a number must be a whole number of the row.
+ * The rows that the filter names, as `orders-5` or `5` names a partition, or else those that have each of its words.
  * @param {Element[]} rows
  * @param {string} filter
  */
 function filtered(rows, filter) {
-  const words = filter.toLowerCase().split(/\s+/).filter(Boolean);
+  const words = filter.toLowerCase().split(/\s+/).filter(Boolean), name = words.join("-");
+  const named = rows.filter(row => {
+    const key = row.getAttribute("data-key")?.toLowerCase().split(" ")[0];
+    return key === name || (/^\d+$/.test(name) && key?.endsWith(`-${name}`));
+  });
+  if (named.length) return named;
+
   return rows.filter(row => {
     const text = [...row.children].map(cell => cell.textContent).join(" ").toLowerCase();
-    const numbers = text.replaceAll(",", "").split(/\D+/);
-    return words.every(word => (/^\d+$/.test(word) ? numbers.includes(word) : text.includes(word)));
+    return words.every(word => text.includes(word));
   });
 }
 
@@ -103,10 +108,10 @@ const filterBar = (name, filter, amount) => make("div", { class: "bar", "data-ke
  * @param {T[]} items the worst first
  * @param {(item: T) => string | number} key
  * @param {(item: T) => (Child | Child[])[]} cells
- * @param {{hasOwnFilter?: boolean}} options
+ * @param {{hasOwnFilter?: boolean, name?: string}} options the name tells tables with the same heads apart
  */
-export function table(heads, items, key, cells, { hasOwnFilter = false } = {}) {
-  const { view, name: subject } = place(), name = JSON.stringify([view, subject, heads]);
+export function table(heads, items, key, cells, { hasOwnFilter = false, name: own = "" } = {}) {
+  const { view, name: subject } = place(), name = JSON.stringify([view, subject, heads, own]);
   const choice = choiceFor(name), { filter, column, isDescending } = choice;
   const isLong = items.length > SHORT_ROWS || Boolean(filter) || column !== null;
 

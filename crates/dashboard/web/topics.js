@@ -4,7 +4,7 @@ import { read } from "./api.js";
 import { rateChart, sampleTopics } from "./charts.js";
 import { byId, link, make, soft, tag, update } from "./dom.js";
 import { count, counted, knownLag, size, totalLag } from "./format.js";
-import { noGroup } from "./groups.js";
+import { groupLimits, noGroup } from "./group-limits.js";
 import { brokerLink } from "./overview.js";
 import { produceTo } from "./produce.js";
 import { drawRecords, loadRecords } from "./records.js";
@@ -117,20 +117,24 @@ function consumers({ topic }) {
   return [table(["Group", "State", "Clients", "#Lag"], groups, ({ group }) => group, group => [
     make("a", { href: href("groups", group.group) }, group.group), group.state,
     group.members?.filter(({ assignment = {} }) => Object.hasOwn(assignment, topic)).map(member => member.client).join(", "),
-    totalLag(own(group))]), doubt];
+    totalLag(own(group))]), doubt, groupLimits()];
 }
 
 /** @param {Topic} topic */
 function configuration({ id, topic }) {
   if (described?.id !== id || described.topic !== topic) return [];
-  /** @param {Configs} configs */
-  const list = configs => make("div", { class: "configs" }, table(["Name", "Value", "#"], Object.entries(configs),
+  /**
+   * @param {Configs} configs
+   * @param {string} kind
+   */
+  const list = (configs, kind) => make("div", { class: "configs" }, table(["Name", "Value", "#"], Object.entries(configs),
     ([name]) => name, ([name, value]) => [name, value ?? soft("hidden"),
-      make("button", { class: "steers", "aria-label": `Edit ${name}`, onclick: () => editConfig(topic, name, value) }, "Edit")]));
+      make("button", { class: "steers", "aria-label": `Edit ${name}`, onclick: () => editConfig(topic, name, value) }, "Edit")],
+    { name: kind }));
   const own = described.configs ?? {};
   return [
-    make("h3", {}, "Topic overrides"), Object.keys(own).length ? list(own) : make("p", { class: "soft" }, "None."),
-    make("h3", {}, "Broker defaults"), list(described.defaults ?? {}),
+    make("h3", {}, "Topic overrides"), Object.keys(own).length ? list(own, "overrides") : make("p", { class: "soft" }, "None."),
+    make("h3", {}, "Broker defaults"), list(described.defaults ?? {}, "defaults"),
   ];
 }
 

@@ -43,8 +43,8 @@ pub enum Author {
         /// The name of the API that it has called.
         request: &'static str,
     },
-    /// Whoever has written to ZooKeeper, which does not record who that was.
-    ZooKeeper,
+    /// Whoever has written to ZooKeeper directly, which does not record who that was.
+    External,
 }
 
 impl Author {
@@ -92,7 +92,7 @@ impl Author {
                 Self::Node { request } => {
                     tracing::info!(target: LOGGER, principal = "this node", request, "{prefix}{line}");
                 }
-                Self::ZooKeeper => tracing::info!(target: LOGGER, "Found in ZooKeeper: {prefix}{line}"),
+                Self::External => tracing::info!(target: LOGGER, "Found in ZooKeeper: {prefix}{line}"),
             }
         }
     }

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use coordinator::group::Partitions;
-use coordinator::share::StateRequest;
+use coordinator::share::{PartitionState, StateRequest};
+use metadata::MetadataImage;
 use metadata::change_log::{self, Author, Quoted};
 use protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
@@ -76,15 +77,7 @@ pub(crate) fn handle(
         let initialized: Partitions =
             done.iter().filter(|(_, done)| done.is_ok()).map(|(key, _)| *key).collect();
         let changes = old.into_iter().filter(|(key, _)| done.get(key).is_some_and(Result::is_ok));
-        author.log(changes.filter_map(|(key @ (topic, index), old)| {
-            let name = change_log::partition(&image.topics.by_id(topic)?.name, index);
-            let from = old.map_or("unknown".to_owned(), |state| offset_name(state.start_offset));
-            let to = offset_name(offsets[&key]);
-            Some(format!(
-                "Changed the offset of share group {} for {name} from {from} to {to}",
-                Quoted(&group)
-            ))
-        }));
+        author.log(changes.filter_map(|(key, old)| describe(&image, &group, key, old.ok(), offsets[&key])));
         if let Err(error) = groups.share_states_begun(&group, &initialized, true).await {
             return error_response(error);
         }
@@ -112,8 +105,22 @@ pub(crate) fn handle(
     }
 }
 
-fn offset_name(offset: i64) -> String {
-    if offset < 0 { "none".to_owned() } else { offset.to_string() }
+/// The sentence for the change log.
+fn describe(
+    image: &MetadataImage,
+    group: &str,
+    (topic, index): (Uuid, i32),
+    old: Option<PartitionState>,
+    new: i64,
+) -> Option<String> {
+    let offset = |offset: i64| if offset < 0 { "none".to_owned() } else { offset.to_string() };
+    let from = old.map_or("unknown".to_owned(), |state| offset(state.start_offset));
+    let name = change_log::partition(&image.topics.by_id(topic)?.name, index);
+    Some(format!(
+        "Changed the offset of share group {} for {name} from {from} to {}",
+        Quoted(group),
+        offset(new)
+    ))
 }
 
 fn error_response(error: ErrorCode) -> AlterShareGroupOffsetsResponse {

@@ -229,7 +229,7 @@ mod tests {
         let paths = ["/config/brokers/1".to_owned()];
         let write = async |member: &ZkBroker, key: &str| {
             for value in 0..20 {
-                member.change(&known, &paths, &Author::ZooKeeper, |_| (set(key, value), ())).await.unwrap();
+                member.change(&known, &paths, &Author::External, |_| (set(key, value), ())).await.unwrap();
             }
         };
         let (first, second) = (member().await, member().await);

@@ -3,19 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{
-    Admin, Alteration, Client, Committed, Config, Each, ErrorCode, Operation, Record, Resource, Result,
-    Target, Topic, TopicPartition,
+    Admin, Alteration, Client, Committed, Config, Each, ErrorCode, Operation, Resource, Result, Target,
+    Topic, TopicPartition,
 };
 use protocol::messages::metadata_request::MetadataRequestTopic;
 use protocol::messages::{MetadataRequest, TopicName};
-use transfer::record::Content;
 
 use super::groups::is_share_group;
 use crate::problem::Problem;
-use crate::source::{Change, account};
+use crate::source::{Change, UNCONFIRMED, account};
 
 /// A change may take longer than a view, but somebody is waiting for it.
-const TIMEOUTS: [(&str, &str); 4] = [
+pub(super) const TIMEOUTS: [(&str, &str); 4] = [
     ("request.timeout.ms", "15000"),
     ("default.api.timeout.ms", "20000"),
     ("delivery.timeout.ms", "20000"),
@@ -34,6 +33,8 @@ pub(super) async fn apply(mut config: Config, change: Change) -> std::result::Re
 }
 
 fn explain(error: client::Error) -> Problem {
+    let is_timeout = matches!(error, client::Error::TimedOut { .. } | client::Error::Connection { .. })
+        || matches!(error.code(), Some(ErrorCode::REQUEST_TIMED_OUT | ErrorCode::COORDINATOR_NOT_AVAILABLE));
     match error.code() {
         Some(ErrorCode::NON_EMPTY_GROUP | ErrorCode::UNKNOWN_MEMBER_ID) => {
             Problem::conflict("the group has members; stop its consumers first")
@@ -41,6 +42,7 @@ fn explain(error: client::Error) -> Problem {
         Some(ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC) => {
             Problem::conflict("the group has members that subscribe to the topic; stop its consumers first")
         }
+        _ if is_timeout => Problem::new(504, format!("{UNCONFIRMED}: {}", Problem::from(error))),
         _ => error.into(),
     }
 }
@@ -66,7 +68,6 @@ async fn send(admin: &Admin, change: Change) -> std::result::Result<(), Problem>
             );
             return account_for(Ok(admin.delete_records(ends).await));
         }
-        Change::Produce { topic, content } => produce(admin.client(), &topic, &content).await,
         Change::SetOffsets { group, offsets } => {
             check_readable(admin, offsets.keys().map(|name| &name.topic).collect()).await?;
             return account_for(set_offsets(admin, &group, offsets).await);
@@ -99,17 +100,6 @@ async fn check_readable(admin: &Admin, topics: BTreeSet<&String>) -> std::result
         return Ok(());
     }
     Err(Problem::new(403, format!("this login lacks the READ permission on {names}, so nothing was changed")))
-}
-
-async fn produce(client: &Client, topic: &str, content: &Content) -> Result<()> {
-    let headers = content.header_refs();
-    let record = Record::to(topic).headers(&headers);
-    let record = content.partition.into_iter().fold(record, Record::partition);
-    let record = content.key.iter().fold(record, Record::key);
-    let record = content.value.iter().fold(record, Record::value);
-
-    let producer = client.producer()?;
-    producer.send(record).await?.await.map(drop)
 }
 
 async fn set_offsets(

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use client::{NewTopic, Topic, TopicPartition};
-use transfer::record::Content;
 
 use crate::problem::Problem;
 
@@ -23,10 +22,6 @@ pub enum Change {
         partitions: i32,
     },
     EmptyTopic(Topic),
-    Produce {
-        topic: String,
-        content: Content,
-    },
     SetOffsets {
         group: String,
         offsets: BTreeMap<TopicPartition, i64>,
@@ -38,6 +33,9 @@ pub enum Change {
     },
     DeleteGroup(String),
 }
+
+/// What a timeout means: a leader makes a change before it waits for its followers.
+pub const UNCONFIRMED: &str = "The change may have happened, or may still happen";
 
 /// The outcome of a change that Kafka's protocol applies to each partition separately.
 ///

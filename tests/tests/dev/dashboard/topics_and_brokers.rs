@@ -80,7 +80,7 @@ fn a_broker_names_the_source_of_each_value_and_hides_sensitive_ones() {
 #[ignore = "needs Chromium"]
 fn a_broker_of_dev_lists_the_traffic_of_its_clients() {
     let kafka = Dev::start(&[]);
-    let mut wire = Wire::connect(&kafka.address(1)).unwrap();
+    let mut wire = Wire::connect(kafka.address(1)).unwrap();
     wire.create_topic("t", 1).unwrap();
     wire.produce("t", 0, batch(&[vec![b'x'; 3_000]])).unwrap();
 

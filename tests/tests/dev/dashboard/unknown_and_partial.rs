@@ -8,7 +8,7 @@ use minikafka_tests::node::dashboard::Dashboard;
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::schema_registry::{call, get};
 use minikafka_tests::wait::until_value;
-use minikafka_tests::wire::name;
+use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId};
 use serde_json::{Value, json};
 
@@ -147,6 +147,7 @@ fn a_group_that_is_denied_or_unreachable_is_not_called_empty_or_absent() {
     commit(&kafka, "billing", &[("orders", 0, 0)]);
     browser.click("#views [href$=groups]");
     browser.wait_for("lag 0");
+    browser.wait_for("Lags cover only the topics that this login can see.");
     allow_only(&kafka, ResourceType::Group, "billing", Operation::DescribeConfigs);
     browser.wait_for("this login lacks the DESCRIBE permission on the group");
     assert!(!browser.text().contains("no committed offsets"));
@@ -211,6 +212,23 @@ fn a_topic_is_emptied_only_if_all_its_partitions_can_be() {
     }
     kafka.put("nodes/3", json!({"state": "running"}));
     kafka.post("expect", json!({"that": [{"topic": "orders", "records": 15}], "within": "60s"}));
+}
+
+#[test]
+fn a_change_that_times_out_is_not_called_a_failure() {
+    let kafka = Dev::three(&["--override", "replica.lag.time.max.ms=300000"]);
+    let topic = kafka.put("topics/orders", json!({"partitions": 1, "replicas": 3}));
+    fill(&kafka, "orders", 1, 5);
+    let leader = topic["partitions"][0]["leader"].as_i64().unwrap();
+    kafka.put(&format!("nodes/{}/disk", leader % 3 + 1), json!({"latency": "20s"}));
+    let mut request = produce_request("orders", 0, batch(&["keeps the follower busy"]));
+    request.acks = 1;
+    Wire::connect(kafka.address(leader)).unwrap().call(9, &request).unwrap();
+
+    let (_, why) =
+        change(&format!("http://{}", kafka.address(leader)), &json!({"emptyTopic": {"topic": "orders"}}));
+    assert!(why.contains("may have happened"), "{why}");
+    assert_eq!(kafka.get("topics/orders")["partitions"][0]["start"], 5);
 }
 
 #[test]

@@ -83,7 +83,9 @@ pub(super) async fn reset(source: &dyn Source, reset: Reset) -> Result<Option<Ve
 
     for (Target { name, new, .. }, shown) in targets.iter().zip(previewed) {
         let why = match current.get(name).copied() {
-            offset if offset != shown.current => "the group's offset has changed",
+            offset if offset != shown.current => {
+                "the group's offset has changed. If it keeps changing, stop the consumers"
+            }
             _ if new.offset != shown.offset => "the new offset is no longer in the log",
             _ => continue,
         };

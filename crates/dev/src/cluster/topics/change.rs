@@ -124,6 +124,9 @@ pub(in crate::cluster) fn check_code(code: i16, message: Option<&StrBytes>) -> R
         | ErrorCode::RECORD_LIST_TOO_LARGE
         | ErrorCode::INVALID_RECORD
         | ErrorCode::INVALID_TIMESTAMP => Problem::new(400, detail),
+        ErrorCode::REQUEST_TIMED_OUT | ErrorCode::COORDINATOR_NOT_AVAILABLE => {
+            Problem::conflict(format!("{detail} {}", dashboard::source::UNCONFIRMED))
+        }
         _ => Problem::conflict(detail),
     })
 }
