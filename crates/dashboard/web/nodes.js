@@ -58,6 +58,12 @@ export function obstacleAt(id) {
 }
 
 /**
+ * Why a consumer may get no new records from a node that responds to it, or null.
+ * @param {number} id
+ */
+export const stalenessAt = id => (cuts(state.links.get(id)).includes("nodes") ? "isolated" : null);
+
+/**
  * A button that cannot be used is not `disabled`, which would take the focus from it.
  * @param {ClusterNode} node
  * @param {string} text

@@ -115,7 +115,8 @@ function lagOf(name) {
 function ranking(title, view, ranks, chart) {
   const rows = ranks?.sort((a, b) => b[1] - a[1]).slice(0, LISTED).map(([name]) =>
     make("a", { href: href(view, name), "data-key": name }, make("span", {}, name), chart(name)));
-  return make("div", {}, make("h3", {}, title), make("div", { class: "list" }, rows?.length === 0 ? soft(view === "groups" && state.groupGap ? "Unknown." : "None.") : rows));
+  const absence = soft(view === "groups" && state.groupGap ? "Unknown." : "None.");
+  return make("div", {}, make("h3", {}, title), make("div", { class: "list" }, rows?.length === 0 ? absence : rows));
 }
 
 export function drawOverview() {
@@ -127,7 +128,8 @@ export function drawOverview() {
   const running = brokers.filter(broker => broker.state === "running").length;
   const racks = new Set(brokers.map(broker => broker.rack).filter(Boolean)).size;
   const facts = [racks && counted(racks, "rack"), counted(topics, "topic") + " (including internal)",
-    counted(partitions, "partition"), state.groups && (state.groupGap ? "at least " : "") + counted(state.groups.length, "group")];
+    counted(partitions, "partition"),
+    state.groups && (state.groupGap ? "at least " : "") + counted(state.groups.length, "group")];
 
   const ordinary = state.topics?.filter(topic => !topic.internal);
   update(byId("overview"), make("div", {},

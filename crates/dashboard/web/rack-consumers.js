@@ -3,7 +3,7 @@
 import { send } from "./api.js";
 import { empty, make, soft, tag } from "./dom.js";
 import { count, counted, size } from "./format.js";
-import { obstacleAt } from "./nodes.js";
+import { obstacleAt, stalenessAt } from "./nodes.js";
 import { href, redraw, refresh, state } from "./state.js";
 
 /** @import { Rack, RackConsumer, RackRead } from "./api.js" */
@@ -107,7 +107,7 @@ function chip(read) {
 function source(node, reads, ownRack, racks, isExpanded) {
   const rack = racks.find(rack => rack.nodes.includes(node))?.name;
   // A consumer waits for a broker that is frozen or cut off until its request times out.
-  const obstacle = obstacleAt(node);
+  const obstacle = obstacleAt(node) ?? stalenessAt(node);
   const distance = ownRack !== null && (rack === ownRack ? tag("own rack", "good") : tag("other rack", "warn"));
   const roles = grouped(reads, roleOf).sort(([a], [b]) => a.localeCompare(b))
     .map(([role, { length }], at) =>

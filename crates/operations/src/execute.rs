@@ -121,7 +121,7 @@ impl Failure {
 /// A snapshot that is certain enough to act on. Doubts about a broker that is being drained do not matter.
 async fn complete_survey(admin: &Admin, goal: &Goal) -> Result<Snapshot, Failure> {
     let snapshot = survey(admin).await?;
-    if let Some(what) = snapshot.unsupported.first() {
+    if let Some(what) = snapshot.unsupported.iter().find(|what| **what != Unsupported::Quorum) {
         return Err(Failure::Unsupported(*what));
     }
 

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use self::stop::check_stop;
 use crate::snapshot::{
-    BrokerState, INTERNAL_TOPICS, Mismatch, OFFSETS_TOPIC, Partition, Snapshot, Space, Topic,
+    BrokerState, INTERNAL_TOPICS, Mismatch, OFFSETS_TOPIC, Partition, Snapshot, Space, Topic, Unsupported,
 };
 use crate::words::{count, list, size};
 
@@ -183,11 +183,16 @@ pub fn check(snapshot: &Snapshot, without: &BTreeSet<i32>) -> Vec<Finding> {
                 _ => Severity::Warning,
             };
         }
-        // What could not be checked may be the reason not to stop.
-        for finding in findings.iter_mut().filter(|finding| finding.kind == Kind::NotSupported) {
-            finding.severity = Severity::Unknown;
-        }
         findings.extend(check_stop(snapshot, without).into_findings());
+    }
+
+    // What could not be checked may be the reason not to stop. And only these two requests reach the controller.
+    let has_no_probe = [Unsupported::Quorum, Unsupported::Reassignments]
+        .iter()
+        .all(|one| snapshot.unsupported.contains(one));
+    if has_no_probe || !without.is_empty() {
+        let unchecked = findings.iter_mut().filter(|finding| finding.kind == Kind::NotSupported);
+        unchecked.for_each(|finding| finding.severity = Severity::Unknown);
     }
 
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));

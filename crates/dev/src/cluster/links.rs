@@ -110,7 +110,7 @@ impl Links {
     }
 
     /// Whether a node has a fault on its link to all clients or to all nodes, or its rack is cut off.
-    fn is_cut_off(&self, node: i32) -> bool {
+    pub(super) fn is_cut_off(&self, node: i32) -> bool {
         let link_states = self.link_states.lock();
         let of_node = link_states.nodes.get(&node).map(|link| link.clients.max(link.nodes));
         of_node.max(link_states.racks.get(&node).map(|(_, link)| *link)).unwrap_or_default() != LinkState::Up
@@ -119,6 +119,11 @@ impl Links {
     /// Whether the link between a node and its clients is up.
     pub(super) fn reaches_clients(&self, node: i32) -> bool {
         to_clients(&self.link_states.lock(), node) == LinkState::Up
+    }
+
+    /// Whether the link from a node to ZooKeeper is up.
+    pub(super) fn reaches_zookeeper(&self, node: i32) -> bool {
+        between(&self.link_states.lock(), node, None) == LinkState::Up
     }
 
     /// Whether the links between two nodes are up in both directions.

@@ -4,7 +4,7 @@
 use client::Reassignment;
 
 use super::*;
-use crate::snapshot::{Quorum, THROTTLED_REPLICAS, Unsupported};
+use crate::snapshot::{Quorum, THROTTLED_REPLICAS};
 
 fn checked(snapshot: &Snapshot) -> (Option<bool>, Vec<Kind>) {
     let findings = check(snapshot, &BTreeSet::new());
@@ -134,6 +134,13 @@ fn missing_api_is_a_warning_but_leaves_a_stop_in_doubt() {
     snapshot.unsupported.insert(Unsupported::LogDirs);
     assert_eq!(checked(&snapshot), (Some(true), vec![Kind::NotSupported]));
     assert_eq!(may_stop(&snapshot, 3), None);
+}
+
+#[test]
+fn health_is_unknown_if_no_request_can_reach_the_controller() {
+    let mut snapshot = cluster();
+    snapshot.unsupported.extend([Unsupported::Quorum, Unsupported::Reassignments]);
+    assert_eq!(checked(&snapshot), (None, vec![Kind::NotSupported]));
 }
 
 #[test]

@@ -117,7 +117,9 @@ async fn open(admin: &Admin, node: &Node, listed: &BTreeMap<i32, Node>) -> Resul
     let tries = others.map(|other| async {
         // Without its configuration, the response does not show which broker has sent it.
         let contact = Contact::new(connect_once(admin, other).await?, node).await.ok();
-        let is_identified = |contact: &Contact| contact.gaps.is_empty() && contact.unsupported.is_empty();
+        let is_identified = |contact: &Contact| {
+            contact.gaps.is_empty() && !contact.unsupported.contains(&Unsupported::BrokerConfigs)
+        };
         let mut contact = contact.filter(|contact| is_identified(contact) && !contact.is_cut_off())?;
         contact.broker.state = BrokerState::Misadvertised(format!(
             "responds at {}, but advertises {}",
@@ -222,10 +224,13 @@ impl Contact {
     async fn new(admin: Admin, node: &Node) -> Result<Self> {
         let cluster = admin.describe_cluster().await?;
         let connection = admin.client().connection(Target::Any).await?;
-        let is_kraft = connection.versions().best(ApiKey::DESCRIBE_QUORUM, 0..=i16::MAX).is_some();
+        let offers = |api| connection.versions().best(api, 0..=i16::MAX).is_some();
+        let is_kraft = offers(ApiKey::DESCRIBE_QUORUM);
 
         let (mut gaps, mut unreachable_peers) = (BTreeSet::new(), Vec::new());
-        let mut unsupported = BTreeSet::new();
+        // A broker in ZooKeeper mode has no quorum, and shows that by taking requests from its controller.
+        let hides_quorum = !is_kraft && !offers(ApiKey::UPDATE_METADATA);
+        let mut unsupported = BTreeSet::from_iter(hides_quorum.then_some(Unsupported::Quorum));
         let entries = match broker_configs(&admin, node.id).await {
             Ok(entries) => entries,
             Err(error) if is_denied(&error) => {

@@ -165,7 +165,7 @@ fn groups_may_be_missing_while_their_coordinator_is_down() {
     let address = kafka.address(coordinator % 3 + 1);
     kafka.put(&format!("nodes/{coordinator}"), json!({"state": "killed"}));
 
-    let dashboard = Dashboard::start(&address, &[]);
+    let dashboard = Dashboard::start(address, &[]);
     for url in [&format!("http://{address}"), &dashboard.url] {
         let groups = || call(url, "GET /page/api/groups", &Value::Null).unwrap().1;
         let shown = until_value("the groups are listed", groups, |shown| shown["groups"].is_array());
@@ -199,7 +199,7 @@ fn a_topic_is_emptied_only_if_all_its_partitions_can_be() {
     fill(&kafka, "orders", 3, 5);
     kafka.put("nodes/3", json!({"state": "killed"}));
 
-    let dashboard = Dashboard::start(&kafka.address(1), &[]);
+    let dashboard = Dashboard::start(kafka.address(1), &[]);
     for url in [&format!("http://{}", kafka.address(1)), &dashboard.url] {
         for (request, cause) in [
             (json!({"emptyTopic": {"topic": "orders", "id": id}}), "no leader responds for orders-"),

@@ -22,8 +22,31 @@ impl Cluster {
     }
 
     fn election_warning(&self) -> Option<String> {
-        let serving = Vec::from_iter(self.running_nodes().filter(|id| !self.is_isolated(*id)));
-        let first = *serving.first()?;
+        Some(format!("No leaders can be elected{}.", self.why_no_elections()?))
+    }
+
+    /// Whether the nodes that clients reach can have a controller.
+    pub(in crate::cluster) fn can_elect(&self) -> bool {
+        self.why_no_elections().is_none()
+    }
+
+    fn why_no_elections(&self) -> Option<String> {
+        let mut serving = Vec::from_iter(self.running_nodes().filter(|id| !self.is_isolated(*id)));
+        if serving.is_empty() {
+            serving.extend(self.running_nodes());
+        }
+
+        // To a node that is cut off itself, all others seem to be.
+        let witness = *serving.iter().min_by_key(|id| self.links.is_cut_off(**id))?;
+        if self.setup.has_zookeeper {
+            let is_reached = serving.iter().any(|id| self.links.reaches_zookeeper(*id));
+            return match (self.zookeeper.is_down(), is_reached) {
+                (true, _) => Some(", because ZooKeeper is down".to_owned()),
+                (false, false) => Some(", because the nodes are cut off from ZooKeeper".to_owned()),
+                (false, true) => None,
+            };
+        }
+
         let hindrance = |node: i32, voter: &Slot| match voter.state() {
             NodeState::Frozen => Some("frozen"),
             state if state.is_down() => Some("down"),
@@ -32,18 +55,15 @@ impl Cluster {
         if serving.iter().any(|node| self.could_elect(|voter| hindrance(*node, voter).is_none())) {
             return None;
         }
-        if self.setup.has_zookeeper {
-            return Some("No leaders can be elected, because ZooKeeper is down.".to_owned());
-        }
 
         let voters = self.slots.iter().take(self.setup.controllers);
         let causes =
-            voters.filter_map(|voter| Some(format!("node {} is {}", voter.id(), hindrance(first, voter)?)));
+            voters.filter_map(|voter| Some(format!("node {} is {}", voter.id(), hindrance(witness, voter)?)));
         let needed = match self.setup.controllers {
             1 => "the only controller".to_owned(),
             all => format!("a majority of the {all} controllers"),
         };
-        Some(format!("No leaders can be elected without {needed}: {}.", Vec::from_iter(causes).join(", ")))
+        Some(format!(" without {needed}: {}", Vec::from_iter(causes).join(", ")))
     }
 
     fn view_warning(&self) -> Option<String> {

@@ -5,7 +5,7 @@ use client::{Reassignment, TopicPartition};
 use metadata::MetadataImage;
 use metadata::image::TopicImage;
 use operations::snapshot::{Broker, BrokerState, Partition, Quorum, Snapshot, Topic};
-use protocol::diagnosis::Depth;
+use protocol::diagnosis::{Depth, Peer};
 
 use crate::cluster::{Cluster, NodeState, NodeView};
 use crate::problem::Problem;
@@ -31,6 +31,8 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Snapshot, Problem> {
             ..Broker::default()
         };
         if broker.state == BrokerState::Live {
+            let lacks_zookeeper = cluster.setup.has_zookeeper && !cluster.links.reaches_zookeeper(node.id);
+            broker.unreachable_peers.extend(lacks_zookeeper.then_some(Peer::ZooKeeper));
             match cluster.request_at(node.id, 4, Depth::Dirs.request()).await {
                 Ok(response) => broker.set_log_dirs(&response),
                 Err(problem) => broker.state = BrokerState::Unreachable(problem.detail),
@@ -45,11 +47,15 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Snapshot, Problem> {
         Some(leader) if !cluster.links.are_up(leader.id(), view_of) => {
             snapshot.controller_error = Some(format!("node {} is cut off", leader.id()));
         }
+        Some(_) if !cluster.can_elect() => snapshot.controller_error = Some("none can be elected".to_owned()),
         Some(_) if cluster.setup.has_zookeeper => {}
         Some(leader) => {
             let voters =
                 Vec::from_iter(cluster.slots().iter().take(cluster.setup.controllers).map(|slot| slot.id()));
-            let caught_up = voters.iter().copied().filter(|id| snapshot.is_live(*id)).collect();
+            // A controller needs neither its clients nor its broker.
+            let is_running = |id| cluster.slot(id).is_ok_and(|slot| slot.state() == NodeState::Running);
+            let follows = |id: &i32| is_running(*id) && cluster.links.are_up(leader.id(), *id);
+            let caught_up = voters.iter().copied().filter(follows).collect();
             snapshot.quorum = Some(Quorum { leader: leader.id(), voters, caught_up, observers: Vec::new() });
         }
     }

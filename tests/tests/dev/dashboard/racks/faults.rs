@@ -67,6 +67,23 @@ fn killed_controller_is_the_reason_that_its_partitions_keep_their_leader() {
 }
 
 #[test]
+fn cluster_that_cannot_elect_leaders_is_not_healthy() {
+    for (mode, cut_off, cause) in [
+        (&["--controllers", "3"][..], &[1, 2][..], "node 1 is cut off, node 2 is cut off"),
+        (&["--zookeeper"], &[1, 2, 3], "the nodes are cut off from ZooKeeper"),
+    ] {
+        let kafka = Dev::three(mode);
+        for id in cut_off {
+            kafka.put(&format!("nodes/{id}/link"), json!({"nodes": "drop"}));
+        }
+
+        let warnings = kafka.get("cluster")["warnings"].to_string();
+        assert!(warnings.contains(NO_ELECTIONS) && warnings.contains(cause), "{warnings}");
+        assert_eq!(page_api(&kafka, "overview")["ok"], false);
+    }
+}
+
+#[test]
 #[ignore = "needs Chromium"]
 fn warning_about_elections_ends_when_a_majority_is_back() {
     let kafka = Dev::three(&["--racks", "a,b,c", "--controllers", "3"]);
