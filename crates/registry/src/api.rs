@@ -115,6 +115,11 @@ impl Request {
         Self { method, path, query, content_type, body }
     }
 
+    /// The path with the query, if it only reads.
+    pub fn read_target(&self) -> Option<String> {
+        (self.method == "GET").then(|| format!("{}?{}", self.path, self.query))
+    }
+
     /// Whether it asks for a schema by its id or GUID, as a deserializer does.
     pub fn reads_schema(&self) -> bool {
         matches!(self.segments()[..], ["schemas", "ids" | "guids", ..])

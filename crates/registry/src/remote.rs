@@ -1,8 +1,9 @@
 //! The connection to any Schema Registry over HTTP, with the properties of Confluent's clients.
 //!
 //! A request goes to the instance that responded last, and then to the others. If none has served it and one
-//! was busy, it is repeated after a backoff.
+//! was busy, it is repeated after a backoff. An instance that has not responded yet does not delay that.
 
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -43,6 +44,14 @@ pub struct Remote {
     preferred: AtomicUsize,
     headers: Vec<(&'static str, String)>,
     retries: Retries,
+    busy_status: Mutex<Option<u16>>,
+}
+
+/// The exchanges of one request that are under way. They outlast a retry, so that a slow instance can still serve it.
+#[derive(Default)]
+struct Pending<'a> {
+    exchanges: FuturesUnordered<BoxFuture<'a, (usize, Result<Response, String>)>>,
+    instances: BTreeSet<usize>,
 }
 
 struct Retries {
@@ -109,6 +118,7 @@ impl Remote {
             preferred: AtomicUsize::new(0),
             headers: headers.collect(),
             retries: Retries::read(&get)?,
+            busy_status: Mutex::default(),
         })
     }
 
@@ -131,38 +141,62 @@ impl Remote {
     }
 
     async fn send_with_retries(&self, request: Request) -> Result<Response, String> {
-        for retry in 0..self.retries.max {
-            let response = self.send_to_any(&request).await?;
-            if !RETRIABLE.contains(&response.status) {
-                return Ok(response);
+        let mut pending = Pending::default();
+        let mut retry = 0;
+        loop {
+            let may_retry = retry < self.retries.max;
+            let outcome = self.send_to_any(&request, &mut pending, may_retry).await;
+
+            let status = outcome.as_ref().ok().map(|response| response.status);
+            let busy_status = status.filter(|status| RETRIABLE.contains(status));
+            *self.busy_status.lock() = busy_status;
+            if busy_status.is_none() || !may_retry {
+                return outcome;
             }
+
             tokio::time::sleep(self.retries.wait(retry)).await;
+            retry += 1;
         }
-        self.send_to_any(&request).await
     }
 
-    async fn send_to_any(&self, request: &Request) -> Result<Response, String> {
+    async fn send_to_any<'a>(
+        &'a self,
+        request: &'a Request,
+        pending: &mut Pending<'a>,
+        may_retry: bool,
+    ) -> Result<Response, String> {
         let first = self.preferred.load(Ordering::Relaxed);
-        let mut unasked = (first..self.instances.len()).chain(0..first);
-        let mut pending = FuturesUnordered::new();
+        let in_order = (first..self.instances.len()).chain(0..first);
+        let mut unasked =
+            Vec::from_iter(in_order.filter(|index| !pending.instances.contains(index))).into_iter();
         let mut failure = Err(UNREACHABLE.to_owned());
 
         loop {
-            let ask = |index| async move { (index, self.send_to(&self.instances[index], request).await) };
-            pending.extend(unasked.next().map(ask));
+            match unasked.next() {
+                Some(index) => {
+                    let exchange =
+                        async move { (index, self.send_to(&self.instances[index], request).await) };
+                    pending.exchanges.push(exchange.boxed());
+                    pending.instances.insert(index);
+                }
+                None if may_retry && failure.is_ok() => return failure,
+                None => {}
+            }
 
             // A write is never under way at two instances.
             let patience = if request.method == "GET" { FAILOVER_DELAY } else { TIMEOUT * 2 };
-            match tokio::time::timeout(patience, pending.next()).await {
-                Ok(None) => return failure,
-                Ok(Some((index, Ok(response)))) if !RETRIABLE.contains(&response.status) => {
-                    self.preferred.store(index, Ordering::Relaxed);
-                    return Ok(response);
-                }
-                // The response of a busy instance is kept, because it is worth a retry.
-                Ok(Some((_, outcome))) => failure = failure.or(outcome),
-                Err(_elapsed) => {}
+            let Ok(finished) = tokio::time::timeout(patience, pending.exchanges.next()).await else {
+                continue;
+            };
+            let Some((index, outcome)) = finished else { return failure };
+            pending.instances.remove(&index);
+
+            if outcome.as_ref().is_ok_and(|response| !RETRIABLE.contains(&response.status)) {
+                self.preferred.store(index, Ordering::Relaxed);
+                return outcome;
             }
+            // The response of a busy instance is kept, because it is worth a retry.
+            failure = failure.or(outcome);
         }
     }
 
@@ -192,6 +226,10 @@ impl Remote {
 impl Transport for Remote {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, String>> {
         self.send_with_retries(request).boxed()
+    }
+
+    fn busy_status(&self) -> Option<u16> {
+        *self.busy_status.lock()
     }
 }
 

@@ -63,6 +63,11 @@ impl FailedIds {
 pub trait Transport: Send + Sync {
     /// Fails only if there is no response.
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, String>>;
+
+    /// The status of the last response, if that was a reason to try again.
+    fn busy_status(&self) -> Option<u16> {
+        None
+    }
 }
 
 /// A client that remembers the schemas of ids. Its errors are messages for the user.
@@ -183,6 +188,7 @@ impl Schemas {
                 id: id.number(),
                 format,
                 message: codec.as_ref().ok().and_then(|codec| codec.message_of(&payload)),
+                has_unknown_fields: codec.as_ref().is_ok_and(|codec| codec.has_unknown_fields(&payload)),
                 json: codec.and_then(|codec| codec.decode(&payload, style)),
             })
         }
@@ -204,6 +210,24 @@ impl Schemas {
             Err(why) if why.ends_with(SUBJECT_NOT_FOUND) => Ok(false),
             found => found.map(|_| true),
         }
+    }
+
+    /// The subjects that a name such as `TOPIC-value` can mean: that of the default context, or else those of the others.
+    pub async fn subjects_named(&self, name: &str) -> Result<Vec<String>, String> {
+        let versions = format!("{}/versions", subject_path(name));
+        if self.call::<Value>("GET", &versions, None).await?.is_some() {
+            return Ok(vec![name.to_owned()]);
+        }
+
+        // Not every registry lets every user list its subjects.
+        let response =
+            self.transport.send(Request::new("GET", "/subjects", MEDIA_TYPE, Bytes::new())).await?;
+        if matches!(response.status, 401 | 403 | 404) {
+            return Ok(Vec::new());
+        }
+        let mut subjects: Vec<String> = parse_response(response)?;
+        subjects.retain(|subject| split_context(subject).1 == name);
+        Ok(subjects)
     }
 
     /// The id of a subject's latest version.

@@ -61,6 +61,8 @@ pub struct Decoded {
     pub format: &'static str,
     /// The full name of the Protobuf message.
     pub message: Option<String>,
+    /// See [`Codec::has_unknown_fields`].
+    pub has_unknown_fields: bool,
     /// The content as JSON, or why it cannot be decoded.
     pub json: Result<String, String>,
 }
@@ -69,7 +71,13 @@ impl Decoded {
     /// The result where there is no registry to ask.
     pub fn without_registry(data: &[u8], header: Option<&[u8]>, why: &str) -> Option<Self> {
         let (id, _) = SchemaId::split(data, header)?;
-        Some(Self { id: id.number(), format: "", message: None, json: Err(why.to_owned()) })
+        Some(Self {
+            id: id.number(),
+            format: "",
+            message: None,
+            has_unknown_fields: false,
+            json: Err(why.to_owned()),
+        })
     }
 }
 
@@ -150,8 +158,18 @@ impl Codec {
         self.parsed.encode(json, options)
     }
 
+    /// Whether a Protobuf payload has fields that the schema does not declare, and that its JSON therefore lacks.
+    pub fn has_unknown_fields(&self, payload: &[u8]) -> bool {
+        matches!(&self.parsed, Parsed::Protobuf(schema) if schema.has_unknown_fields(payload))
+    }
+
     /// Turns a payload into the value of the header that names its schema, and the data that remains.
     pub fn with_header(&self, guid: Uuid, payload: &[u8]) -> (Vec<u8>, Vec<u8>) {
+        self.with_id_in_header(SchemaId::Guid(guid), payload)
+    }
+
+    /// Like [`Self::with_header`], for either kind of id.
+    pub fn with_id_in_header(&self, id: SchemaId, payload: &[u8]) -> (Vec<u8>, Vec<u8>) {
         let mut data = payload;
         if self.format() == Format::Protobuf {
             let count = read_zigzag(&mut data).unwrap_or(0);
@@ -159,7 +177,11 @@ impl Codec {
         }
 
         let indexes = &payload[..payload.len() - data.len()];
-        ([&[1], &guid.as_bytes()[..], indexes].concat(), data.to_vec())
+        let header = match id {
+            SchemaId::Number(id) => SchemaId::join(id, indexes),
+            SchemaId::Guid(guid) => [&[1], &guid.as_bytes()[..], indexes].concat(),
+        };
+        (header, data.to_vec())
     }
 
     /// The payload for data that names neither its schema nor its Protobuf message.
@@ -265,7 +287,14 @@ impl Decoder {
             self.codecs.keep(id, parsed.map(|parsed| Codec::new(parsed, Vec::new(), &self.budget)))
         });
         let message = codec.as_ref().ok().and_then(|codec| codec.message_of(&payload));
+        let has_unknown_fields = codec.as_ref().is_ok_and(|codec| codec.has_unknown_fields(&payload));
         let json = codec.and_then(|codec| codec.decode(&payload, self.style));
-        Some(Decoded { id: schema.id, format: schema.content.format.name(), message, json })
+        Some(Decoded {
+            id: schema.id,
+            format: schema.content.format.name(),
+            message,
+            has_unknown_fields,
+            json,
+        })
     }
 }

@@ -10,7 +10,9 @@ mod lenient;
 mod options;
 mod print;
 mod render;
+mod scan;
 mod size;
+mod write;
 
 use std::collections::BTreeSet;
 

@@ -95,3 +95,29 @@ async fn id_and_references_are_resolved_in_the_context_of_the_subject() {
         assert_eq!(codec.decode(&[0, 0], Style::Readable).unwrap(), r#""PAID""#);
     }
 }
+
+#[tokio::test]
+async fn retry_does_not_wait_for_an_instance_that_hangs() {
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let count = AtomicUsize::new(0);
+    let busy_once =
+        serve(move |_| if count.fetch_add(1, Ordering::Relaxed) == 0 { (503, Value::Null) } else { found() });
+
+    let schemas = client(&format!("http://{},{busy_once}", hanging.local_addr().unwrap()), &[]);
+    let latest = tokio::time::timeout(Duration::from_secs(10), schemas.latest("orders-value")).await;
+    assert_eq!(latest, Ok(Ok(7)));
+}
+
+#[tokio::test]
+async fn subject_is_found_in_another_context_unless_the_default_one_has_it() {
+    let url = serve(|head| match head.split(' ').nth(1).unwrap() {
+        "/subjects" => (200, json!([":.shop:orders-value", ":.shop:users-value", "users-value"])),
+        "/subjects/users-value/versions" => (200, json!([1])),
+        _ => (404, json!({"error_code": 40401, "message": "Not found"})),
+    });
+
+    let schemas = client(&url, &[]);
+    assert_eq!(schemas.subjects_named("orders-value").await.unwrap(), [":.shop:orders-value"]);
+    assert_eq!(schemas.subjects_named("users-value").await.unwrap(), ["users-value"]);
+    assert_eq!(schemas.subjects_named("logs-value").await.unwrap(), [""; 0]);
+}

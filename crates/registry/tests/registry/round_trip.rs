@@ -244,3 +244,48 @@ fn string_must_be_valid_for_its_logical_type() {
         assert!(encode(r#""123e4567-e89b-12d3-a456-426614174000""#).is_ok());
     }
 }
+
+const MAPS: &str =
+    "syntax = 'proto3'; import 'google/protobuf/any.proto'; import 'google/protobuf/struct.proto';
+    message M { map<string, int32> counts = 1; double ratio = 2; repeated M parts = 3;
+                google.protobuf.Struct free = 4; google.protobuf.Any any = 5; }";
+
+#[test]
+fn protobuf_map_keeps_its_order_at_any_depth() {
+    let codec = codec(Format::Protobuf, MAPS);
+    let map = r#"{"e":1,"a":0,"d":3,"":4,"b":5}"#;
+    let fields = format!(r#""counts":{map},"ratio":0.0,"parts":[]"#);
+    let free = r#"{"z":"1","y":[{"c":true,"a":null,"b":"2"}],"x":{}}"#;
+    let text = format!(
+        r#"{{"counts":{map},"ratio":0.0,"parts":[{{{fields}}}],"free":{free},"any":{{"@type":"a/M",{fields}}}}}"#
+    );
+
+    let bytes = codec.encode(&text, &EncodeOptions::new(Style::Readable)).unwrap();
+    assert!(bytes.starts_with(b"\0\x0a\x05\x0a\x01e\x10\x01\x0a\x05\x0a\x01a\x10\0"), "{bytes:?}");
+    assert_eq!(codec.decode(&bytes, Style::Readable).unwrap(), text);
+}
+
+#[test]
+fn protobuf_negative_zero_is_no_default() {
+    let codec = codec(Format::Protobuf, MAPS);
+    let bytes = b"\0\x11\0\0\0\0\0\0\0\x80";
+    let shown = codec.decode(bytes, Style::Readable).unwrap();
+    assert_eq!(codec.encode(&shown, &EncodeOptions::new(Style::Readable)).unwrap(), bytes);
+}
+
+#[test]
+fn unknown_protobuf_field_is_found_at_any_depth() {
+    let codec = codec(Format::Protobuf, MAPS);
+    assert!(codec.has_unknown_fields(b"\0\x48\x01"));
+    assert!(codec.has_unknown_fields(b"\0\x1a\x02\x48\x01"));
+    assert!(!codec.has_unknown_fields(b"\0\x1a\x07\x0a\x05\x0a\x01e\x10\x01"));
+}
+
+#[test]
+fn decimal_beyond_its_precision_is_shown_as_bytes() {
+    let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2});
+    let codec = codec(Format::Avro, json!(["null", decimal]));
+    let bytes = b"\x02\x06\x7f\xff\xff";
+    let shown = codec.decode(bytes, Style::Readable).unwrap();
+    assert_eq!(codec.encode(&shown, &EncodeOptions::new(Style::Readable)).unwrap(), bytes);
+}

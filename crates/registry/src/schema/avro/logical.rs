@@ -48,6 +48,10 @@ pub(super) fn allows(properties: &Object, text: &str) -> bool {
     name(properties) != Some("uuid") || text.parse::<uuid::fmt::Hyphenated>().is_ok()
 }
 
+fn fits(unscaled: &BigInt, precision: Option<usize>) -> bool {
+    precision.is_none_or(|digits| unscaled.magnitude().to_string().len() <= digits)
+}
+
 impl Temporal {
     pub(super) fn of(properties: &Object) -> Option<Self> {
         Some(match name(properties)? {
@@ -109,7 +113,10 @@ impl Binary {
 
     pub(super) fn format(self, bytes: &[u8]) -> Option<Json> {
         match self {
-            Self::Decimal { scale, .. } => decimal(bytes, scale).map(Json::Number),
+            Self::Decimal { precision, scale } => {
+                let number = decimal(bytes, scale)?;
+                fits(&BigInt::from_signed_bytes_be(bytes), precision).then_some(Json::Number(number))
+            }
             Self::Uuid => Some(Json::String(Uuid::from_slice(bytes).ok()?.to_string())),
         }
     }
@@ -118,10 +125,8 @@ impl Binary {
     pub(super) fn parse(self, value: &Json, size: usize) -> Option<Vec<u8>> {
         match (self, value) {
             (Self::Decimal { precision, scale }, Json::Number(literal)) => {
-                let fits = |unscaled: &BigInt| {
-                    precision.is_none_or(|digits| unscaled.magnitude().to_string().len() <= digits)
-                };
-                let unscaled = rescaled(parse_decimal(literal)?, scale).filter(fits)?;
+                let unscaled =
+                    rescaled(parse_decimal(literal)?, scale).filter(|unscaled| fits(unscaled, precision))?;
 
                 let (bytes, sign) =
                     (unscaled.to_signed_bytes_be(), if unscaled < BigInt::ZERO { 0xff } else { 0 });

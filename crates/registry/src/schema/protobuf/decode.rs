@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::ser::Formatter;
 
-use super::{Schema, print, size};
+use super::{Schema, print, scan, size};
 use crate::limits::{NESTING, TOO_LARGE_VALUE};
 use crate::schema::notation::Style;
 use crate::schema::varint::read_zigzag;
@@ -35,6 +35,10 @@ impl Schema {
         message.ok_or_else(|| "the schema does not have the record's message".to_owned())
     }
 
+    pub(crate) fn has_unknown_fields(&self, mut payload: &[u8]) -> bool {
+        self.take_message(&mut payload).is_ok_and(|message| scan::has_unknown_fields(&message, payload, 0))
+    }
+
     pub(in crate::schema) fn decode(&self, mut payload: &[u8], style: Style) -> Result<String, String> {
         let message = self.take_message(&mut payload)?;
 
@@ -50,7 +54,7 @@ impl Schema {
 
         let limit = style.output_limit(payload.len());
         if style != Style::Compact {
-            return print::message(&value, style, limit);
+            return print::message(&value, payload, style, limit);
         }
 
         let output = Output { bytes: Vec::new(), limit };

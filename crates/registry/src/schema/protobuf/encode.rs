@@ -2,12 +2,11 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use prost_reflect::prost::Message;
 use prost_reflect::{Cardinality, DynamicMessage, Kind, MessageDescriptor, Syntax};
 use serde_path_to_error::{Deserializer, Track};
 
 use super::print::{has_special_form, wrapped_field};
-use super::{DECIMAL, Schema};
+use super::{DECIMAL, Schema, write};
 use crate::json::Json;
 use crate::schema::Mismatch;
 use crate::schema::notation::{EncodeOptions, parse_decimal, rescaled};
@@ -56,7 +55,8 @@ impl Schema {
             }
         }
 
-        output.extend(parse(descriptor, &json.compact(str::to_owned))?.encode_to_vec());
+        let message = parse(descriptor, &json.compact(str::to_owned))?;
+        output.extend(write::message(&message, Some(&json)));
         Ok(output)
     }
 }

@@ -1,6 +1,9 @@
 //! Writes a Protobuf message as JSON with its defaults.
 //!
 //! The library's serializer cannot be used for this: it fails at an unknown `Any`, and prints maps in a random order.
+//! Each value comes with the `pieces` of bytes that it was decoded from, which have the order of its maps.
+
+use std::collections::HashMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,6 +12,7 @@ use prost_reflect::{
 };
 
 use super::DECIMAL;
+use super::scan::{Contents, packed_type};
 use crate::json::write_string;
 use crate::limits::{NESTING, TOO_LARGE_VALUE};
 use crate::schema::notation::{Style, decimal};
@@ -16,6 +20,7 @@ use crate::schema::notation::{Style, decimal};
 /// The files whose types have a JSON form of their own, apart from `Any`.
 const SPECIAL_FILES: [&str; 5] =
     ["duration.proto", "field_mask.proto", "struct.proto", "timestamp.proto", "wrappers.proto"];
+pub(super) const STRUCT_FILE: &str = "google/protobuf/struct.proto";
 pub(super) const ANY: &str = "google.protobuf.Any";
 
 struct Printer {
@@ -25,9 +30,14 @@ struct Printer {
     depth: usize,
 }
 
-pub(super) fn message(message: &DynamicMessage, style: Style, limit: usize) -> Result<String, String> {
+pub(super) fn message(
+    message: &DynamicMessage,
+    bytes: &[u8],
+    style: Style,
+    limit: usize,
+) -> Result<String, String> {
     let mut printer = Printer { style, output: String::new(), limit, depth: 0 };
-    printer.message(message)?;
+    printer.message(message, &[bytes])?;
     Ok(printer.output)
 }
 
@@ -45,10 +55,29 @@ pub(super) fn wrapped_field(message: &MessageDescriptor) -> Option<FieldDescript
     field.filter(|_| message.parent_file().name() == "google/protobuf/wrappers.proto")
 }
 
+/// The field that a `Struct`, a `ListValue`, or a `Value` with one of them is written as.
+fn container_field(message: &DynamicMessage) -> Option<FieldDescriptor> {
+    let descriptor = Some(message.descriptor()).filter(|one| one.parent_file().name() == STRUCT_FILE)?;
+    let is_set = |field: &FieldDescriptor| !field.supports_presence() || message.has_field(field);
+    descriptor.fields().find(|field| field.kind().as_message().is_some() && is_set(field))
+}
+
+/// The key of a map in JSON.
+pub(super) fn key_text(key: &MapKey) -> String {
+    match key {
+        MapKey::String(text) => text.clone(),
+        other => Value::from(other.clone()).to_string(),
+    }
+}
+
 impl Printer {
-    fn message(&mut self, message: &DynamicMessage) -> Result<(), String> {
-        if let Some(field) = wrapped_field(&message.descriptor()) {
-            return self.value(&message.get_field(&field), &field.kind());
+    fn message(&mut self, message: &DynamicMessage, pieces: &[&[u8]]) -> Result<(), String> {
+        if let Some(field) = wrapped_field(&message.descriptor()).or_else(|| container_field(message)) {
+            return self.value(
+                &message.get_field(&field),
+                &field.kind(),
+                Contents::of(pieces).get(field.number()),
+            );
         }
         if let Some(text) = self.special(message) {
             self.output.push_str(&text);
@@ -56,7 +85,10 @@ impl Printer {
         }
 
         let is_any = message.descriptor().full_name() == ANY;
-        self.nested(['{', '}'], |printer| if is_any { printer.any(message) } else { printer.fields(message) })
+        self.nested(
+            ['{', '}'],
+            |printer| if is_any { printer.any(message) } else { printer.fields(message, pieces) },
+        )
     }
 
     /// Returns `None` also for a value that is out of range, which is then shown with its fields.
@@ -70,19 +102,20 @@ impl Printer {
         has_special_form(&message.descriptor()).then(|| serde_json::to_string(message).ok())?
     }
 
-    fn fields(&mut self, message: &DynamicMessage) -> Result<(), String> {
+    fn fields(&mut self, message: &DynamicMessage, pieces: &[&[u8]]) -> Result<(), String> {
+        let contents = Contents::of(pieces);
         for field in message
             .descriptor()
             .fields()
             .filter(|field| !field.supports_presence() || message.has_field(field))
         {
             self.key(if self.style == Style::Console { field.json_name() } else { field.name() });
-            self.value(&message.get_field(&field), &field.kind())?;
+            self.value(&message.get_field(&field), &field.kind(), contents.get(field.number()))?;
         }
 
         for (extension, value) in message.extensions() {
             self.key(extension.json_name());
-            self.value(value, &extension.kind())?;
+            self.value(value, &extension.kind(), contents.get(extension.number()))?;
         }
         Ok(())
     }
@@ -90,7 +123,7 @@ impl Printer {
     fn any(&mut self, any: &DynamicMessage) -> Result<(), String> {
         let [url, bytes] = [1, 2].map(|number| any.get_field_by_number(number));
         let (Some(Value::String(url)), Some(Value::Bytes(bytes))) = (url.as_deref(), bytes.as_deref()) else {
-            return self.fields(any);
+            return self.fields(any, &[]);
         };
         if url.is_empty() && bytes.is_empty() {
             return Ok(());
@@ -98,30 +131,31 @@ impl Printer {
         self.key("@type");
         write_string(&mut self.output, url);
 
-        let known =
-            any.descriptor().parent_pool().get_message_by_name(url.rsplit('/').next().unwrap_or_default());
+        let known = packed_type(&any.descriptor(), url);
         let is_plain =
             known.as_ref().is_some_and(|known| !has_special_form(known) && known.full_name() != ANY);
         match known.and_then(|known| DynamicMessage::decode(known, bytes.clone()).ok()) {
-            Some(inner) if is_plain => self.fields(&inner),
+            Some(inner) if is_plain => self.fields(&inner, &[bytes]),
             inner => {
                 self.key("value");
-                self.value(&inner.map_or(Value::Bytes(bytes.clone()), Value::Message), &Kind::Bytes)
+                self.value(&inner.map_or(Value::Bytes(bytes.clone()), Value::Message), &Kind::Bytes, &[bytes])
             }
         }
     }
 
-    fn value(&mut self, value: &Value, kind: &Kind) -> Result<(), String> {
+    fn value(&mut self, value: &Value, kind: &Kind, pieces: &[&[u8]]) -> Result<(), String> {
         if self.depth > NESTING || self.output.len() > self.limit {
             return Err(TOO_LARGE_VALUE.to_owned());
         }
 
         let quote = if self.style.is_console() { "\"" } else { "" };
         let text = match value {
-            Value::Message(message) => return self.message(message),
-            Value::List(items) => return self.nested(['[', ']'], |printer| printer.items(items, kind)),
+            Value::Message(message) => return self.message(message, pieces),
+            Value::List(items) => {
+                return self.nested(['[', ']'], |printer| printer.items(items, kind, pieces));
+            }
             Value::Map(entries) => {
-                return self.nested(['{', '}'], |printer| printer.entries(entries.iter().collect(), kind));
+                return self.nested(['{', '}'], |printer| printer.entries(entries, kind, pieces));
             }
             Value::String(text) => {
                 write_string(&mut self.output, text);
@@ -147,23 +181,35 @@ impl Printer {
         Ok(())
     }
 
-    fn items(&mut self, items: &[Value], kind: &Kind) -> Result<(), String> {
-        items.iter().try_for_each(|item| {
+    fn items(&mut self, items: &[Value], kind: &Kind, pieces: &[&[u8]]) -> Result<(), String> {
+        items.iter().enumerate().try_for_each(|(index, item)| {
             self.separate();
-            self.value(item, kind)
+            self.value(item, kind, pieces.get(index..=index).unwrap_or_default())
         })
     }
 
-    fn entries(&mut self, mut entries: Vec<(&MapKey, &Value)>, entry: &Kind) -> Result<(), String> {
-        let kind = entry.as_message().map_or(Kind::Bytes, |entry| entry.map_entry_value_field().kind());
-        entries.sort_by_key(|(key, _)| *key);
+    fn entries(
+        &mut self,
+        map: &HashMap<MapKey, Value>,
+        entry: &Kind,
+        pieces: &[&[u8]],
+    ) -> Result<(), String> {
+        let Some(entry) = entry.as_message() else { return Ok(()) };
+        let kind = entry.map_entry_value_field().kind();
 
-        entries.into_iter().try_for_each(|(key, value)| {
-            match key {
-                MapKey::String(text) => self.key(text),
-                other => self.key(&Value::from(other.clone()).to_string()),
-            }
-            self.value(value, &kind)
+        let key_of = |piece: &[u8]| {
+            let decoded = DynamicMessage::decode(entry.clone(), piece).ok()?;
+            decoded.get_field(&entry.map_entry_key_field()).into_owned().into_map_key()
+        };
+        let positions = pieces.iter().enumerate().filter_map(|(index, piece)| Some((key_of(piece)?, index)));
+        let positions: HashMap<_, _> = positions.collect();
+        let mut entries = Vec::from_iter(map.iter().map(|(key, value)| (positions.get(key), key, value)));
+        entries.sort_by_key(|(position, key, _)| (*position, *key));
+
+        entries.into_iter().try_for_each(|(position, key, value)| {
+            let contents = Contents::of(position.map_or(&[], |index| &pieces[*index..=*index]));
+            self.key(&key_text(key));
+            self.value(value, &kind, contents.get(entry.map_entry_value_field().number()))
         })
     }
 
