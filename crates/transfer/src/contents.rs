@@ -27,6 +27,8 @@ pub(crate) struct Contents {
     oldest: Found<i64>,
     newest: Found<i64>,
     keyless_line: Option<u64>,
+    /// Whether the partition of any record depends on its key.
+    pub(crate) needs_partitioner: bool,
     /// About how many bytes each partition gets, or all together for the records that name none.
     bytes: BTreeMap<Option<i32>, i64>,
     /// The size of the largest record in a batch of its own.
@@ -80,6 +82,7 @@ impl Contents {
         self.records += 1;
         self.largest = self.largest.max(HEADER_SIZE + size);
         *self.bytes.entry(record.partition).or_default() += size as i64;
+        self.needs_partitioner |= record.key.is_some() && record.partition.is_none();
         self.keyless_line = self.keyless_line.or(record.key.is_none().then_some(line));
     }
 

@@ -3,6 +3,7 @@
 //! The file is read twice: first to check it, and then to write it.
 
 mod ledger;
+mod placement;
 mod target;
 mod write;
 
@@ -38,9 +39,9 @@ pub struct Options {
     /// Write to the topic even if it already has records
     #[arg(long)]
     append: bool,
-    /// How to hash the keys of records that name no partition
-    #[arg(long, value_name = "HASH", default_value = "murmur2")]
-    partitioner: Partitioner,
+    /// How to hash the keys of records that name no partition; default: like the topic's records, or murmur2
+    #[arg(long, value_name = "HASH")]
+    partitioner: Option<Partitioner>,
     /// Leave out the offsets of groups that the file has
     #[arg(long)]
     no_groups: bool,
@@ -82,6 +83,12 @@ pub async fn run(
     let codec = contents.check(&mut lines, &mut encoder, &target.outline).await?;
     let mut schemas = plan_schemas(cluster, &mut contents, &topic, &lines).await?;
     check_groups(&admin, &contents.groups, &target).await?;
+    let partitioner = match (options.partitioner, target.outline.partitions) {
+        (None, Some(count @ 2..)) if target.has_records && contents.needs_partitioner => {
+            placement::recognize(cluster, &topic, count, report).await?
+        }
+        (chosen, _) => chosen.unwrap_or_default(),
+    };
 
     schemas.steps().chain(target.steps()).for_each(|step| report(&step));
     let how = if encoder.has_encoded.contains(&true) { ", encoded with its schemas" } else { "" };
@@ -105,7 +112,7 @@ pub async fn run(
         topic: &topic,
         outline: &target.outline,
         codec,
-        partitioner: options.partitioner,
+        partitioner,
         largest: contents.largest,
         stop: on_writing(),
     };

@@ -25,7 +25,7 @@ use utoipa::ToSchema;
 
 pub(crate) use self::encode::Writer;
 pub use self::encode::{Encoder, Invalid, Texts};
-pub use self::partitioning::{Partitioner, Partitioning};
+pub use self::partitioning::{Partitioner, Partitioning, SAMPLED_OFFSETS, SAMPLED_PARTITIONS};
 pub use self::write::{Datum, Place, write};
 
 /// The errors that prove that a leader has not appended a batch. Any other error, even NOT_LEADER_OR_FOLLOWER,

@@ -11,7 +11,7 @@ use protocol::batch::RecordRef;
 use registry::{Codec, EncodeOptions, SchemaId, Schemas, Style};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use transfer::record::{Content, Partitioner};
+use transfer::record::{Content, Partitioner, SAMPLED_OFFSETS, SAMPLED_PARTITIONS, SCHEMA_HEADERS};
 
 use super::changes::ordinary_topic;
 use crate::log::{Log, read_blocking, walk};
@@ -19,9 +19,7 @@ use crate::problem::Problem;
 use crate::source::{Source, Written};
 use crate::views::topics::check_partition;
 
-/// The partitioner is recognized by the keys at the last offsets of a few partitions.
-const SAMPLED_PARTITIONS: usize = 8;
-const SAMPLED_OFFSETS: i64 = 20;
+/// A longer key is not used to recognize the partitioner.
 const SAMPLED_KEY_BYTES: usize = 64 * 1024;
 
 #[derive(Deserialize)]
@@ -50,7 +48,29 @@ pub(super) enum Request {
 pub(super) enum Datum {
     Text(String),
     Base64(String),
-    Json { schema: SchemaChoice, text: String },
+    Json {
+        schema: SchemaChoice,
+        text: String,
+        #[serde(default)]
+        naming: Naming,
+    },
+}
+
+/// How a record names its schema.
+#[derive(Clone, Copy, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Naming {
+    #[default]
+    Prefix,
+    GuidInHeader,
+    IdInHeader,
+}
+
+/// The bytes of a key or a value.
+struct Encoded {
+    data: Vec<u8>,
+    /// The value of the header that names its schema.
+    header: Option<Vec<u8>>,
 }
 
 /// The defaults are the latest version and its first message.
@@ -73,6 +93,8 @@ pub(super) struct Example {
 pub(super) struct Placement {
     /// `None` if there are no keys, or no partitioner explains them.
     partitioner: Option<Partitioner>,
+    /// The others that explain them just as well, but would place other keys differently.
+    alternatives: Vec<Partitioner>,
     keys: usize,
     /// How many of the keys are where the partitioner puts them.
     agreeing: usize,
@@ -101,13 +123,16 @@ pub(super) async fn run(shared: Arc<dyn Source>, request: Request) -> Result<Wri
             check_partition(&topic.name, topic.partitions.len(), partition.unwrap_or(0))?;
 
             let schemas = Schemas::new(shared.clone());
-            let content = Content {
-                partition,
-                timestamp: None,
-                key: encode(&schemas, "key", key).await?,
-                value: encode(&schemas, "value", value).await?,
-                headers: headers.into_iter().map(|(name, value)| (name.into(), Some(value.into()))).collect(),
-            };
+            let parts = [encode(&schemas, "key", key).await?, encode(&schemas, "value", value).await?];
+            let mut headers: Vec<(Vec<u8>, _)> =
+                headers.into_iter().map(|(name, value)| (name.into(), Some(value.into()))).collect();
+            for (name, part) in SCHEMA_HEADERS.into_iter().zip(&parts) {
+                let header = part.as_ref().and_then(|part| part.header.clone());
+                headers.extend(header.map(|header| (name.into(), Some(header))));
+            }
+
+            let [key, value] = parts.map(|part| Some(part?.data));
+            let content = Content { partition, timestamp: None, key, value, headers };
             write(source, &topic, partitioner, content).await
         }
         Request::Resend { topic, partition, offset, to } => {
@@ -158,9 +183,11 @@ pub(super) async fn placement(source: &dyn Source, topic: &Topic) -> Result<Plac
         let found = filled
             .flat_map(|(name, log)| newest_keys(&log).into_iter().map(move |key| (key, name.partition)));
         let found = Vec::from_iter(found);
-        let partitioner = Partitioner::recognize(&found, count);
+        let mut fitting = Partitioner::fitting(&found, count).into_iter();
+        let partitioner = fitting.next();
+        let alternatives = if count > 1 { fitting.collect() } else { Vec::new() };
         let agreeing = partitioner.map_or(0, |partitioner| partitioner.agreement(&found, count));
-        Placement { partitioner, keys: found.len(), agreeing }
+        Placement { partitioner, alternatives, keys: found.len(), agreeing }
     })
     .await
 }
@@ -185,19 +212,32 @@ pub(super) async fn example(schemas: &Schemas, choice: SchemaChoice) -> Result<E
     Ok(Example { messages: codec.messages(), text: of_message.unwrap_or_else(|| codec.example()) })
 }
 
-async fn encode(schemas: &Schemas, part: &str, datum: Option<Datum>) -> Result<Option<Vec<u8>>, Problem> {
+async fn encode(schemas: &Schemas, part: &str, datum: Option<Datum>) -> Result<Option<Encoded>, Problem> {
     let invalid = |why: String| Problem::invalid(part, format!("The {part} is invalid: {why}"));
-    Ok(Some(match datum {
+    let data = match datum {
         None => return Ok(None),
         Some(Datum::Text(text)) => text.into(),
         Some(Datum::Base64(text)) => STANDARD.decode(text).map_err(|error| invalid(error.to_string()))?,
-        Some(Datum::Json { schema, text }) => {
+        Some(Datum::Json { schema, text, naming }) => {
             let (id, codec) = schema.load(schemas).await?;
             let options = EncodeOptions { message: schema.message, ..EncodeOptions::new(Style::Readable) };
-            let payload = read_blocking(move || codec.encode(&text, &options)).await?;
-            SchemaId::join(id, &payload.map_err(invalid)?)
+            let encoder = codec.clone();
+            let payload = read_blocking(move || encoder.encode(&text, &options)).await?.map_err(invalid)?;
+
+            let in_header = match naming {
+                Naming::Prefix => {
+                    return Ok(Some(Encoded { data: SchemaId::join(id, &payload), header: None }));
+                }
+                Naming::IdInHeader => SchemaId::Number(id),
+                Naming::GuidInHeader => {
+                    SchemaId::Guid(schemas.guid_of(id, &schema.subject).await.map_err(Problem::conflict)?)
+                }
+            };
+            let (header, data) = codec.with_id_in_header(in_header, &payload);
+            return Ok(Some(Encoded { data, header: Some(header) }));
         }
-    }))
+    };
+    Ok(Some(Encoded { data, header: None }))
 }
 
 /// The record's own bytes. The page may have only a decoded or truncated form.

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use registry::{Codec, EncodeOptions, SchemaId, Schemas, Style, split_context, subject_path, subject_query};
-use serde::Deserialize;
+use registry::{Codec, EncodeOptions, SchemaId, Schemas, Style, split_context, subject_query};
 use serde_json::value::RawValue;
 
 use super::{Content, JsonRecord, PARTS, RecordHeader, SCHEMA_HEADERS};
@@ -226,14 +225,20 @@ impl<'a> Encoder<'a> {
     }
 }
 
-async fn latest(registry: &Schemas, subject: &str) -> Result<Option<Writer>, String> {
-    #[derive(Deserialize)]
-    struct Latest {
-        id: i32,
-    }
+async fn latest(registry: &Schemas, name: &str) -> Result<Option<Writer>, String> {
+    let subjects = registry.subjects_named(name).await?;
+    let subject = match &subjects[..] {
+        [] => return Ok(None),
+        [subject] => subject,
+        several => {
+            return Err(format!(
+                "its subject can be {}. Add /contexts/NAME to the registry's URL",
+                several.join(" or ")
+            ));
+        }
+    };
 
-    let target = format!("{}/versions/latest", subject_path(subject));
-    let Some(Latest { id }) = registry.call("GET", &target, None).await? else { return Ok(None) };
+    let id = registry.latest(subject).await?;
     Ok(Some(Writer { id, codec: registry.for_writing(id, subject).await? }))
 }
 

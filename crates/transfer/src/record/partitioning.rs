@@ -3,11 +3,18 @@
 //! Clients hash keys differently. With another hash, the records of a key are no longer in order, and a
 //! tombstone does not remove them.
 
+use std::fmt;
+
 use clap::ValueEnum;
 use client::KeyHash;
 use serde::{Deserialize, Serialize};
 
 use super::Content;
+
+/// The partitioner of a topic is recognized by the keys of this many partitions.
+pub const SAMPLED_PARTITIONS: usize = 8;
+/// In each of them, this many of the last offsets are read.
+pub const SAMPLED_OFFSETS: i64 = 20;
 
 const FNV_OFFSET_BASIS: u32 = 0x811c_9dc5;
 const FNV_PRIME: u32 = 0x0100_0193;
@@ -44,11 +51,21 @@ impl Partitioner {
         found.iter().filter(agrees).count()
     }
 
-    /// The one that explains where these keys were found. A few may have been written by hand, so three
-    /// quarters suffice. Among equally good ones, the default wins.
-    pub fn recognize(found: &[(Vec<u8>, i32)], count: i32) -> Option<Self> {
-        let best = Self::value_variants().iter().rev().max_by_key(|one| one.agreement(found, count))?;
-        (!found.is_empty() && 4 * best.agreement(found, count) >= 3 * found.len()).then_some(*best)
+    /// Those that explain best where these keys were found, with the default first. A few keys may have been
+    /// written by hand, so three quarters suffice.
+    pub fn fitting(found: &[(Vec<u8>, i32)], count: i32) -> Vec<Self> {
+        let all = Self::value_variants().iter().copied();
+        let best = all.clone().map(|one| one.agreement(found, count)).max().unwrap_or(0);
+        if found.is_empty() || 4 * best < 3 * found.len() {
+            return Vec::new();
+        }
+        all.filter(|one| one.agreement(found, count) == best).collect()
+    }
+}
+
+impl fmt::Display for Partitioner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.to_possible_value().map_or(Ok(()), |value| f.write_str(value.get_name()))
     }
 }
 
@@ -90,10 +107,15 @@ mod tests {
         let keys = || (0..40).map(|number| format!("user-{number}").into_bytes());
         for partitioner in Partitioner::value_variants() {
             let placed = keys().map(|key| (key.clone(), partitioner.partition(&key, 6).unwrap()));
-            assert_eq!(Partitioner::recognize(&Vec::from_iter(placed), 6), Some(*partitioner));
+            assert_eq!(Partitioner::fitting(&Vec::from_iter(placed), 6), [*partitioner]);
         }
-        assert_eq!(Partitioner::recognize(&Vec::from_iter(keys().map(|key| (key, 0))), 6), None);
-        assert_eq!(Partitioner::recognize(&[], 6), None);
+        assert_eq!(Partitioner::fitting(&Vec::from_iter(keys().map(|key| (key, 0))), 6), []);
+        assert_eq!(Partitioner::fitting(&[], 6), []);
+    }
+
+    #[test]
+    fn all_partitioners_that_fit_equally_well_are_named() {
+        assert_eq!(Partitioner::fitting(&[(b"key".to_vec(), 0)], 1), Partitioner::value_variants());
     }
 
     /// The published FNV-1a hash of `foobar` is 0xbf9cf968, which is negative as Sarama's `int32`.

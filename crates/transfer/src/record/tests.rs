@@ -78,3 +78,18 @@ fn line_that_cannot_give_the_original_record_is_rejected() {
         assert!(error.contains(why), "{line}: {error}");
     }
 }
+
+#[tokio::test]
+async fn value_that_an_import_could_not_restore_is_not_decoded() {
+    let uuid = r#"{"type": "string", "logicalType": "uuid"}"#;
+    let message = "syntax = 'proto3'; message M { int32 count = 1; }";
+    for (format, schema, payload, is_decoded) in [
+        (registry::Format::Avro, uuid, &b"\x08nope"[..], false),
+        (registry::Format::Protobuf, message, b"\0\x08\x01\x10\x01", false),
+        (registry::Format::Protobuf, message, b"\0\x08\x01", true),
+    ] {
+        let text = registry::SchemaText::new(format, schema.to_owned(), "[]").unwrap();
+        let codec = registry::Schemas::parse_with(text, Vec::new()).await.unwrap();
+        assert_eq!(Datum::decode(&codec, 1, payload).is_some(), is_decoded, "{payload:?}");
+    }
+}

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use base64::engine::general_purpose::STANDARD;
 use base64::write::EncoderWriter;
 use protocol::batch::HeaderRef;
-use registry::{Codec, Style};
+use registry::{Codec, EncodeOptions, Format, Style};
 use serde_json::value::RawValue;
 
 use super::PARTS;
@@ -49,15 +49,19 @@ impl<'a> Datum<'a> {
         json.and_then(|json| serde_json::from_slice(json).ok()).map_or(Self::Plain(bytes), Self::Json)
     }
 
-    /// Decodes a payload. Returns `None` if it does not fit the schema.
+    /// Decodes a payload. Returns `None` if it does not fit the schema, or if an import could not restore it from JSON.
     pub fn decode(codec: &Codec, schema: i32, payload: &[u8]) -> Option<Self> {
         // JSON has line breaks only between its tokens.
         let json = codec.decode(payload, Style::Readable).ok()?.replace(['\r', '\n'], " ");
-        Some(Self::Decoded {
-            json: RawValue::from_string(json).ok()?,
-            schema,
-            message: codec.other_message(payload),
-        })
+        let message = codec.other_message(payload);
+
+        // The payload of a JSON schema is its JSON, and base64 would only hide it.
+        let options = EncodeOptions { message: message.clone(), ..EncodeOptions::new(Style::Readable) };
+        let is_importable = codec.format() == Format::Json || codec.encode(&json, &options).is_ok();
+        if !is_importable || codec.has_unknown_fields(payload) {
+            return None;
+        }
+        Some(Self::Decoded { json: RawValue::from_string(json).ok()?, schema, message })
     }
 }
 

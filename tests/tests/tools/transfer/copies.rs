@@ -430,3 +430,27 @@ fn import_refuses_more_bytes_than_the_topic_retains() {
     );
     assert!(error.unwrap_err().contains("Raise its retention.bytes from 5000"));
 }
+
+#[test]
+fn appended_key_goes_to_the_partition_of_its_earlier_records() {
+    let kafka = Dev::start(&[]);
+    kafka.put("topics/t", json!({"partitions": 6}));
+    let input = Vec::from_iter(
+        (0..12).map(|number| json!({"key": format!("user-{number}"), "value": "a"}).to_string()),
+    );
+    let import = |options: &[&str]| {
+        run_with(kafka.bootstrap(), &[&["import", "-", "--topic", "t"], options].concat(), input.join("\n"))
+            .unwrap()
+    };
+    import(&["--partitioner", "crc32"]);
+    assert!(import(&["--append"]).contains("Hash keys with crc32"));
+
+    for record in records(&run(kafka.bootstrap(), &["export", "--topic", "t"]).unwrap()) {
+        let key = record["key"].as_str().unwrap();
+        assert_eq!(
+            record["partition"],
+            client::KeyHash::Crc32.partition(key.as_bytes(), 6).unwrap(),
+            "{key}"
+        );
+    }
+}

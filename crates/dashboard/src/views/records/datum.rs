@@ -77,6 +77,10 @@ pub(super) struct Datum<'a> {
     pub(super) schema: Option<(i32, &'static str)>,
     /// The Protobuf message that they name.
     pub(super) message: Option<String>,
+    /// The schema's id, if a header has it instead of the bytes.
+    pub(super) in_header: Option<SchemaId>,
+    /// Whether the bytes have Protobuf fields that the text lacks.
+    pub(super) has_unknown_fields: bool,
     /// Why the bytes are not shown in the form that they should have.
     pub(super) error: Option<String>,
 }
@@ -129,7 +133,16 @@ impl<'a> Datum<'a> {
     }
 
     fn new(bytes: &'a [u8], (form, text): Read<'a>) -> Self {
-        Self { bytes, form, text, schema: None, message: None, error: None }
+        Self {
+            bytes,
+            form,
+            text,
+            schema: None,
+            message: None,
+            in_header: None,
+            has_unknown_fields: false,
+            error: None,
+        }
     }
 
     fn failed(bytes: &'a [u8], why: String) -> Self {
@@ -160,16 +173,24 @@ impl<'a> Datum<'a> {
             }
         }
 
+        let in_header = header.map(|_| id);
         match registry.decode(bytes, header) {
-            Some(Decoded { id, format, message, json: Ok(json), .. }) => {
+            Some(Decoded { id, format, message, has_unknown_fields, json: Ok(json), .. }) => {
                 let text = json_text::compact(&json).into_owned().into();
-                Self { schema: Some((id, format)), message, ..Self::new(bytes, (Form::Json, text)) }
+                Self {
+                    schema: Some((id, format)),
+                    message,
+                    in_header,
+                    has_unknown_fields,
+                    ..Self::new(bytes, (Form::Json, text))
+                }
             }
             Some(Decoded { format: "", json: Err(why), .. }) => {
                 Self::failed(bytes, format!("schema {id} cannot be loaded: {why}"))
             }
             Some(Decoded { id, format, json: Err(why), .. }) => Self {
                 schema: Some((id, format)),
+                in_header,
                 ..Self::failed(bytes, format!("it does not fit its schema: {why}"))
             },
             None => Self::failed(bytes, format!("schema {id} is not in the registry")),

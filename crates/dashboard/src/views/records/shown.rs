@@ -76,6 +76,7 @@ struct ShownParts {
 
 /// A [`Datum`] in the response.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct Shown {
     form: Form,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -87,6 +88,11 @@ struct Shown {
     schema: Option<(i32, &'static str)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
+    /// The id or the GUID by which a header names the schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    in_header: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_unknown_fields: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
 }
@@ -94,8 +100,19 @@ struct Shown {
 impl Shown {
     fn of(datum: Datum<'_>, max_bytes: usize) -> Self {
         let (text, expanded) = (beginning(&datum.text, max_bytes), datum.expanded(max_bytes));
-        let Datum { form, schema, message, error, .. } = datum;
-        Self { form, label: form.label(), text, expanded, schema, message, error }
+        let Datum { form, schema, message, has_unknown_fields, error, in_header, .. } = datum;
+        let in_header = in_header.map(|id| id.to_string());
+        Self {
+            form,
+            label: form.label(),
+            text,
+            expanded,
+            schema,
+            message,
+            in_header,
+            has_unknown_fields,
+            error,
+        }
     }
 
     fn len(&self) -> usize {
@@ -129,7 +146,8 @@ impl Registry for PartRegistry<'_> {
         let (Some(schemas), (subject, exists)) = (&self.0.schemas, &self.0.subjects[self.1]) else {
             return Ok(false);
         };
-        exists.get_or_init(|| Handle::current().block_on(schemas.has_subject(subject))).clone()
+        let look_up = || Ok(!Handle::current().block_on(schemas.subjects_named(subject))?.is_empty());
+        exists.get_or_init(look_up).clone()
     }
 
     fn decode(&self, bytes: &[u8], header: Option<&[u8]>) -> Option<Decoded> {
