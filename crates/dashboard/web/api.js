@@ -16,7 +16,8 @@
  *   value: string | null, valueBase64?: string, valueBytes?: number, headers: Header[], cut?: boolean,
  *   transaction?: "committed" | "aborted" | "open", line?: string,
  *   shown: {key: Datum | null, value: Datum | null, headers: [string, Datum | null][]}}} KafkaRecord
- * @typedef {{form: string, label?: string, text: string, expanded?: string, schema?: [number, string], error?: string}} Datum
+ * @typedef {{form: string, label?: string, text: string, expanded?: string, schema?: [number, string], error?: string,
+ *   message?: string, inHeader?: string, hasUnknownFields?: boolean}} Datum
  * @typedef {{records: KafkaRecord[], older: string | null, newer: string, hasNewer: boolean, stoppedEarly: boolean,
  *   unavailable: number[], undecoded: number, whyUndecoded: string | null}} RecordPage
  * @typedef {{member?: string, client: string, instance?: string | null, host: string,

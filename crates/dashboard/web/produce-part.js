@@ -8,11 +8,21 @@ import { isSubjectOf, versionsOf } from "./schemas.js";
 /** @import { Datum } from "./api.js" */
 /**
  * @typedef {"key" | "value"} Part
- * @typedef {{form: string, version: string, message: string}} Encoding an empty version is the latest one
+ * @typedef {{form: string, version: string, message: string, naming: string}} Encoding an empty version is the latest one
  */
 
 const SUBJECT = "subject:";
 const FORMS = [["text", "text"], ["hex", "bytes, written as hex"], ["int32", "int32"], ["int64", "int64"], ["null", "null"]];
+/** The form until the visitor chooses one, where any default could stop the topic's consumers. */
+const UNKNOWN = "unknown";
+const NAMINGS = [["prefix", "an id prefix"], ["guidInHeader", "a GUID in a header"], ["idInHeader", "an id in a header"]];
+/** So many of a subject's newest versions are searched for a GUID. */
+const SEARCHED_VERSIONS = 20;
+
+for (const part of ["key", "value"]) {
+  const options = NAMINGS.map(([value, text]) => make("option", { value }, text));
+  byId(`new-${part}-schema`).append(make("label", {}, "Named by ", make("select", { id: `new-${part}-naming` }, options)));
+}
 
 /** @type {Map<Part, string>} the example in each field, which another one may replace */
 const examples = new Map();
@@ -27,6 +37,7 @@ export const encodingOf = part => ({
   form: field(`new-${part}-form`).value,
   version: field(`new-${part}-version`).value,
   message: field(`new-${part}-message`).value,
+  naming: field(`new-${part}-naming`).value,
 });
 
 /** @param {Encoding} encoding */
@@ -57,12 +68,43 @@ export function entered(part) {
   if (encoding.form === "null" || (part === "key" && !text)) return null;
 
   switch (encoding.form) {
+    case UNKNOWN: throw new Error(`Choose what the ${part} is. The topic may need a schema that cannot be read now.`);
     case "text": return { text };
     case "hex": return { base64: hexToBase64(text) };
     case "int32": return { base64: integerToBase64(text, 32) };
     case "int64": return { base64: integerToBase64(text, 64) };
-    default: return { json: { schema: schemaOf(encoding), text } };
+    default: return { json: { schema: schemaOf(encoding), text, naming: encoding.naming } };
   }
+}
+
+/**
+ * The version of a subject that has the schema with a GUID.
+ * @param {string} guid
+ * @param {string} subject
+ * @returns {Promise<{subject: string, version: number} | undefined>}
+ */
+async function versionOfGuid(guid, subject) {
+  const path = `/subjects/${encodeURIComponent(subject)}/versions`;
+  /** @type {number[]} */
+  const versions = await readRegistry(path);
+  for (const version of versions.reverse().slice(0, SEARCHED_VERSIONS)) {
+    const registered = await readRegistry(`${path}/${version}`);
+    if (registered.guid === guid) return registered;
+  }
+  return undefined;
+}
+
+/**
+ * The key or the value that shows best what the topic's consumers expect.
+ * @param {(Datum | null)[]} data the newest first
+ */
+export function typical(data) {
+  const decoded = data.find(datum => datum?.schema && !datum.error);
+  const newest = data.find(Boolean);
+  if (decoded) return decoded;
+
+  // Among binary data, which has a label, some seems to name a schema by chance.
+  return newest?.label ? newest : data.find(datum => datum?.error) ?? newest;
 }
 
 /**
@@ -70,23 +112,29 @@ export function entered(part) {
  * Plain text in such a topic would stop them.
  * @param {string} topic
  * @param {Part} part
- * @param {string[]} subjects
- * @param {(Datum & {message?: string}) | null | undefined} newest
+ * @param {string[] | null} subjects null if the registry has not listed them
+ * @param {Datum | null | undefined} newest
  * @returns {Promise<Encoding>}
  */
 export async function usualEncoding(topic, part, subjects, newest) {
-  const message = newest?.message ?? "";
-  const [registered] = newest?.schema?.[0] ? await versionsOf(newest.schema[0], topic, part) : [];
-  if (registered && subjects.includes(registered.subject)) {
-    return { form: SUBJECT + registered.subject, version: String(registered.version), message };
+  const { schema, inHeader, message = "" } = newest ?? {};
+  const guid = inHeader?.includes("-") ? inHeader : null;
+  const naming = guid ? "guidInHeader" : inHeader ? "idInHeader" : "prefix";
+  const own = subjects?.find(subject => subject === `${topic}-${part}`)
+    ?? subjects?.find(subject => isSubjectOf(subject, topic, part));
+
+  let registered;
+  if (subjects && schema?.[0]) [registered] = await versionsOf(schema[0], topic, part);
+  else if (own && guid) registered = await versionOfGuid(guid, own).catch(() => undefined);
+  if (registered && subjects?.includes(registered.subject)) {
+    return { form: SUBJECT + registered.subject, version: String(registered.version), message, naming };
   }
+  if (own) return { form: SUBJECT + own, version: "", message, naming };
 
-  const own = subjects.find(subject => subject === `${topic}-${part}`)
-    ?? subjects.find(subject => isSubjectOf(subject, topic, part));
-  if (own) return { form: SUBJECT + own, version: "", message };
-
-  const isInteger = newest?.form === "int32" || newest?.form === "int64";
-  return { form: isInteger ? newest.form : "text", version: "", message: "" };
+  const plain = { version: "", message: "", naming };
+  const mayNeedSchema = newest ? schema || newest.error : !subjects;
+  if (mayNeedSchema) return { ...plain, form: UNKNOWN };
+  return { ...plain, form: FORMS.find(([form]) => form === newest?.form)?.[0] ?? "text" };
 }
 
 /**
@@ -108,7 +156,8 @@ function offer(id, options, chosen) {
  */
 export function offerForms(part, subjects, chosen) {
   const ofSubjects = subjects.map(subject => [SUBJECT + subject, `JSON for the subject ${subject}`]);
-  offer(`new-${part}-form`, [...FORMS, ...ofSubjects], chosen);
+  const unknown = chosen === UNKNOWN ? [[UNKNOWN, "not known: choose one"]] : [];
+  offer(`new-${part}-form`, [...unknown, ...FORMS, ...ofSubjects], chosen);
 }
 
 /**
@@ -129,8 +178,9 @@ function showExample(part, example) {
  * @param {Encoding} encoding
  */
 export async function showEncoding(part, encoding) {
-  const { form, version, message } = encoding;
+  const { form, version, message, naming } = encoding;
   wanted.set(part, encoding);
+  field(`new-${part}-naming`).value = naming;
   field(`new-${part}`).disabled = form === "null";
   byId(`new-${part}-schema`).hidden = !form.startsWith(SUBJECT);
 

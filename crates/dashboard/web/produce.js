@@ -3,7 +3,7 @@
 import { change, read, readRegistry } from "./api.js";
 import { byId, dialog, field, make, update } from "./dom.js";
 import { counted, explainSyntax } from "./format.js";
-import { encodingOf, entered, offerForms, showEncoding, usualEncoding } from "./produce-part.js";
+import { encodingOf, entered, offerForms, showEncoding, typical, usualEncoding } from "./produce-part.js";
 import { readPage } from "./scan.js";
 import { href, place, state } from "./state.js";
 
@@ -11,13 +11,15 @@ import { href, place, state } from "./state.js";
 /** @import { Encoding, Part } from "./produce-part.js" */
 /**
  * @typedef {{topic: string, partition: number, offset: number | null}} Written
- * @typedef {{partitioner: string | null, keys: number, agreeing: number}} Placement
+ * @typedef {{partitioner: string | null, alternatives: string[], keys: number, agreeing: number}} Placement
  */
 
 /** @type {Part[]} */
 const PARTS = ["key", "value"];
 /** Among so many of the newest records, one is likely to have a key, and one to have a value. */
 const SAMPLED_RECORDS = 50;
+/** How long the form waits for the subjects, unless the records have shown that the registry works. */
+const SUBJECTS_MS = 1500;
 
 /** The topic that the form was opened for. */
 let target = "";
@@ -57,30 +59,35 @@ const complain = error => update(byId("record-alert"), error.message);
  * @param {string} topic
  */
 async function study(topic) {
-  /** @type {[string[] | Error, KafkaRecord[], Placement | null]} */
-  const [listed, records, placement] = await Promise.all([
-    state.about?.hasRegistry ? readRegistry("/subjects").catch(error => error) : [],
+  /** @type {Promise<string[] | Error>} */
+  const listing = state.about?.hasRegistry ? readRegistry("/subjects").catch(error => error) : Promise.resolve([]);
+  /** @type {Promise<null>} */
+  const deadline = new Promise(resolve => setTimeout(resolve, SUBJECTS_MS, null));
+  /** @type {[KafkaRecord[], Placement | null]} */
+  const [records, placement] = await Promise.all([
     readPage(topic, { limit: SAMPLED_RECORDS, maxBytes: 1 }).then(page => page.records, () => []),
     read("placement", { topic }).catch(() => null),
   ]);
 
-  const subjects = listed instanceof Error ? [] : listed;
   const newestFirst = records.reverse();
-  const encodings = await Promise.all(PARTS.map(part => {
-    const data = newestFirst.map(record => record.shown[part]);
-    return usualEncoding(topic, part, subjects, data.find(datum => datum?.schema && !datum.error) ?? data.find(Boolean));
-  }));
-  return { subjects, encodings, placement, failure: listed instanceof Error ? listed : null };
+  const samples = PARTS.map(part => typical(newestFirst.map(record => record.shown[part])));
+  const listed = await (samples.some(datum => datum?.schema) ? listing : Promise.race([listing, deadline]));
+  const subjects = Array.isArray(listed) ? listed : null;
+  const encodings = await Promise.all(PARTS.map((part, at) => usualEncoding(topic, part, subjects, samples[at])));
+  return { subjects: subjects ?? [], encodings, placement, listing };
 }
 
 /** @param {Placement | null} placement */
 function showPlacement(placement) {
   const note = byId("new-placement");
-  const { partitioner = null, keys = 0, agreeing = 0 } = placement ?? {};
+  const { partitioner = null, alternatives = [], keys = 0, agreeing = 0 } = placement ?? {};
   if (partitioner) field("new-partitioner").value = partitioner;
-  note.className = agreeing < keys ? "warn" : "soft";
+  note.className = agreeing < keys || alternatives.length ? "warn" : "soft";
 
-  if (partitioner) update(note, `Chosen because it fits ${agreeing} of ${counted(keys, "recent key")}.`);
+  const share = `${agreeing} of ${counted(keys, "recent key")}`;
+  const tied = [partitioner, ...alternatives].join(", ");
+  if (alternatives.length) update(note, `Several partitioners fit ${share}: ${tied}. Choose that of the topic's producers.`);
+  else if (partitioner) update(note, `Chosen because it fits ${share}.`);
   else if (keys) update(note, "No partitioner fits the recent keys. To follow a key's other records, enter their partition.");
   else update(note, "No keys could be read that show which partitioner other producers use.");
 }
@@ -88,7 +95,7 @@ function showPlacement(placement) {
 /** @param {string} topic */
 export async function produceTo(topic) {
   byId("produce").ariaBusy = "true";
-  const { subjects, encodings, placement, failure } = await study(topic);
+  const { subjects, encodings, placement, listing } = await study(topic);
   byId("produce").ariaBusy = null;
 
   // A draft does not fit another topic or subject. Its choices stay as long as the topic's records suggest no others.
@@ -102,7 +109,6 @@ export async function produceTo(topic) {
   update(byId("record-title"), `New record for ${topic}`);
   showPlacement(placement);
   openForm();
-  if (failure) complain(failure);
 
   for (const [at, part] of PARTS.entries()) {
     offerForms(part, subjects, chosen[at].form);
@@ -110,6 +116,12 @@ export async function produceTo(topic) {
     if (!isOffered) offerForms(part, subjects, encodings[at].form);
     showEncoding(part, isOffered ? chosen[at] : encodings[at]).catch(complain);
   }
+
+  // Subjects that arrive late are offered too, but change no choice.
+  const listed = await listing;
+  if (defaults !== encodings) return;
+  if (listed instanceof Error) complain(listed);
+  else if (listed !== subjects) PARTS.forEach(part => offerForms(part, listed, encodingOf(part).form));
 }
 
 for (const part of PARTS) {

@@ -10,6 +10,7 @@ import { coloured, counted, time } from "./format.js";
 
 const PREVIEW_CHARS = 240;
 const HELD = "A transaction before it is open, so read_committed consumers do not get it yet.";
+const UNKNOWN_FIELDS = "It has fields that its schema lacks. They are not shown, so only Send again or a download keeps them.";
 
 /** @param {string} text */
 const note = text => make("span", { class: "soft note" }, text);
@@ -30,7 +31,7 @@ function whole(datum) {
 }
 
 /**
- * @param {(Datum & {message?: string}) | null} datum
+ * @param {Datum | null} datum
  * @param {string} part
  * @param {SubjectsOf} subjectsOf
  */
@@ -39,6 +40,7 @@ function decodingNote(datum, part, subjectsOf) {
   return [
     id === undefined ? [] : make("p", { class: "soft" }, `${format} schema ${id || ""}`, subjectsOf(id, part),
       datum?.message && ` · message ${datum.message}`),
+    datum?.hasUnknownFields ? make("p", { class: "warn" }, UNKNOWN_FIELDS) : [],
     datum?.error ? make("p", { class: "warn" }, `Not decoded: ${datum.error}.`) : [],
   ].flat();
 }
@@ -68,6 +70,7 @@ export function details(record, { subjectsOf, loadInFull, resend }) {
 /** @param {KafkaRecord & {held?: boolean}} record */
 export function summary({ timestamp, partition, offset, transaction, held, shown: { key, value } }) {
   const error = key?.error ?? value?.error;
+  const isIncomplete = key?.hasUnknownFields || value?.hasUnknownFields;
   return [
     time(timestamp),
     make("span", { class: "soft" }, `${partition}:${offset}`),
@@ -75,6 +78,7 @@ export function summary({ timestamp, partition, offset, transaction, held, shown
     make("span", { class: "value" }, inline(value)),
     make("span", {},
       error && make("span", { title: error }, tag("not decoded", "warn")),
+      isIncomplete && make("span", { title: UNKNOWN_FIELDS }, tag("unknown fields", "warn")),
       held && make("span", { title: HELD }, tag("held back", "warn")),
       transaction === "aborted" && tag("aborted", "bad"),
       transaction === "open" && tag("not committed yet", "warn")),

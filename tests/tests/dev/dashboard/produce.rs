@@ -179,3 +179,49 @@ fn java_reads_what_the_dashboard_produces_to_apache_kafka() {
     let expected = [movement, movement, "shop.Order count: 3", r#"shop.Order.Line sku: "a""#];
     assert_eq!(Vec::from_iter(String::from_utf8(output.stdout).unwrap().lines()), expected);
 }
+
+#[test]
+#[ignore = "needs Chromium"]
+fn form_follows_binary_keys_and_a_guid_in_a_header() {
+    let kafka = Dev::start(&[]);
+    let registry = kafka.schema_registry_url();
+    register(registry, "counts-value", "AVRO", r#""int""#);
+    register(registry, "counts-value", "AVRO", r#""long""#);
+    let (_, first) = call(registry, "GET /schemas/ids/1", &Value::Null).unwrap();
+    let guid = u128::from_str_radix(&first["guid"].as_str().unwrap().replace('-', ""), 16).unwrap();
+    let header = STANDARD.encode([&[1], &guid.to_be_bytes()[..]].concat());
+    let headers = json!([{"key": "__value_schema_id", "valueBase64": header}]);
+    kafka.put("topics/counts", json!({"partitions": 1}));
+    kafka.post(
+        "topics/counts/records",
+        json!([{"keyBase64": "//4B", "valueBase64": "Bg==", "headers": headers}]),
+    );
+
+    let browser = open_form(&kafka, "counts");
+    browser.type_into("#new-key", "ff fe 01");
+    submit_value(&browser, "3");
+    browser.wait_for("Produced to partition 0 at offset 1");
+
+    let records = stored(&kafka, "counts");
+    for field in ["keyBase64", "value", "valueBase64", "headers"] {
+        assert_eq!(records[0][field], records[1][field], "{field}");
+    }
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn form_guesses_neither_an_unreadable_schema_nor_a_partitioner() {
+    let kafka = Dev::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 2}));
+    let is_tied = |key: &String| {
+        [KeyHash::Murmur2, KeyHash::Crc32].map(|hash| hash.partition(key.as_bytes(), 2)) == [Some(0); 2]
+    };
+    let key = (0..100).map(|number| format!("user-{number}")).find(is_tied).unwrap();
+    kafka.post("topics/orders/records", json!([{"key": key, "valueBase64": "AAAAAAcG", "partition": 0}]));
+
+    let browser = open_form(&kafka, "orders");
+    browser.wait_for("Several partitioners fit 1 of 1 recent key");
+    submit_value(&browser, "3");
+    browser.wait_for("Choose what the value is");
+    assert_eq!(stored(&kafka, "orders").len(), 1);
+}
