@@ -32,6 +32,7 @@ const FILE_NAME: &str = "default";
 const LINK_WORK: usize = 5_000;
 /// The message that Kafka Connect uses for decimals.
 const DECIMAL: &str = "confluent.type.Decimal";
+const ANY: &str = "google.protobuf.Any";
 
 pub(crate) struct Schema {
     text: String,

@@ -2,7 +2,8 @@
 
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 
-use super::print::{ANY, has_special_form};
+use super::ANY;
+use super::print::has_special_form;
 use super::{DECIMAL, Schema};
 use crate::json::{Dialect, Json, Object};
 use crate::schema::example::{Example, zero};

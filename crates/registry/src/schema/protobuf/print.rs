@@ -11,8 +11,8 @@ use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
 };
 
-use super::DECIMAL;
 use super::scan::{Contents, packed_type};
+use super::{ANY, DECIMAL};
 use crate::json::write_string;
 use crate::limits::{NESTING, TOO_LARGE_VALUE};
 use crate::schema::notation::{Style, decimal};
@@ -21,7 +21,6 @@ use crate::schema::notation::{Style, decimal};
 const SPECIAL_FILES: [&str; 5] =
     ["duration.proto", "field_mask.proto", "struct.proto", "timestamp.proto", "wrappers.proto"];
 pub(super) const STRUCT_FILE: &str = "google/protobuf/struct.proto";
-pub(super) const ANY: &str = "google.protobuf.Any";
 
 struct Printer {
     style: Style,

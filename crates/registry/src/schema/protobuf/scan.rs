@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use prost_reflect::MessageDescriptor;
 use prost_reflect::prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
-use super::print::ANY;
+use super::ANY;
 use crate::limits::NESTING;
 
 /// The contents of the length-delimited fields of a message.

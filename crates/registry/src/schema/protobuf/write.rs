@@ -7,7 +7,8 @@ use prost_reflect::prost::Message;
 use prost_reflect::prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, ReflectMessage, Value};
 
-use super::print::{ANY, STRUCT_FILE, has_special_form, key_text};
+use super::ANY;
+use super::print::{STRUCT_FILE, has_special_form, key_text};
 use super::scan::packed_type;
 use crate::json::Json;
 
