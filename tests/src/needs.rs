@@ -59,6 +59,8 @@ needs! {
     Java = "Java",
     /// The time for a JVM as a broker or a controller: `cargo xtask test --all`.
     ApacheNode = "Apache Kafka as a node",
+    /// A binary of the previous release, which `MINIKAFKA_BEFORE` names.
+    PreviousRelease = "the previous release",
     /// Python, and its clients.
     Python = "Python",
     /// Node.js, and kafkajs.

@@ -43,7 +43,7 @@ pub fn is_ready(line: &str) -> bool {
 pub enum Target {
     /// minikafka, built from this workspace.
     Ours,
-    /// Another build of minikafka, which `MINIKAFKA_BEFORE` names. Benchmarks compare with it.
+    /// Another build of minikafka, which `MINIKAFKA_BEFORE` names. Benchmarks compare with it, and upgrade tests start from it.
     Before,
     /// Apache Kafka on a JVM. It defines the expected behaviour.
     Apache,

@@ -29,7 +29,12 @@ fn programs_of(need: Need) -> &'static [(&'static str, &'static str)] {
         Need::Python => &[("python3", "python3-venv")],
         Need::Node => &[("npm", "npm")],
         Need::Rdkafka => &[("make", "make"), ("c++", "g++"), ("/usr/include/openssl/ssl.h", "libssl-dev")],
-        Need::OpenFiles | Need::Go | Need::AvroExample | Need::ApacheNode | Need::Minikafka => &[],
+        Need::OpenFiles
+        | Need::Go
+        | Need::AvroExample
+        | Need::ApacheNode
+        | Need::PreviousRelease
+        | Need::Minikafka => &[],
     }
 }
 
@@ -181,6 +186,7 @@ pub(crate) fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
         | Need::Chromium
         | Need::ZooKeeper
         | Need::ApacheNode
+        | Need::PreviousRelease
         | Need::Minikafka => Ok(()),
     }
 }

@@ -138,6 +138,9 @@ fn set_up(shell: &Shell, scope: Scope) -> Result<Unmet, Failed> {
     if scope != Scope::All {
         unmet.insert(Need::ApacheNode, "`cargo xtask test --all` runs them".to_owned());
     }
+    if std::env::var_os("MINIKAFKA_BEFORE").is_none() {
+        unmet.insert(Need::PreviousRelease, "`MINIKAFKA_BEFORE` does not name its binary".to_owned());
+    }
     Ok(unmet)
 }
 
