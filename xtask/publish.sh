@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks and publishes what the release workflow has built. tests/publishing/ runs it against stand-ins for gh and docker.
-# It has never uploaded to GitHub.
+# It has never uploaded to GitHub. A release needs both Linux jobs. It leaves out a macOS job that has failed, and says so.
 #
 #   publish.sh variants                      print the image's variants, which are its tags other than `latest`
 #   publish.sh collect VERSION JOBS ASSETS   check the packages in JOBS/minikafka-PLATFORM, and write the release's files to ASSETS
@@ -10,8 +10,9 @@ shopt -s nullglob inherit_errexit
 export LC_ALL=C
 
 repo=$(cd "$(dirname "$0")/.." && pwd)
-platforms=(linux-amd64 linux-arm64 macos-amd64 macos-arm64)
+all_platforms=(linux-amd64 linux-arm64 macos-amd64 macos-arm64)
 processors=(amd64 arm64)
+OMISSION='This release has no binary for'
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -34,6 +35,28 @@ variants() {
   echo bare
 }
 
+# choose_platforms TEST: sets `platforms` to those of the release, and `omitted` to the macOS ones that fail the test.
+choose_platforms() {
+  local platform
+  platforms=() omitted=()
+  for platform in "${all_platforms[@]}"; do
+    if [[ $platform = linux-* ]] || "$1" "$platform"; then platforms+=("$platform"); else omitted+=("$platform"); fi
+  done
+}
+
+# A job uploads its packages only after all its tests have passed.
+has_job() { [ -e "$jobs/minikafka-$1" ]; }
+
+has_any_asset() {
+  local pattern
+  while IFS= read -r pattern; do
+    if has_asset "$pattern"; then return; fi
+  done < <(platform_assets "$1")
+  return 1
+}
+
+has_asset() { (cd "$assets" && compgen -G "$1" >/dev/null); }
+
 # check_sums DIRECTORY: its SHA256SUMS must list exactly its files, with their contents.
 check_sums() {
   local unlisted
@@ -49,20 +72,31 @@ shared_packages() {
   printf '%s\n' "minikafka-$version-source.tar.gz" "minikafka-go-$version.tar.gz" "minikafka-$version.tgz"
 }
 
-# The patterns of all files that a release must have.
+# platform_assets PLATFORM: the patterns of the files that hold its binary.
+platform_assets() {
+  local archive wheel npm
+  case $1 in
+    linux-amd64) archive=x86_64-linux wheel='linux*_x86_64' npm=linux-x64 ;;
+    linux-arm64) archive=aarch64-linux wheel='linux*_aarch64' npm=linux-arm64 ;;
+    macos-amd64) archive=x86_64-macos wheel='macosx*_x86_64' npm=darwin-x64 ;;
+    macos-arm64) archive=aarch64-macos wheel='macosx*_arm64' npm=darwin-arm64 ;;
+  esac
+  printf '%s\n' "minikafka-$version-$archive.tar.gz"{,.sha256} "minikafka-$version-*$wheel.whl" "minikafka-$npm-$version.tgz"
+}
+
+# The patterns of all files that the release must have.
 required_assets() {
+  local platform
   shared_packages
-  printf '%s\n' "minikafka-$version-"{x86_64,aarch64}-{linux,macos}.tar.gz{,.sha256} \
-    "minikafka-$version-"{'*linux*_'{x86_64,aarch64},'*macosx*_'{x86_64,arm64}}.whl \
-    minikafka-{linux,darwin}-{x64,arm64}"-$version.tgz" \
-    "minikafka-$version-maven.tar.gz" "minikafka-chart-$version.tgz" \
+  for platform in "${platforms[@]}"; do platform_assets "$platform"; done
+  printf '%s\n' "minikafka-$version-maven.tar.gz" "minikafka-chart-$version.tgz" \
     "minikafka-$version-"{images,third-party-sources}-{amd64,arm64}.tar.gz
 }
 
 check_assets() {
   local pattern file
   while IFS= read -r pattern; do
-    (cd "$assets" && compgen -G "$pattern" >/dev/null) || die "the release lacks $pattern"
+    has_asset "$pattern" || die "the release lacks $pattern"
   done < <(required_assets)
 
   for file in "$assets"/*; do
@@ -90,12 +124,21 @@ copy_packages() {
   done
 }
 
+# drop_profile POM PLATFORM: with the profile, Maven would fail on that platform. Without it, the kit uses the binary on the PATH.
+drop_profile() {
+  sha1sum --check --quiet <<<"$(cat "$1.sha1")  $1" >&2 || die "the Maven repository has a missing or corrupt ${1##*/}"
+  sed -i "/<profile><id>$2</,/<.profile>/d" "$1"
+  if grep -qF "<classifier>$2<" "$1"; then die "the POM still selects the binary for $2"; fi
+  sha1sum <"$1" | cut -d' ' -f1 >"$1.sha1"
+}
+
 # Maven needs a directory tree, so the release has one archive with the binaries of all platforms.
 pack_maven() {
   local main=maven/minikafka/minikafka/$version/minikafka-$version
   local program=maven/minikafka/minikafka-program/$version/minikafka-program-$version
   local platform jar file
   cp -R "$jobs/minikafka-${platforms[0]}/maven" "$work/" || die "the Maven repository is missing"
+  for platform in "${omitted[@]}"; do drop_profile "$work/$main.pom" "$platform"; done
   for platform in "${platforms[@]}"; do
     jar=$jobs/minikafka-$platform/$program-$platform.jar
     cp "$jar" "$jar.sha1" "$work/${program%/*}/" || die "the Maven repository lacks the binary for $platform"
@@ -130,10 +173,13 @@ pack_sources() {
 }
 
 collect() {
-  local version=$1 jobs=$2 assets=$work/assets platform processor
+  local version=$1 jobs=$2 assets=$work/assets platforms omitted platform processor
   [ ! -e "$3" ] || die "$3 exists already"
   mkdir "$assets"
 
+  choose_platforms has_job
+  # GitHub shows such a line on the run's summary.
+  for platform in "${omitted[@]}"; do echo "::warning::The job for $platform has failed, so the release has no files for it."; done
   for platform in "${platforms[@]}"; do
     check_sums "$jobs/minikafka-$platform"
     copy_packages "$platform"
@@ -192,12 +238,28 @@ The [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$tag/CHANGELOG.md) sa
 - \`minikafka-$version-third-party-sources-ARCH.tar.gz\` has the source code of the glibc, Bash and BusyBox in the Linux binaries and images.
 - \`sha256sum --check --ignore-missing SHA256SUMS\` checks your downloads.
 NOTES
+  omissions
+}
+
+omissions() {
+  local platform
+  for platform in "${omitted[@]}"; do
+    echo "- $OMISSION $platform, because that build or its tests failed. Build minikafka from the source there."
+  done
 }
 
 # files_of TAG
 files_of() { retry gh release view "$1" --json assets --jq '.assets[].name'; }
 
-# fill_draft STATE: an existing draft keeps its text. Only people with write access can see a draft.
+# A draft from an earlier attempt must name the platforms that this build lacks, and no others.
+update_omissions() {
+  local text
+  text=$(retry gh release view "$tag" --json body --jq .body)
+  { grep -vF -- "- $OMISSION " <<<"$text" || true; omissions; } >"$work/notes.md"
+  [ "$(cat "$work/notes.md")" = "$text" ] || retry gh release edit "$tag" --notes-file "$work/notes.md"
+}
+
+# fill_draft STATE: an existing draft keeps its other text. Only people with write access can see a draft.
 fill_draft() {
   local file files
   if [ "$1" = draft ]; then
@@ -205,6 +267,7 @@ fill_draft() {
     while IFS= read -r file; do
       [ -e "$assets/$file" ] || die "the draft has $file, which this build lacks; delete that file or the draft"
     done <<<"$files"
+    update_omissions
   else
     notes >"$work/notes.md"
     # This is not retried: if only the response was lost, GitHub would create a second draft.
@@ -243,7 +306,7 @@ read_releases() {
 log_in() { docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"; }
 
 upload() {
-  local version=$1 assets=$2 tag=v$1 image state is_newest variant
+  local version=$1 assets=$2 tag=v$1 image state is_newest variant platforms omitted
   : "${REGISTRY:?}" "${GH_TOKEN:?}" "${GITHUB_ACTOR:?}" "${GITHUB_REPOSITORY:?}" "${GITHUB_SERVER_URL:?}"
   [ "${GITHUB_EVENT_NAME:-}" = workflow_dispatch ] || die "only a workflow that was started by hand may publish"
   [ "${GITHUB_REF:-}" = "refs/tags/$tag" ] || die "release $version must be published from the tag $tag, not from ${GITHUB_REF:-}"
@@ -254,6 +317,7 @@ upload() {
   image=$REGISTRY/${GITHUB_REPOSITORY,,}
 
   check_sums "$assets"
+  choose_platforms has_any_asset
   check_assets
 
   # With its own configuration, docker leaves no token behind, and finds no manifest lists of an earlier attempt.

@@ -76,6 +76,9 @@ jobs:
           tar -xzf target/packages/minikafka-*-${{ matrix.system }}.tar.gz -C "$RUNNER_TEMP" --strip-components 1
           MINIKAFKA_BIN="$RUNNER_TEMP/minikafka" cargo xtask kits test
       - run: cargo xtask kits verify
+      - name: Test the kits with the oldest and newest libraries
+        if: matrix.system == 'linux' && matrix.processor == 'amd64'
+        run: MINIKAFKA_BIN="$RUNNER_TEMP/minikafka" cargo xtask kits versions
       - name: Build the images with the packed program
         if: matrix.system == 'linux'
         env:
@@ -101,6 +104,7 @@ jobs:
         if: matrix.system == 'linux' && matrix.processor == 'amd64'
         # Helm gives it the same name as npm gives the Node kit.
         run: |
+          cp LICENSE docker/chart/
           helm package docker/chart --destination "$RUNNER_TEMP"
           mv "$RUNNER_TEMP/minikafka-$VERSION.tgz" "target/packages/minikafka-chart-$VERSION.tgz"
       - name: Write the checksums
@@ -115,6 +119,8 @@ jobs:
           overwrite: true
 
   collect:
+    # A failed macOS job uploads nothing, and the script leaves its platform out. It fails without the files of a Linux job.
+    if: ${{ !cancelled() && needs.version.result == 'success' }}
     needs: [version, package]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
@@ -131,7 +137,8 @@ jobs:
 
   # Only this job can write, and it builds nothing.
   publish:
-    if: github.event_name == 'workflow_dispatch' && github.ref_type == 'tag'
+    # Without a status function, a failed macOS job would skip this one too.
+    if: ${{ !cancelled() && needs.collect.result == 'success' && github.event_name == 'workflow_dispatch' && github.ref_type == 'tag' }}
     needs: [version, collect]
     runs-on: ubuntu-24.04
     timeout-minutes: 30

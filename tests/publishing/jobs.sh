@@ -5,6 +5,7 @@ set -euo pipefail
 version=$1 build=$3
 mkdir -p "$2"
 jobs=$(cd "$2" && pwd)
+pom=$(cd "$(dirname "$0")/../.." && pwd)/kits/java/poms/minikafka.xml
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -23,7 +24,8 @@ maven() {
   local program=maven/minikafka/minikafka-program/$version/minikafka-program-$version
   mkdir -p "${main%/*}" "${program%/*}"
   for file in "$main"{.pom,.jar,-sources.jar,-javadoc.jar} "$program"{.pom,"-$1.jar"}; do
-    printf '%s\n' "$1 $build" '<classifier>'{linux,macos}-{amd64,arm64}'</classifier>' >"$file"
+    echo "$1 $build" >"$file"
+    if [ "$file" = "$main.pom" ]; then cat "$pom" >>"$file"; fi
     sha1sum <"$file" | cut -d' ' -f1 >"$file.sha1"
   done
 }

@@ -68,6 +68,9 @@ rejects_jobs() {
   [ ! -e assets ] || fail "a failed check left files to upload"
 }
 
+# The platforms that the release's notes name as missing.
+omitted() { sed -n 's/^- This release has no binary for \([a-z0-9-]*\),.*/\1/p' "$release/notes" | xargs; }
+
 overwrite() { echo damage >"$1"; }
 
 test_an_upper_case_repository_gets_the_release_and_all_images_for_both_processors() {
@@ -77,6 +80,7 @@ test_an_upper_case_repository_gets_the_release_and_all_images_for_both_processor
   is_published first
   equal "$(cat "$release/title")" "minikafka 0.1.1"
   grep -qF 'registry.invalid/owner/minikafka:0.1.1' "$release/notes"
+  equal "$(omitted)" ""
   equal "$(grep -c "$GH_TOKEN" state/commands)" 0
   equal "$("$script" variants)" "$(printf '%s\n' "${variants[@]}")"
 }
@@ -121,7 +125,7 @@ test_the_maven_repository_has_the_binaries_of_all_platforms() {
 
 test_a_missing_or_corrupt_package_stops_the_release() {
   local amd64=jobs/minikafka-linux-amd64 mac=jobs/minikafka-macos-arm64
-  rejects_jobs "minikafka-macos-arm64/SHA256SUMS is missing" rm -r "$mac"
+  rejects_jobs "minikafka-linux-arm64/SHA256SUMS is missing" rm -r jobs/minikafka-linux-arm64
   rejects_jobs "lacks minikafka-0.1.1-*macosx*_arm64.whl" rm "$mac/minikafka-0.1.1-py3-none-macosx_11_0_arm64.whl"
   rejects_jobs "lacks minikafka-chart-0.1.1.tgz" rm "$amd64/minikafka-chart-0.1.1.tgz"
   rejects_jobs "minikafka-go-0.1.1.tar.gz is corrupt" truncate -s 30 "$amd64/minikafka-go-0.1.1.tar.gz"
@@ -130,6 +134,57 @@ test_a_missing_or_corrupt_package_stops_the_release() {
   build
   overwrite "$mac/minikafka-0.1.1-py3-none-macosx_11_0_arm64.whl"
   rejects "has a missing or corrupt file" collect
+}
+
+test_a_release_without_the_macos_jobs_says_so_and_claims_none_of_their_files() {
+  local pom=maven/minikafka/minikafka/0.1.1/minikafka-0.1.1.pom
+  build
+  rm -r jobs/minikafka-macos-*
+  equal "$(collect | grep -c '^::warning::.* macos-')" 2
+  upload
+  is_published first
+  equal "$(omitted)" "macos-amd64 macos-arm64"
+
+  tar -xzf assets/minikafka-0.1.1-maven.tar.gz
+  equal "$(find assets maven -name '*macos*' -o -name '*darwin*')" ""
+  equal "$(grep -o '<classifier>[a-z0-9-]*' "$pom" | cut -d'>' -f2 | xargs)" "linux-amd64 linux-arm64"
+  equal "$(grep -c '<profile>' "$pom") $(grep -c '</profile>' "$pom")" "2 2"
+  sha1sum --check --quiet <<<"$(cat "$pom.sha1")  $pom"
+}
+
+test_one_failed_macos_job_leaves_the_other_in_the_release() {
+  local file
+  build
+  rm -r jobs/minikafka-macos-amd64
+  collect
+  upload
+  equal "$(omitted)" macos-amd64
+  for file in jobs/minikafka-macos-arm64/minikafka-*; do [ -f "$release/assets/${file##*/}" ] || fail "$file is lost"; done
+}
+
+test_a_draft_names_only_the_platforms_that_its_last_build_lacks() {
+  build
+  rm -r jobs/minikafka-macos-*
+  collect
+  FAIL='docker push*' rejects 502 upload
+  echo "The owner's text" >>"$release/notes"
+
+  build second
+  rm -r jobs/minikafka-macos-arm64
+  collect
+  upload
+  is_published second
+  equal "$(omitted)" macos-arm64
+  grep -qx "The owner's text" "$release/notes"
+}
+
+test_a_part_of_a_platform_is_not_published() {
+  build
+  collect
+  rm assets/minikafka-0.1.1-x86_64-macos.tar.gz*
+  sed -i /x86_64-macos/d assets/SHA256SUMS
+  rejects "lacks minikafka-0.1.1-x86_64-macos.tar.gz" upload
+  nothing_is_public
 }
 
 test_a_missing_or_corrupt_source_stops_the_release() {
