@@ -1,7 +1,9 @@
 """The setups that docs/kits.md recommends for existing test suites."""
 
+import platform
 import re
 import socket
+import sys
 from contextlib import closing
 from pathlib import Path
 
@@ -17,6 +19,10 @@ def example(heading: str) -> str:
     return re.findall(rf"### {heading}\n.*?```python\n(.*?)```", MANUAL, re.DOTALL)[0]
 
 
+@pytest.mark.skipif(
+    (sys.platform, platform.machine()) == ("darwin", "x86_64"),
+    reason="Confluent's registry client needs cryptography, which has no wheel for Intel Macs",
+)
 def test_an_avro_record_with_the_schema_registry(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(example("Schema Registry"))
     pytester.runpytest_subprocess().assert_outcomes(passed=1)
