@@ -12,6 +12,7 @@ from base64 import urlsafe_b64encode
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
+from typing import Any, NoReturn
 from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
 import maturin  # type: ignore[import-untyped]
@@ -25,10 +26,31 @@ def __getattr__(hook: str) -> object:
     """pip skips the optional hooks that a backend lacks. Those of maturin would run cargo, or download it."""
     program = _existing_program()
     if program is None or hook == "build_sdist":
-        return getattr(maturin, hook)
+        delegate = getattr(maturin, hook)
+        return delegate if not callable(delegate) or _has_server_source() else partial(_refuse, hook)
     if hook in ("build_wheel", "build_editable"):
         return partial(_build, program, hook == "build_editable")
     raise AttributeError(hook)
+
+
+def _has_server_source() -> bool:
+    """False for a copy of the kit's folder. In a source distribution, maturin has adjusted the path."""
+    manifest: str = _pyproject()["tool"]["maturin"]["manifest-path"]
+    return (_KIT / manifest).is_file()
+
+
+def _refuse(hook: str, *arguments: object, **options: object) -> NoReturn:
+    """maturin would first download Rust, and then complain about a missing Cargo.toml."""
+    problem = f"{_KIT} is outside a clone of minikafka, so it lacks the source of the server."
+    if hook.endswith("sdist"):
+        raise SystemExit(f"error: {problem} Build the source distribution in a clone.")
+    name = os.environ.get("MINIKAFKA_BIN")
+    remedy = "Set MINIKAFKA_BIN to the absolute path of a minikafka binary" + (f", which {name} is not" if name else "")
+    raise SystemExit(f"error: {problem} {remedy}. Or install from kits/python of a whole clone, which needs Rust.")
+
+
+def _pyproject() -> dict[str, Any]:
+    return tomllib.loads((_KIT / "pyproject.toml").read_text("utf-8"))
 
 
 @cache
@@ -45,7 +67,8 @@ def _existing_program() -> Path | None:
             return Path(path)
 
     # The variable may be meant for the tests, and name a file that a later step builds.
-    warnings.warn(f"MINIKAFKA_BIN={name} is not the absolute path of minikafka; compiling it.", stacklevel=1)
+    if _has_server_source():
+        warnings.warn(f"MINIKAFKA_BIN={name} is not the absolute path of minikafka; compiling it.", stacklevel=1)
     return None
 
 
@@ -82,9 +105,13 @@ def _build(
 
 def _metadata(tag: str) -> dict[str, bytes]:
     """The files of the dist-info directory, apart from RECORD."""
-    project = tomllib.loads((_KIT / "pyproject.toml").read_text("utf-8"))["project"]
+    project = _pyproject()["project"]
     licenses = [
-        path.relative_to(_KIT).as_posix() for pattern in project["license-files"] for path in _KIT.glob(pattern)
+        path.relative_to(_KIT).as_posix()
+        for pattern in project["license-files"]
+        for path in _KIT.glob(pattern)
+        # In a copy of the kit's folder, the links to the repository's root may be broken.
+        if path.is_file()
     ]
 
     texts = {
