@@ -1,5 +1,6 @@
 """Runs small suites as a user writes them."""
 
+import ast
 import shutil
 import subprocess
 from pathlib import Path
@@ -12,6 +13,20 @@ import pytest
 @pytest.fixture
 def kafka_options(): return {"brokers": 1}
 """
+
+
+def test_the_kit_uses_no_private_name_of_another_library() -> None:
+    sources = (Path(__file__).parents[1] / "src").rglob("*.py")
+    nodes = [node for source in sources for node in ast.walk(ast.parse(source.read_text("utf-8")))]
+    attributes = [node for node in nodes if isinstance(node, ast.Attribute)]
+    own = {node.attr for node in attributes if isinstance(node.ctx, ast.Store)}
+    own |= {node.name for node in nodes if isinstance(node, ast.FunctionDef)}
+    own |= {node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)}
+
+    used = {node.attr for node in attributes}
+    used |= {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
+    used |= {node.module or "" for node in nodes if isinstance(node, ast.ImportFrom) and node.level == 0}
+    assert {name for name in used - own if name.startswith("_") and not name.endswith("__")} == set()
 
 
 def test_failures_print_the_report_and_an_unfired_rule_is_one(pytester):

@@ -15,7 +15,10 @@ from ._explore import shared_clusters
 __tracebackhide__ = True
 _CLUSTER = pytest.StashKey[Cluster]()
 _SNAPSHOT_ERROR: pytest.StashKey[Error | None] = pytest.StashKey()
-_IN_FUNCTION_SCOPE = pytest.StashKey[bool]()
+# The request of the running test that uses `kafka`, from its first function-scoped fixture on.
+_REQUEST = pytest.StashKey[pytest.FixtureRequest]()
+# The active fixtures that build on `kafka_session`, including itself.
+_ON_SESSION = pytest.StashKey[set[pytest.FixtureDef[Any]]]()
 _EXPLORATION = pytest.StashKey[str]()
 _ON_SHARED_CLUSTERS = pytest.StashKey[str]()
 _SNAPSHOT = "pytest-before-test"
@@ -47,7 +50,12 @@ def kafka_session(pytestconfig: pytest.Config, kafka_session_options: Options) -
 
 
 @pytest.fixture
-def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cluster]:
+def _minikafka() -> None:
+    """Is among a test's fixture names only if its `kafka` is ours, or builds on ours."""
+
+
+@pytest.fixture
+def kafka(request: pytest.FixtureRequest, kafka_options: Options, _minikafka: None) -> Iterator[Cluster]:
     """A separate cluster for this test, with three brokers by default.
 
     If the test also uses `kafka_session`, directly or through another fixture, this is that shared cluster, and
@@ -64,7 +72,7 @@ def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cl
             if options:
                 pytest.fail("This test uses kafka_session, so set options in kafka_session_options.", pytrace=False)
             cluster: Cluster = request.getfixturevalue("kafka_session")
-            if error := _isolate(request.node, cluster):
+            if error := _isolate(request, cluster):
                 raise error
         else:
             cluster = _start(options)
@@ -86,46 +94,52 @@ def pytest_fixture_setup(fixturedef: pytest.FixtureDef[Any], request: pytest.Fix
 
     Any fixture may reach a running `kafka_session` through `getfixturevalue`, so this does not depend on arguments.
     """
-    item = request._pyfuncitem
+    stash = request.config.stash
     if request.scope == "function":
-        _begin_on_shared_clusters(item)
-    if request.scope == "function" and hasattr(item, "_fixtureinfo") and _uses_kafka_fixture(item):
-        item.stash[_IN_FUNCTION_SCOPE] = True
-        if cluster := _shared(item):
-            _isolate(item, cluster)
+        _begin_on_shared_clusters(request.node)
+    if request.scope == "function" and _uses_kafka_fixture(request.node):
+        if _REQUEST not in stash:
+            stash[_REQUEST] = request
+            request.node.addfinalizer(lambda: stash.__delitem__(_REQUEST))
+        if cluster := _shared(request):
+            _isolate(request, cluster)
     yield
+
+    on_session = stash.setdefault(_ON_SESSION, set())
+    if fixturedef.argname != "kafka_session" and not any(each.argname in fixturedef.argnames for each in on_session):
+        return
+    on_session.add(fixturedef)
+
     # A fixture with a wider scope was requested at run time. It is not set up again, so its data must stay.
-    is_late = request.scope != "function" and _IN_FUNCTION_SCOPE in item.stash and _CLUSTER not in item.stash
-    if is_late and _builds_on_session(request, fixturedef) and (cluster := _shared(item)):
-        _isolate(item, cluster, again=True)
+    test = stash.get(_REQUEST, None)
+    if request.scope != "function" and test and _CLUSTER not in test.node.stash and (cluster := _shared(test)):
+        _isolate(test, cluster, again=True)
 
 
-def _shared(item: pytest.Function) -> Cluster | None:
-    cluster = (item.funcargs or {}).get("kafka_session") or item.config.stash.get(_CLUSTER, None)
+def pytest_fixture_post_finalizer(fixturedef: pytest.FixtureDef[Any], request: pytest.FixtureRequest) -> None:
+    request.config.stash.get(_ON_SESSION, set()).discard(fixturedef)
+
+
+def _shared(request: pytest.FixtureRequest) -> Cluster | None:
+    arguments = getattr(request.node, "funcargs", None) or {}
+    cluster = arguments.get("kafka_session") or request.config.stash.get(_CLUSTER, None)
     return cluster if isinstance(cluster, Cluster) else None
 
 
-def _builds_on_session(request: pytest.FixtureRequest, fixture: pytest.FixtureDef[Any]) -> bool:
-    needs = [request._fixture_defs.get(name) for name in fixture.argnames if name != fixture.argname]
-    return fixture.argname == "kafka_session" or any(_builds_on_session(request, need) for need in needs if need)
-
-
-def _uses_kafka_fixture(item: pytest.Function) -> bool:
+def _uses_kafka_fixture(item: pytest.Item) -> bool:
     """A suite may have its own fixture named `kafka`, which only counts if it builds on ours."""
-    for definition in reversed(item._fixtureinfo.name2fixturedefs.get("kafka", ())):
-        if "kafka" not in definition.argnames:
-            return bool(definition.func.__module__ == __name__)
-    return False
+    return "_minikafka" in getattr(item, "fixturenames", ())
 
 
-def _isolate(item: pytest.Function, cluster: Cluster, *, again: bool = False) -> Error | None:
+def _isolate(request: pytest.FixtureRequest, cluster: Cluster, *, again: bool = False) -> Error | None:
     """Takes one snapshot per test, and resets to it when all fixtures set up from now on have been torn down.
 
     A failure is returned for `kafka` to raise, because pytest does not expect one from a hook.
     """
+    item: pytest.Item = request.node
     is_first = _SNAPSHOT_ERROR not in item.stash
     if is_first:
-        item.addfinalizer(lambda: _undo(item, cluster))
+        item.addfinalizer(lambda: _undo(request, cluster))
     if is_first or again:
         item.stash[_SNAPSHOT_ERROR] = None
         try:
@@ -135,13 +149,14 @@ def _isolate(item: pytest.Function, cluster: Cluster, *, again: bool = False) ->
     return item.stash[_SNAPSHOT_ERROR]
 
 
-def _undo(item: pytest.Function, cluster: Cluster) -> None:
+def _undo(request: pytest.FixtureRequest, cluster: Cluster) -> None:
+    item: pytest.Item = request.node
     with ExitStack() as steps:
         # Plugins that rerun a test reuse its item.
         steps.callback(item.stash.__delitem__, _SNAPSHOT_ERROR)
         if item.stash[_SNAPSHOT_ERROR] is None:
             steps.callback(cluster.call, "DELETE", f"snapshots/{_SNAPSHOT}")
-            if "kafka_session" in item._request.fixturenames:
+            if "kafka_session" in request.fixturenames:
                 steps.callback(cluster._rules.clear)
                 cluster.reset(_SNAPSHOT)
 
@@ -170,7 +185,7 @@ def _begin_on_shared_clusters(item: pytest.Item) -> None:
     directory = os.environ.get("MINIKAFKA_EXPLORE")
     if not directory or "kafka_session" in getattr(item, "fixturenames", ()):
         return
-    if not (hasattr(item, "_fixtureinfo") and _uses_kafka_fixture(cast(pytest.Function, item))):
+    if not _uses_kafka_fixture(item):
         item.stash[_ON_SHARED_CLUSTERS] = directory
         shared_clusters.begin_test(item.nodeid)
 
@@ -183,7 +198,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any]:
     report = (yield).get_result()
     if report.when == "setup" and report.passed:
         _begin_on_shared_clusters(item)
@@ -196,7 +211,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
     if report.failed and (directory := item.stash.get(_EXPLORATION, None)):
         # The cluster may have stopped, as it has after a teardown.
         with open(os.path.join(directory, f"{os.getpid()}.jsonl"), "a") as log:
-            print(json.dumps([item.nodeid, {"Failed": _message(report)}]), file=log)
+            print(json.dumps([item.nodeid, {"Failed": _message(call)}]), file=log)
 
     if cluster := _running(item):
         if report.failed:
@@ -210,8 +225,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
                 rule.optional = True
 
 
-def _message(report: pytest.TestReport) -> str:
-    message: str = getattr(getattr(report.longrepr, "reprcrash", None), "message", "")
+def _message(call: pytest.CallInfo[None]) -> str:
+    message = call.excinfo.exconly(tryshort=True) if call.excinfo else ""
     return message[:4000].encode(errors="backslashreplace").decode()
 
 
