@@ -1,6 +1,5 @@
 package minikafka;
 
-import java.util.List;
 import java.util.Map;
 
 /** The exclusive use of a cluster by one test or setup method. */
@@ -54,9 +53,9 @@ final class Lease {
     }
   }
 
-  /** Compares names, because either version of JUnit may be missing. */
+  /** Compares names, because either version of JUnit may be missing. Before 4.12, JUnit has its exception in another package. */
   private static boolean isAssumption(Class<?> type) {
-    return type != null && (List.of("org.opentest4j.TestAbortedException", "org.junit.internal.AssumptionViolatedException").contains(type.getName())
+    return type != null && (type.getName().matches("org\\.opentest4j\\.TestAbortedException|org\\.junit\\..*AssumptionViolatedException")
         || isAssumption(type.getSuperclass()));
   }
 }

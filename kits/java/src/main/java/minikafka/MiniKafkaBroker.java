@@ -12,7 +12,6 @@ import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.beans.factory.support.RootBeanDefinition;
 import org.springframework.kafka.test.EmbeddedKafkaBroker;
 import org.springframework.kafka.test.condition.EmbeddedKafkaCondition;
-import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.util.ReflectionUtils;
 
 /**
@@ -51,10 +50,9 @@ public final class MiniKafkaBroker {
   }
 
   /** Sets the result of EmbeddedKafkaCondition.getBroker(), and returns an action that restores it. */
-  @SuppressWarnings("unchecked")
   static Runnable setForThread(Supplier<Fixture> fixture) {
     try {
-      ThreadLocal<Object> brokers = (ThreadLocal<Object>) ReflectionTestUtils.getField(EmbeddedKafkaCondition.class, "BROKERS");
+      ThreadLocal<Object> brokers = SpringInternals.embeddedBrokers(EmbeddedKafkaCondition.class);
       Object previous = brokers.get();
       brokers.set(of(fixture));
       return () -> brokers.set(previous);

@@ -7,7 +7,7 @@ final class SpringClients implements Application {
   /** An application that produces all the time is never quiet. */
   private static final int RESETS_MAX = 3;
   private final SpringBeans beans = new SpringBeans();
-  private final SpringProducers producers = new SpringProducers(beans);
+  private final SpringProducers producers = new SpringProducers();
   private final SpringStreams streams = new SpringStreams(beans);
   private final SpringListeners listeners;
 
@@ -22,6 +22,7 @@ final class SpringClients implements Application {
   /** Adds a context of the application's hierarchy, before it starts. */
   void add(ConfigurableApplicationContext context) {
     beans.add(context);
+    context.getBeanFactory().addBeanPostProcessor(producers);
     context.addApplicationListener(listeners::observe);
     SpringHeartbeat.install(context, listeners);
   }
@@ -50,7 +51,6 @@ final class SpringClients implements Application {
       cluster.reset(snapshot);
       streams.cleanUp();
       producers.flush();
-      producers.closeTransactional();
     } while (++resets < RESETS_MAX && !cluster.requests(RequestFilter.all().api(Api.PRODUCE)).isEmpty());
   }
 

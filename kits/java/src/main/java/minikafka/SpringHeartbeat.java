@@ -1,7 +1,5 @@
 package minikafka;
 
-import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.util.Map;
 import java.util.Properties;
 import java.util.function.Function;
@@ -9,8 +7,6 @@ import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.core.env.MapPropertySource;
-import org.springframework.core.io.ClassPathResource;
-import org.springframework.core.io.support.PropertiesLoaderUtils;
 import org.springframework.kafka.core.DefaultKafkaConsumerFactory;
 import org.springframework.util.ClassUtils;
 
@@ -23,6 +19,8 @@ import org.springframework.util.ClassUtils;
  */
 final class SpringHeartbeat implements SmartLifecycle {
   private static final String KEY = "heartbeat.interval.ms";
+  /** The client has no public API for its version, but this public class is new in 4.0. */
+  private static final boolean IS_KAFKA_4 = SpringCluster.isPresent("org.apache.kafka.clients.consumer.SubscriptionPattern");
   private final SpringListeners listeners;
   private volatile boolean isRunning;
 
@@ -30,7 +28,7 @@ final class SpringHeartbeat implements SmartLifecycle {
 
   static void install(ConfigurableApplicationContext context, SpringListeners listeners) {
     context.getBeanFactory().registerSingleton("minikafka.SpringHeartbeat", new SpringHeartbeat(listeners));
-    if (!clientVersion().matches("[23]\\..*")) return;
+    if (IS_KAFKA_4) return;
     context.getEnvironment().getPropertySources()
         .addLast(new MapPropertySource("minikafka-defaults", Map.of("spring.kafka.consumer.heartbeat-interval", SpringCluster.HEARTBEAT_MS)));
     if (!ClassUtils.hasAtLeastOneMethodWithName(DefaultKafkaConsumerFactory.class, "updateConfigs")) return;
@@ -59,15 +57,6 @@ final class SpringHeartbeat implements SmartLifecycle {
   @Override public void stop() { isRunning = false; }
   @Override public boolean isRunning() { return isRunning; }
   @Override public int getPhase() { return Integer.MIN_VALUE; }
-
-  /** The class that reads this file is not public API, and Kafka 4.4 has moved it. */
-  private static String clientVersion() {
-    try {
-      return PropertiesLoaderUtils.loadProperties(new ClassPathResource("kafka/kafka-version.properties")).getProperty("version", "");
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
-  }
 
   private static boolean needsInterval(Function<String, Object> property) {
     return property.apply(KEY) == null && !"consumer".equalsIgnoreCase(String.valueOf(property.apply("group.protocol")).strip());

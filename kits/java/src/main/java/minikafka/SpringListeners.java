@@ -21,6 +21,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.springframework.context.ApplicationEvent;
 import org.springframework.kafka.config.KafkaListenerEndpointRegistry;
 import org.springframework.kafka.event.ConsumerStartingEvent;
+import org.springframework.kafka.listener.AbstractMessageListenerContainer;
 import org.springframework.kafka.listener.ConcurrentMessageListenerContainer;
 import org.springframework.kafka.listener.ContainerProperties;
 import org.springframework.kafka.listener.MessageListenerContainer;
@@ -30,6 +31,7 @@ import org.springframework.util.ClassUtils;
 
 /** The listener containers of an application that consume from the cluster. */
 final class SpringListeners {
+  private static final String SHARE_CONTAINER = "org.springframework.kafka.listener.AbstractShareKafkaMessageListenerContainer";
   private static final Duration READING_TIMEOUT = Duration.ofSeconds(60);
   private static final Duration COMMIT_TIMEOUT = Duration.ofSeconds(10);
   /** How often a wait looks again at which containers are running or paused, and which topics exist. */
@@ -53,13 +55,14 @@ final class SpringListeners {
   Stream<MessageListenerContainer> all() {
     Stream<MessageListenerContainer> annotated = beans.ofType(KafkaListenerEndpointRegistry.class).flatMap(registry -> registry.getListenerContainers().stream());
     Stream<MessageListenerContainer> replies = beans.ofType(ReplyingKafkaTemplate.class)
-        .flatMap(template -> SpringBeans.field(template, "replyContainer", MessageListenerContainer.class).stream());
+        .flatMap(template -> SpringInternals.replyContainer(template, MessageListenerContainer.class).stream());
     return Stream.of(beans.ofType(MessageListenerContainer.class), annotated, replies, started.stream()).flatMap(some -> some).distinct().filter(this::usesCluster);
   }
 
   /** A consumer property, as set by the container or else by its consumer factory. Null if neither sets it. */
   static Object property(MessageListenerContainer container, String key) {
-    Optional<Object> factory = SpringBeans.field(container, isShare(container) ? "shareConsumerFactory" : "consumerFactory", Object.class);
+    if (!isShare(container) && !(container instanceof AbstractMessageListenerContainer)) return null;
+    Optional<Object> factory = SpringInternals.consumerFactory(container, isShare(container));
     if (factory.isEmpty()) return null;
     Properties overrides = container.getContainerProperties().getKafkaConsumerProperties();
     Object override = overrides.getOrDefault(key, overrides.getProperty(key));
@@ -72,7 +75,7 @@ final class SpringListeners {
     }
   }
 
-  static boolean isShare(MessageListenerContainer container) { return SpringBeans.field(container, "shareConsumerFactory", Object.class).isPresent(); }
+  static boolean isShare(MessageListenerContainer container) { return SpringBeans.isA(container, SHARE_CONTAINER); }
 
   void stopAll() { stop(container -> true); }
   /** No rebalance tells these consumers of a reset, so they would keep their old positions. */
@@ -118,7 +121,7 @@ final class SpringListeners {
   private Stream<Subject> reading() {
     List<MessageListenerContainer> running = running();
     Map<String, Integer> members = running.stream().filter(SpringListeners::isMember)
-        .collect(Collectors.toMap(MessageListenerContainer::getGroupId, one -> SpringBeans.field(one, "concurrency", Integer.class).orElse(1), Integer::sum));
+        .collect(Collectors.toMap(MessageListenerContainer::getGroupId, SpringListeners::consumers, Integer::sum));
     Stream<Subject> joined = members.entrySet().stream().map(group -> Subject.group(group.getKey()).state("Stable").members(Subject.atLeast(group.getValue())));
     return Stream.concat(joined, forEachPartition(running, (container, partition) -> {
       if (isMember(container)) return inGroup(container, partition).reading(true);
@@ -160,6 +163,12 @@ final class SpringListeners {
 
   private static Subject inGroup(MessageListenerContainer container, TopicPartition partition) {
     return Subject.group(container.getGroupId()).onTopic(partition.topic()).partition(partition.partition());
+  }
+
+  /** A share container has no children, and runs several consumers itself. */
+  private static int consumers(MessageListenerContainer container) {
+    boolean hasSeveral = isShare(container) && ClassUtils.hasMethod(container.getClass(), "getConcurrency");
+    return hasSeveral ? ReflectionTestUtils.<Integer>invokeMethod(container, "getConcurrency") : 1;
   }
 
   private static boolean isMember(MessageListenerContainer container) {
