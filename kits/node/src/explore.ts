@@ -3,25 +3,38 @@ import { createHash } from 'node:crypto'
 import { appendFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 
-interface Task { name: string; suite?: Task; file?: { name: string }; result?: { errors?: { message?: string }[] } }
+interface Task { name: string; concurrent?: boolean; suite?: Task; file?: { name: string }; result?: { errors?: { message?: string }[] } }
 interface Context { task?: Task; name?: string; fullName?: string; error?: { message?: string } | null }
 interface State { testPath?: string; currentTestName?: string; currentConcurrentTestName?(): string | undefined }
-type Globals = Record<string | symbol, { getState?(): State; current?: { concurrent?: boolean } } | undefined>
+interface Expect { getState?(): State }
+interface Runner { getCurrentTest(): Task | undefined }
 
 const titles = (task?: Task): string[] => (task ? [...titles(task.suite), task.name] : [])
 
 /** A name that is the same in every run. Without one from the runner, the source of the test's body stands in. */
-export function testName(context: object, body?: unknown): string | undefined {
+export function testName(context: object, body?: unknown, state = (globalThis as { expect?: Expect }).expect?.getState?.()): string | undefined {
   if (!process.env.MINIKAFKA_EXPLORE) return undefined
   const { task, name, fullName } = context as Context
   if (task) return [task.file?.name, ...titles(task)].join(' > ')
-  const globals = globalThis as unknown as Globals
-  // vitest has no global `expect` by default.
-  const state = (globals.expect ?? globals[Symbol.for('expect-global')])?.getState?.()
-  // With concurrent tests, vitest's current test may be another one.
-  const current = globals.__vitest_worker__?.current?.concurrent ? undefined : state?.currentTestName
-  const title = fullName ?? name ?? state?.currentConcurrentTestName?.() ?? current ?? `withCluster ${createHash('sha256').update(String(body)).digest('hex').slice(0, 6)}`
+  const title = fullName ?? name ?? state?.currentConcurrentTestName?.() ?? state?.currentTestName ?? `withCluster ${createHash('sha256').update(String(body)).digest('hex').slice(0, 6)}`
   return `${relative('.', state?.testPath ?? process.argv[1] ?? '.')} > ${title}`
+}
+
+/** The name of the test that is calling, for a body that has no context. */
+export async function currentTestName(body: unknown): Promise<string | undefined> {
+  const isVitest = process.env.MINIKAFKA_EXPLORE && process.env.VITEST
+  // A process that a test has started inherits the variable, but cannot use vitest.
+  return testName({}, body, isVitest ? await vitestState().catch(() => undefined) : undefined)
+}
+
+async function vitestState(): Promise<State> {
+  // vitest is a dependency of the user's project, and not of the kit. Before 4.1, its runner is in another module.
+  const load = <Module>(name: string): Promise<Module> => import(name)
+  const { expect, TestRunner } = await load<{ expect: Required<Expect>; TestRunner?: Runner }>('vitest')
+  const test = (TestRunner ?? (await load<Runner>('vitest/suite'))).getCurrentTest()
+  const { testPath, currentTestName } = expect.getState()
+  // With concurrent tests, vitest's current test may be another one.
+  return { testPath, currentTestName: test && !test.concurrent ? currentTestName : undefined }
 }
 
 export function failureMessage(context: object): string {

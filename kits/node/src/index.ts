@@ -1,5 +1,5 @@
 import { Cluster } from './cluster'
-import { failureMessage, testName } from './explore'
+import { currentTestName, failureMessage, testName } from './explore'
 import { Http, MiniKafkaError } from './http'
 import { checkVersion, Program, type Ready } from './program'
 import { share } from './shared'
@@ -85,8 +85,8 @@ function afterAllHooks(t: NodeTestContext, hook: (threw?: true) => Promise<void>
  */
 export async function withCluster<Result>(body: (kafka: Cluster) => Result | Promise<Result>, options: Options = {}): Promise<Result> {
   // After a wait, the runner's current test may be another one.
-  const name = testName({}, body)
-  const kafka = await (await open(options)).tie(name)
+  const name = currentTestName(body)
+  const kafka = await (await open(options)).tie(await name)
   let failure: string | undefined
   try {
     return await body(kafka)
