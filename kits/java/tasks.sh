@@ -39,7 +39,13 @@ compile() {
   echo "$sum" >"$classes.sum"
 }
 
-lint() { compile "$work/classes" "$kit/src" "$example/src"; }
+lint() {
+  if grep -rnE --exclude=SpringInternals.java 'setAccessible|makeAccessible|getDeclaredField|findField|[gs]etField\(|\.internals?\.' "$kit/src/main/java"; then
+    echo "The kit may use only the public API of other libraries." >&2
+    exit 1
+  fi
+  compile "$work/classes" "$kit/src" "$example/src"
+}
 
 # junit RESOURCES ARGUMENT...
 junit() {
@@ -101,7 +107,7 @@ package() {
   jar -cf "$main/minikafka-$version-sources.jar" -C "$kit/src/main/java" . -C "$stage/common" .
   javadoc "${quick[@]/#/-J}" -quiet -notimestamp -Xdoclint:none -encoding UTF-8 -cp "$work/lib/*" -d "$stage/javadoc" \
     -sourcepath "$kit/src/main/java" -subpackages minikafka
-  jar -cf "$main/minikafka-$version-javadoc.jar" -C "$stage/javadoc" .
+  jar -cf "$main/minikafka-$version-javadoc.jar" -C "$stage/javadoc" . -C "$stage/common" META-INF/LICENSE
   jar -cf "$program/minikafka-program-$version-$platform.jar" -C "$stage/program" .
   pom "$program" >"$main/minikafka-$version.pom"
   cp "$kit/poms/minikafka-program.xml" "$program/minikafka-program-$version.pom"
@@ -137,14 +143,12 @@ verify() {
   # Maven would keep the packages of an earlier build of the same version.
   rm -rf "$work/m2/minikafka"
   unset MINIKAFKA_BIN MINIKAFKA_URL
-  for name in ${KIT_PROJECTS:-example boot-2.7.18 boot-3.5.16 boot-4.2.1 spring-junit4 quarkus gradle}; do
+  for name in ${KIT_PROJECTS:-example quarkus gradle}; do
     echo "java: $name"
     project=$projects/$name
     export XDG_CACHE_HOME=$project/cache
     case $name in
       example) cp -R "$example" "$project" && maven_test ;;
-      boot-[23].*) boot_test "${name#boot-}" before-4 ;;
-      boot-*) boot_test "${name#boot-}" since-4 ;;
       gradle) cp -R "$kit/projects/gradle" "$project" && gradle_test ;;
       *) cp -R "$kit/projects/$name" "$project" && maven_test ;;
     esac
@@ -153,11 +157,66 @@ verify() {
   done
 }
 
+# download ARTIFACT...: into the project.
+download() {
+  local artifact
+  for artifact; do maven -f "$work/lib/pom.xml" dependency:copy -Dartifact="$artifact" -DoutputDirectory="$project"; done
+}
+
+# jupiter_test JAVA VERSION: the tests that need no Spring, compiled and run with only this version of JUnit.
+jupiter_test() {
+  local command=(execute) classes="$project:$kit/src/test/resources:$jar:$project/*"
+  case $2 in 5.[5-9].*) command=() ;; esac
+  download "org.junit.platform:junit-platform-console-standalone:${2/#5./1.}"
+  cp "$work"/lib/{kafka-clients,slf4j-api}-*.jar "$project"
+  javac "${quick[@]/#/-J}" --release 11 -encoding UTF-8 -parameters -proc:none -cp "$classes" -d "$project" \
+    "$kit"/src/test/java/minikafka/{Support,Steps,CasesTest,ExtensionTest}.java
+  cd "$kit"
+  "$1" "${quick[@]}" -Dcases="$kit/../cases.json" -cp "$classes" org.junit.platform.console.ConsoleLauncher ${command[@]+"${command[@]}"} \
+    --disable-ansi-colors --fail-if-no-tests --details=summary -c minikafka.ExtensionTest -c minikafka.CasesTest
+}
+
+junit4_test() {
+  download "junit:junit:$1" org.hamcrest:hamcrest-core:1.3
+  javac "${quick[@]/#/-J}" -Xlint:all,-classfile -Werror -cp "$jar:$project/*" -d "$project" "$kit/projects/junit4/RuleTest.java"
+  java "${quick[@]}" -cp "$project:$jar:$project/*" org.junit.runner.JUnitCore RuleTest
+}
+
+# Prints the path of this release of Java. GitHub's runners name theirs in a variable.
+java_release() {
+  local variable=JAVA_HOME_$1_X64
+  local home=${!variable:-$work/java-$1/lib/jvm}
+  [ -x "$home/bin/java" ] || micromamba create -y -q -p "$work/java-$1" -c conda-forge --no-deps "openjdk=$1" >&2 ||
+    { echo "This needs Java $1 in $variable, or micromamba to install it." >&2 && exit 1; }
+  echo "$home/bin/java"
+}
+
+# against LIBRARY VERSION: tests the packaged jar. MINIKAFKA_BIN takes precedence over the small program that stands in for the binary.
+against() {
+  projects=$(mktemp -d)
+  trap 'rm -rf "$projects"' EXIT
+  local packages=$projects/packages project=$projects/project java
+  local jar=$packages/maven/minikafka/minikafka/$version/minikafka-$version.jar
+  package "$packages" linux amd64 /usr/bin/env
+  rm -rf "$work/m2/minikafka"
+  unset MINIKAFKA_URL
+  case $1-$2 in
+    java-*) java=$(java_release "$2") && jupiter_test "$java" 5.12.2 ;;
+    junit-*) jupiter_test java "$2" ;;
+    junit4-*) junit4_test "$2" ;;
+    boot-junit4-*) cp -R "$kit/projects/spring-junit4" "$project" && sed -i.old "s|>[0-9.]*RELEASE<|>$2<|" "$project/pom.xml" && maven_test ;;
+    boot-[23].*) boot_test "$2" before-4 ;;
+    boot-*) boot_test "$2" since-4 ;;
+    *) echo "The kit has no tests for $1." >&2 && exit 2 ;;
+  esac
+}
+
 case ${1:-} in
   setup | lint) "$1" ;;
   test) run_tests ;;
   package) package "${2:?OUT}" "${3:?OS}" "${4:?ARCH}" "${5:?PROGRAM}" ;;
   verify) verify "${2:?OUT}" ;;
+  against) against "${2:?LIBRARY}" "${3:?VERSION}" ;;
   measure) lint && junit "$work/classes" -c minikafka.Measurement --details=none ;;
-  *) echo "usage: $0 setup | lint | test | package OUT OS ARCH PROGRAM | verify OUT | measure" >&2 && exit 2 ;;
+  *) echo "usage: $0 setup | lint | test | package OUT OS ARCH PROGRAM | verify OUT | against LIBRARY VERSION | measure" >&2 && exit 2 ;;
 esac

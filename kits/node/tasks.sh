@@ -56,8 +56,8 @@ package() {
   stage package
   mkdir program
   install -m 755 "$program" program/minikafka
-  cp "$repo/LICENSE" kit/
   cp -R "$repo/LICENSE" "$repo/notices" program/
+  echo "The \`minikafka\` binary for $2 on $3. Install it beside the test kit, which is the package \`minikafka\`." >program/README.md
   # The kit does not name this package as a dependency, not even an optional one: npm would look for the name in the registry.
   cat >program/package.json <<EOF
 {
@@ -94,8 +94,21 @@ verify() {
   node_modules/.bin/tsc --strict --skipLibCheck --target es2025 --module nodenext --types node --allowJs --noEmit test/runners/types.mts test/runners/vitest.spec.mts
 }
 
+# against RUNNER VERSION: tests the packed kit in a new project.
+against() {
+  project=$(mktemp -d)
+  trap 'rm -rf "$project"' EXIT
+  # MINIKAFKA_BIN takes precedence over the small program that stands in for the binary.
+  package "$project" linux amd64 /usr/bin/env
+  cd "$project"
+  cp -R "$here/test" .
+  echo '{}' >package.json
+  npm install --save-dev --ignore-scripts "./minikafka-$version.tgz" "$1@$2"
+  KIT_RUNNERS=$1 node test/runners.test.mjs
+}
+
 usage() {
-  echo "usage: $0 setup | lint | test | package OUT linux|macos amd64|arm64 PROGRAM | verify OUT | measure" >&2
+  echo "usage: $0 setup | lint | test | package OUT linux|macos amd64|arm64 PROGRAM | verify OUT | against RUNNER VERSION | measure" >&2
   exit 2
 }
 
@@ -119,6 +132,7 @@ case ${1:-}:$# in
     shopt -s nullglob
     verify "$2"
     ;;
+  against:3) against "$2" "$3" ;;
   measure:1)
     stage measure
     tsc -p kit --noCheck

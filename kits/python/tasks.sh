@@ -7,11 +7,12 @@ example=$repo/examples/python
 mkdir -p "${KIT_WORK:=$repo/target/kits/python}"
 work=$(cd "$KIT_WORK" && pwd)
 bin=$work/venv/bin
+path=$kit/src
 export PYTHONPYCACHEPREFIX=$work/pycache PIP_DISABLE_PIP_VERSION_CHECK=1
 
 # The kit runs from its source, so the plugin is named here. `verify` tests its entry point.
 run_pytest() {
-  PYTHONPATH=$kit/src PYTEST_PLUGINS=minikafka.pytest_plugin PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 \
+  PYTHONPATH=$path PYTEST_PLUGINS=minikafka.pytest_plugin PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 \
     "$bin/python" -m pytest -q -p no:cacheprovider --basetemp "$work/tmp" "$@"
 }
 
@@ -65,8 +66,17 @@ case ${1:-} in
     .venv/bin/minikafka --version
     .venv/bin/pytest -q
     ;;
+  against)
+    # The version is installed beside the common environment, and precedes it on the path.
+    rm -rf "$work/against"
+    "$bin/pip" install -q --no-deps --target "$work/against" "${2:?LIBRARY}==${3:?VERSION}"
+    path=$work/against:$path
+    unset MINIKAFKA_URL
+    [ "$(PYTHONPATH=$path "$bin/python" -c "import $2; print($2.__version__)")" = "$3" ]
+    run_pytest -c "$kit/pyproject.toml" -p pytester -W error "$kit"/tests/test_{plugin,explore,recipes}.py "$example"
+    ;;
   measure)
     run_pytest -c "$kit/pyproject.toml" "$kit/measure"
     ;;
-  *) echo "usage: $0 setup | lint | test | package OUT OS ARCH PROGRAM | verify OUT | measure" >&2; exit 2 ;;
+  *) echo "usage: $0 setup | lint | test | package OUT OS ARCH PROGRAM | verify OUT | against LIBRARY VERSION | measure" >&2; exit 2 ;;
 esac

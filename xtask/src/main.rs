@@ -42,12 +42,13 @@ cargo xtask test --all                also the tests beside nodes of Apache Kafk
 cargo xtask package [--profile P] [amd64] [arm64]
                                       write the static program and the test kits to target/packages; default: dist, both
 cargo xtask package --program FILE    the same with an existing binary for this machine
-cargo xtask package --check           check that the license notices match Cargo.lock, and that the packages include them
+cargo xtask package --check           check that the license notices match Cargo.lock, and that each package has its license
 cargo xtask version [VERSION]         print the version, or set it everywhere
 cargo xtask version --check [TAG]     check that all files agree on it, and that TAG is the tag of this release
 cargo xtask notices                   regenerate the license notices after a change of dependencies (needs cargo-deny)
 cargo xtask kits test|verify|measure [KIT...]
                                       test the kits; install their packages into new projects; time 200 tests
+cargo xtask kits versions [KIT...]    test them against the oldest and newest libraries that the manual names
 cargo xtask docker-test [--quick]     build the container image and test it, with compose files and test libraries
 cargo xtask docker-test --persistence only test that the compose files keep their data
 cargo xtask docker-test --arm64       compile its program for arm64, and run it in an emulator

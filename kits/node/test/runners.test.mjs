@@ -2,15 +2,19 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 
+// Before 30, jest does not look for tests in .cjs files.
+const JEST_CONFIG = JSON.stringify({ testRegex: 'spec.cjs$', moduleFileExtensions: ['js', 'cjs', 'mjs', 'json'] })
 const COMMANDS = {
   node: ['--test-reporter=tap', 'node.mjs'],
-  vitest: ['../../node_modules/vitest/vitest.mjs', 'run', '--reporter=verbose', 'vitest.spec.mts'],
-  jest: ['../../node_modules/jest/bin/jest.js', '--verbose', '--no-cache', 'jest.spec.cjs'],
+  // The verbose reporter of vitest 2 prints a result before the test's hooks have run.
+  vitest: ['../../node_modules/vitest/vitest.mjs', 'run', '--reporter=tap-flat', '--reporter=dot', 'vitest.spec.mts'],
+  jest: ['../../node_modules/jest/bin/jest.js', `--config=${JEST_CONFIG}`, '--verbose', '--no-cache', 'jest.spec.cjs'],
 }
 const EXPLORED = { node: 'explored.mjs', vitest: 'explored.spec.mjs', jest: 'explored.spec.cjs' }
 const SHARED = {
@@ -33,6 +37,8 @@ function explored(t, command) {
 }
 
 for (const runner of (process.env.KIT_RUNNERS ?? 'node').split(' ')) {
+  const jestVersion = runner === 'jest' ? parseInt(createRequire(import.meta.url)('jest/package.json').version) : undefined
+
   test(`the end of a test in ${runner}`, (t) => {
     const TMPDIR = mkdtempSync(join(tmpdir(), 'kit-'))
     t.after(() => rmSync(TMPDIR, { recursive: true }))
@@ -51,18 +57,20 @@ for (const runner of (process.env.KIT_RUNNERS ?? 'node').split(' ')) {
     has(/never fired.*broken-topic/, false)
     has(/Topic quiet-topic was created/, false)
     if (runner === 'node') has(/Topic hook-topic was created/)
-    // Before 20.12, node:test does not tell a hook that its test has failed.
-    if (runner === 'node' && 'passed' in t) has(/Topic late-topic was created/)
+    if (runner === 'node') has(/Topic late-topic was created/)
     assert.deepEqual(readdirSync(TMPDIR).filter((name) => name.startsWith('minikafka')), [])
   })
 
   test(`an exploration learns which tests fail in ${runner}`, (t) => {
     const failures = explored(t, [...COMMANDS[runner].slice(0, -1), EXPLORED[runner]]).filter(([, event]) => event.Failed !== undefined)
-    // Before 20.12, node:test does not tell a hook that its test has failed.
-    if (runner !== 'node' || 'passed' in t) assert.deepEqual(failures, [[`${EXPLORED[runner]} > fails`, { Failed: 'the reason' }]])
+    assert.deepEqual(failures.map(([, event]) => event), [{ Failed: 'the reason' }])
+    // jest 27 and 28 do not name a concurrent test, so a hash of its body stands in.
+    if (jestVersion < 29) assert.match(failures[0][0], /^explored\.spec\.cjs > withCluster [0-9a-f]{6}$/)
+    else assert.equal(failures[0][0], `${EXPLORED[runner]} > fails`)
   })
 
-  test(`a cluster that belongs to no test learns each test and its result in ${runner}`, (t) => {
+  const skip = jestVersion === 27 && 'jest 27 ignores the exports of a package, so it cannot find minikafka/setup'
+  test(`a cluster that belongs to no test learns each test and its result in ${runner}`, { skip }, (t) => {
     const entries = explored(t, [...COMMANDS[runner].slice(0, -1), ...SHARED[runner]])
     const named = (matches) => entries.filter(([, event]) => matches(event)).map(([name, event]) => [name.replace('shared.spec.cjs > ', ''), event.Failed])
     assert.deepEqual(named((event) => event === 'Shared').map(([name]) => name), ['passes', 'fails', 'fails in a hook'])

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Runs Spring tests with the Spring Boot version in the property `boot`. `tasks.sh verify` adds those from ../../src/test. -->
+<!-- Runs Spring tests with the Spring Boot version in the property `boot`. `tasks.sh against` adds those from ../../src/test. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId>

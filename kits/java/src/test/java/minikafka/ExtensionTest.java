@@ -47,7 +47,7 @@ class ExtensionTest {
 
     @Test void aborted(Cluster kafka) {
       kafka.when(Api.PRODUCE).close().always();
-      Assumptions.abort();
+      Assumptions.assumeTrue(false);
     }
   }
 
