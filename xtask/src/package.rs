@@ -4,6 +4,8 @@ use std::env::consts::{ARCH, OS};
 use std::fs;
 use std::path::Path;
 
+use serde_json::{Value, json};
+
 use crate::shell::{Failed, Shell, files, has, is_ci};
 use crate::{kits, notices};
 
@@ -64,6 +66,10 @@ pub(crate) fn check(shell: &Shell) -> Result<(), Failed> {
     let out = shell.program("tmp/packages");
     shell.run("rm", &["-rf", &out])?;
     binary_packages(shell, &out, "/usr/bin/env", (OWN, ARCH), None)?;
+    kits::package(shell, &["go"], &out, OWN, "/usr/bin/env")?;
+    check_kit_licenses(shell, &out)?;
+    check_license_files(shell)?;
+
     let pom = format!("{out}/maven/minikafka/minikafka/{VERSION}/minikafka-{VERSION}.pom");
     let text = fs::read_to_string(&pom).map_err(|e| Failed(format!("{pom}: {e}")))?;
     for platform in ["linux-amd64", "linux-arm64", "macos-amd64", "macos-arm64"] {
@@ -72,6 +78,45 @@ pub(crate) fn check(shell: &Shell) -> Result<(), Failed> {
         );
         if text.contains(&format!("<classifier>{platform}</classifier>")) != fs::metadata(jar).is_ok() {
             return Err(Failed(format!("{pom} must select a binary for {platform} only if it is packaged")));
+        }
+    }
+    Ok(())
+}
+
+/// Checks the kits' packages that do not contain the program.
+fn check_kit_licenses(shell: &Shell, out: &str) -> Result<(), Failed> {
+    let maven = format!("maven/minikafka/minikafka/{VERSION}/minikafka-{VERSION}");
+    for (file, lister, required) in [
+        (format!("minikafka-{VERSION}.tgz"), "tar", ["LICENSE", "README.md"].as_slice()),
+        (format!("minikafka-go-{VERSION}.tar.gz"), "tar", &["LICENSE"]),
+        (format!("{maven}.jar"), "jar", &["LICENSE"]),
+        (format!("{maven}-sources.jar"), "jar", &["LICENSE"]),
+        (format!("{maven}-javadoc.jar"), "jar", &["META-INF/LICENSE"]),
+    ] {
+        let listing = shell.read(lister, &["-tf", &format!("{out}/{file}")])?;
+        notices::check_listing(
+            &file,
+            &listing,
+            &required.iter().map(|&name| name.into()).collect::<Vec<_>>(),
+        )?;
+    }
+    Ok(())
+}
+
+/// Each crate that can be published needs a link to the license, because cargo packs only the crate's own directory.
+/// The Node kit has a copy, because npm does not pack links.
+fn check_license_files(shell: &Shell) -> Result<(), Failed> {
+    let metadata = shell.read("cargo", &["metadata", "--no-deps", "--format-version", "1"])?;
+    let metadata: Value =
+        serde_json::from_str(&metadata).map_err(|e| Failed(format!("cargo metadata: {e}")))?;
+    let license = fs::read(shell.root().join("LICENSE")).map_err(|e| Failed(format!("LICENSE: {e}")))?;
+    let crates = metadata["packages"].as_array().into_iter().flatten();
+    let public = crates.filter(|package| package["publish"] != json!([]));
+    let manifests = public.filter_map(|package| package["manifest_path"].as_str());
+    let paths = manifests.map(|manifest| Path::new(manifest).with_file_name("LICENSE"));
+    for path in paths.chain([shell.root().join("kits/node/LICENSE")]) {
+        if !fs::read(&path).is_ok_and(|text| text == license) {
+            return Err(Failed(format!("{} must match the repository's LICENSE", path.display())));
         }
     }
     Ok(())
