@@ -99,8 +99,16 @@ fn an_outdated_preview_commits_nothing() {
         assert_eq!(confirm(4, 10).0, 200);
         assert_eq!(committed(kafka, "billing"), json!([10, 0, 0]));
         kafka.delete("groups/billing");
-        assert_refused(confirm(10, 10), "the group no longer exists");
+        assert_refused(confirm(10, 10), "the group or its offset no longer exists");
         assert_eq!(kafka.get("groups")["groups"], json!([]));
+    });
+}
+
+#[test]
+fn a_reset_gives_a_new_group_its_first_offsets() {
+    in_both_sources(|kafka, url| {
+        assert_eq!(change(url, &reset("shipping", &json!("latest"), false)).0, 200);
+        assert_eq!(committed(kafka, "shipping"), json!([10, 0]));
     });
 }
 

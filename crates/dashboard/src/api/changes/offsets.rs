@@ -1,7 +1,7 @@
 //! Previews and resets the offsets of a group.
 //!
 //! Invariants: every offset passes through [`new_offset`], so it is within its log. Nothing is committed
-//! unless the logs of all partitions can be reached, the group still exists, and a preview still holds.
+//! unless the logs of all partitions can be reached, and a preview still holds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,6 +83,7 @@ pub(super) async fn reset(source: &dyn Source, reset: Reset) -> Result<Option<Ve
 
     for (Target { name, new, .. }, shown) in targets.iter().zip(previewed) {
         let why = match current.get(name).copied() {
+            None if shown.current.is_some() => "the group or its offset no longer exists",
             offset if offset != shown.current => {
                 "the group's offset has changed. If it keeps changing, stop the consumers"
             }
@@ -125,9 +126,11 @@ async fn current_offsets(source: &dyn Source, group: &str) -> Result<BTreeMap<To
     let why = match groups.into_iter().find(|state| state.id == group) {
         Some(GroupState { committed: Some(offsets), .. }) => return Ok(offsets),
         Some(state) => state.why_unknown,
+        // As in `kafka-consumer-groups`, a reset can give a new group its first offsets.
+        None if gap.is_none() => return Ok(BTreeMap::new()),
         None => gap,
     };
-    let why = why.unwrap_or_else(|| "the group no longer exists".to_owned());
+    let why = why.unwrap_or_else(|| "its coordinator has not returned them".to_owned());
     Err(Problem::conflict(format!("the offsets of group {group:.256} cannot be read: {why}")))
 }
 
