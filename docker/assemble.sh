@@ -20,10 +20,13 @@ echo '# Public CAs of the minikafka image' |
 install -D -m 644 /usr/share/doc/ca-certificates/copyright "$root/usr/share/doc/ca-certificates/copyright"
 dpkg-query -W ca-certificates > "$root/usr/share/doc/ca-certificates/version"
 cp -R /usr/share/common-licenses "$root/usr/share"
-# A program for tests may be linked to the libraries of this Debian. That of a release is static, and needs none.
-ldd "$root/usr/bin/minikafka" 2>/dev/null | grep -o '/[^ ]*' | while read -r library; do
-  mkdir -p "$root$(dirname "$library")"
-  cp -L "$library" "$root$library"
+# A program for tests may be linked to this machine's libraries. That of a release is static, and needs none.
+# The image has no `ld.so.cache`, so they go to a default directory. Only the loader keeps its path.
+ldd "$root/usr/bin/minikafka" 2>/dev/null | while read -r name arrow library _; do
+  case $name$arrow in
+    *'=>') install -D "$library" "$root/usr/lib/$name" ;;
+    /*) install -D "$name" "$root$name" ;;
+  esac
 done
 
 # Bash is also `sh`: other shells lose variables with a dash in their names. The program brings its own `nc`.
