@@ -5,7 +5,7 @@ Times are microseconds of the system's monotonic clock. The requests are write, 
 """
 import os, sys, threading, time
 
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from driver import say, serve
 
@@ -89,6 +89,10 @@ class Client:
                 say({"e": "read", "began": began, "at": now(), "g": generation, "p": m.partition(), "o": m.offset(),
                      "v": m.value().decode()})
                 self.positions[m.partition()] = m.offset() + 1
+            elif m is not None and "Failed to fetch committed offsets" in m.error().str():
+                # librdkafka never asks again after NOT_COORDINATOR (confluentinc/librdkafka#5586).
+                generation += 1
+                c.assign([TopicPartition(topic, held.partition) for held in c.assignment()])
             if time.monotonic() - last > 0.2 and self.positions:
                 self.commit(c)
                 last = time.monotonic()
