@@ -18,9 +18,10 @@ pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 pub(crate) const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
     (OFFSETS_TOPIC, "offsets.topic.replication.factor", "consumer groups"),
     ("__transaction_state", "transaction.state.log.replication.factor", "transactions"),
-    ("__share_group_state", "share.coordinator.state.topic.replication.factor", "share groups"),
+    (SHARE_TOPIC, "share.coordinator.state.topic.replication.factor", "share groups"),
 ];
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const SHARE_TOPIC: &str = "__share_group_state";
 /// The prefix of the broker properties that record which throttles `balance` or `drain` still has to remove.
 pub(crate) const TEMPORARY: &str = "minikafka.temporary.";
 

@@ -15,7 +15,9 @@ use protocol::versions::ApiKey;
 
 use super::agreement::View;
 use super::{is_denied, lacks};
-use crate::snapshot::{Broker, BrokerState, CORDONED_DIRS, INTERNAL_TOPICS, MIN_ISR, Unsupported};
+use crate::snapshot::{
+    Broker, BrokerState, CORDONED_DIRS, INTERNAL_TOPICS, MIN_ISR, SHARE_TOPIC, Unsupported,
+};
 use crate::words::list;
 
 /// The code in DescribeConfigs for a value that is set for one broker.
@@ -260,6 +262,7 @@ impl Contact {
             overrides: entries.iter().filter(is_override).map(|entry| entry.name.clone()).collect(),
             internal_factors: INTERNAL_TOPICS
                 .iter()
+                .filter(|(topic, ..)| *topic != SHARE_TOPIC || offers(ApiKey::SHARE_FETCH))
                 .filter_map(|(topic, key, _)| Some((*topic, number(key)?)))
                 .collect(),
             ..Broker::default()

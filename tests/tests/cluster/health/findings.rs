@@ -11,7 +11,8 @@ use super::{command, expect, has, servers};
 
 minikafka_tests::in_both_modes!(
     an_unreachable_advertised_address_is_named,
-    too_few_brokers_for_the_offsets_topic_is_a_problem
+    too_few_brokers_for_the_offsets_topic_is_a_problem,
+    only_a_cluster_with_share_groups_needs_brokers_for_their_topic
 );
 
 fn messages(result: &Value) -> Vec<&str> {
@@ -55,6 +56,16 @@ fn too_few_brokers_for_the_offsets_topic_is_a_problem(mode: Mode) {
     let result = expect(1, &cluster, "health");
 
     assert!(messages(&result)[0].contains("offsets.topic.replication.factor=3 with 1 broker"), "{result}");
+}
+
+fn only_a_cluster_with_share_groups_needs_brokers_for_their_topic(mode: Mode) {
+    let extra = [("share.coordinator.state.topic.replication.factor", "3")];
+    let cluster = Cluster::start(Target::from_env(), &[Role::Combined], mode, &extra);
+
+    let result = expect(0, &cluster, "health");
+
+    let is_named = messages(&result).iter().any(|message| message.contains("__share_group_state"));
+    assert_eq!(is_named, mode == Mode::KRAFT, "{result}");
 }
 
 #[test]
