@@ -107,9 +107,9 @@ fn update_readme(table: &Table, rows: &[Value], is_trial: bool) -> io::Result<()
     let path = setup::root().join("README.md");
     let mut page = fs::read_to_string(&path)?;
 
-    for figure @ (label, cell, column) in HEADLINES {
+    for (figure @ (label, cell, column), sides) in HEADLINES {
         if table.rows.iter().any(|row| (row.1, row.2) == (cell, column)) {
-            let row = markdown_row(figure, &[Side::Ours, Side::Kafka], rows)?;
+            let row = markdown_row(figure, sides, rows)?;
             page = set_row(&page, "Performance", label, &row)
                 .ok_or_else(|| io::Error::other("README.md has no table under \"Performance\""))?;
         }

@@ -15,23 +15,19 @@ pub(super) struct Table {
 pub(super) type Figure = (&'static str, &'static str, &'static str);
 
 const ONE_PARTITION: &str = "1 replica, 1 partition";
-
-const PEAK_MEMORY: Figure = (
-    "Peak resident set of three brokers together, replicating 1 MiB batches (Kafka: 1 GiB heap each), MiB",
-    "replicated-1MiB-60c-60p-1k",
-    "peak MiB",
-);
+const BATCHES: &str = "produce-16KiB-1c-1p-5k";
+const UNSYNCED: [Side; 2] = [Ours, Kafka];
 
 /// The README's rows. Each is updated together with the table that has the same cell and column.
-pub(super) const HEADLINES: &[Figure] = &[
-    ("Process start to first acknowledged record, ms", "startup", "record ms"),
-    ("Idle memory (heap and stacks), MiB", "idle-0p-1c", "anon MiB"),
-    ("Idle resident set, including mapped code, MiB", "idle-0p-1c", "RSS MiB"),
-    PEAK_MEMORY,
-    ("`kafka-producer-perf-test`, 1 KiB records/s", ONE_PARTITION, PRODUCED.name),
-    ("`kafka-consumer-perf-test`, 1 KiB records/s", ONE_PARTITION, CONSUMED.name),
-    ("CPU time to produce 256 KiB of JSON with lz4, µs", "produce-256KiB-lz4-1c-1p-5k", "cpu us/req"),
-    ("CPU time to fetch 1 MiB, µs", "fetch-1MiB-1c-1p-1k", "cpu us/req"),
+pub(super) const HEADLINES: &[(Figure, [Side; 2])] = &[
+    (("Process start to first acknowledged record, ms", "startup", "record ms"), UNSYNCED),
+    (("Idle memory (heap and stacks), MiB", "idle-0p-1c", "anon MiB"), UNSYNCED),
+    (("Idle resident set, including mapped code, MiB", "idle-0p-1c", "RSS MiB"), UNSYNCED),
+    (("`kafka-producer-perf-test`, 1 KiB records/s", ONE_PARTITION, PRODUCED.name), UNSYNCED),
+    (("`kafka-consumer-perf-test`, 1 KiB records/s", ONE_PARTITION, CONSUMED.name), UNSYNCED),
+    (("16 KiB batches when neither syncs, MB/s", BATCHES, "MB/s"), UNSYNCED),
+    (("The same when both sync every write", BATCHES, "MB/s"), [Synced, KafkaSynced]),
+    (("The same with the defaults, where only minikafka syncs", BATCHES, "MB/s"), [Synced, Kafka]),
 ];
 
 pub(super) const TABLES: &[Table] = &[
@@ -50,7 +46,11 @@ pub(super) const TABLES: &[Table] = &[
             ("Idle memory with 1,000 partitions, MiB", "idle-1000p-1c", "anon MiB"),
             ("Idle memory with 1,000 connections, MiB", "idle-0p-1000c", "anon MiB"),
             ("Idle resident set, including mapped code, MiB", "idle-0p-1c", "RSS MiB"),
-            PEAK_MEMORY,
+            (
+                "Peak resident set of three brokers together, replicating 1 MiB batches (Kafka: 1 GiB heap each), MiB",
+                "replicated-1MiB-60c-60p-1k",
+                "peak MiB",
+            ),
             ("Idle CPU use with 1,000 partitions, %", "idle-1000p-1c", "cpu %"),
             ("Clean restart with 1,000 partitions and 2 GB, ms", "restart-clean", "served ms"),
             ("The same restart after `kill -9`, ms", "restart-unclean", "served ms"),
