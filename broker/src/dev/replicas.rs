@@ -9,9 +9,14 @@ use crate::replica::partition::Role;
 use crate::server::BrokerService;
 
 impl BrokerService {
-    /// Whether this broker leads the partition, but cannot serve all requests for it yet. A new leader does
-    /// not report offsets until the fetches of its followers have shown which records are committed.
+    /// Whether this broker is the partition's leader, but cannot serve all requests for it yet. A new leader
+    /// first gets its role, and then does not report offsets until the fetches of its followers have shown which
+    /// records are committed.
     pub fn is_taking_over(&self, topic_id: Uuid, partition: i32) -> bool {
+        if self.awaits_leader_role(topic_id, partition) {
+            return true;
+        }
+
         let Ok(partition) = self.ctx.replicas.by_id(topic_id, partition) else { return false };
         // If the log directory is stalled, the partition cannot be locked. Return false, because that is a
         // disk fault and not a change of leader.

@@ -30,12 +30,19 @@ pub(crate) fn wire(kafka: &Dev, node: i64) -> Wire {
 
 /// Creates `orders` with one partition. The first replica leads it.
 pub(crate) fn create_orders(kafka: &Dev, replicas: &[i64]) {
-    let ids = replicas.iter().map(|id| BrokerId(*id as i32)).collect();
+    create_orders_with_partitions(kafka, &[replicas]);
+}
+
+pub(crate) fn create_orders_with_partitions(kafka: &Dev, partitions: &[&[i64]]) {
+    let assignments = partitions.iter().zip(0..).map(|(replicas, index)| {
+        let ids = replicas.iter().map(|id| BrokerId(*id as i32)).collect();
+        CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(ids)
+    });
     let topic = CreatableTopic::default()
         .with_name(name("orders"))
         .with_num_partitions(-1)
         .with_replication_factor(-1)
-        .with_assignments(vec![CreatableReplicaAssignment::default().with_broker_ids(ids)]);
+        .with_assignments(assignments.collect());
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
     assert_eq!(wire(kafka, controller(kafka)).call(7, &request).unwrap().topics[0].error_code, 0);
 }

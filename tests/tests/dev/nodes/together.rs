@@ -5,11 +5,13 @@ use std::net::TcpStream;
 use std::thread::scope;
 
 use minikafka_tests::dev::{Dev, call};
+use minikafka_tests::wire::batch;
 use protocol::ErrorCode;
 use serde_json::{Value, json};
 
 use super::set;
 use crate::leaders::{produce, wire, with_orders};
+use crate::links::{controller, create_orders_with_partitions};
 
 minikafka_tests::dev_in_both_modes!(
     a_snapshot_uses_the_current_leaders_log_while_the_former_leader_is_disconnected,
@@ -64,6 +66,29 @@ fn concurrent_changes_to_one_partition_are_serialized(mode: &[&str]) {
     });
 }
 
+/// A new controller sends UpdateMetadata a round trip before LeaderAndIsr. It runs on one of the two new leaders,
+/// so the other is a rack away.
+#[test]
+fn a_leader_change_returns_only_after_a_new_zookeeper_controller_has_made_the_replica_lead() {
+    let kafka = Dev::three(&["--zookeeper", "--racks", "a,b,c", "--rack-delay", "100ms"]);
+    let cut = controller(&kafka);
+    let (one, other) = (cut % 3 + 1, (cut + 1) % 3 + 1);
+    create_orders_with_partitions(&kafka, &[&[cut, one, other], &[cut, other, one]]);
+
+    kafka.put(&format!("nodes/{cut}/link"), json!({"nodes": "drop"}));
+    wait_for(&kafka, json!({"topic": "orders", "partition": 0, "leader": one}));
+    scope(|threads| {
+        for (partition, leader) in [(0, one), (1, other)] {
+            let kafka = &kafka;
+            threads.spawn(move || {
+                kafka.put(&format!("topics/orders/partitions/{partition}"), json!({"leader": leader}));
+                let produced = wire(kafka, leader).produce("orders", partition, batch(&["order"]));
+                assert_eq!(produced.unwrap(), (ErrorCode::NONE, 0));
+            });
+        }
+    });
+}
+
 /// The node waits during startup, because ZooKeeper is down. A cluster reset then starts it again.
 #[test]
 fn a_node_that_is_waiting_for_zookeeper_can_be_stopped() {
@@ -85,7 +110,7 @@ fn a_node_that_is_waiting_for_zookeeper_can_be_stopped() {
 #[test]
 fn a_topic_can_be_recreated_after_a_frozen_controller_missed_its_deletion() {
     let kafka = with_orders(&["--zookeeper"], &[]);
-    let controller = kafka.get("cluster")["controller"].as_i64().unwrap();
+    let controller = controller(&kafka);
     set(&kafka, controller, "frozen");
     let others: Vec<i64> = (1..=3).filter(|node| *node != controller).collect();
     wait_for(&kafka, json!({"topic": "orders", "partition": 0, "isr": others}));
