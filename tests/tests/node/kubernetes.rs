@@ -171,14 +171,19 @@ async fn a_renewed_certificate_is_loaded_and_survives_a_configuration_change() {
         node.output().wait(from, WAIT_TIMEOUT, |line| line.contains(text).then_some(())).expect(text);
     };
 
-    fs::copy(&renewed.key, &mounted.key).unwrap();
-    logged(0, "old certificate stays in use");
-    assert!(is_trusted(port, &old).await);
-    fs::copy(&renewed.certificate, &mounted.certificate).unwrap();
-    logged(0, "could not connect to each other");
-    assert!(is_trusted(port, &old).await);
-    fs::copy(new.certificate(), &truststore).unwrap();
+    // The other nodes would refuse a certificate of the new CA, so it is trusted first.
+    let authorities = [&old, &new].map(|authority| fs::read(authority.certificate()).unwrap());
+    fs::write(&truststore, authorities.concat()).unwrap();
     logged(0, "SSL: reloaded the keystore");
+
+    let from = node.output().len();
+    fs::copy(&renewed.key, &mounted.key).unwrap();
+    logged(from, "old certificate stays in use");
+    assert!(is_trusted(port, &old).await);
+
+    let from = node.output().len();
+    fs::copy(&renewed.certificate, &mounted.certificate).unwrap();
+    logged(from, "SSL: reloaded the keystore");
     assert!(is_trusted(port, &new).await);
 
     let (from, change) = (node.output().len(), "--alter --broker 1 --add-config max.connections=500");
