@@ -207,7 +207,8 @@ def previous_release() -> None:
             example("Upgrade", image="previous")
         invalid_property(load)
         with load.step("upgrade of the image"):
-            old = pod_ids()
+            # The last step has restarted a container, which `pod_ids` would take for a crash.
+            old = {field(f"kafka-{index}", ".metadata.uid") for index in range(3)}
             example("Upgrade")
             assert not old & pod_ids()
     assert {pod["spec"]["containers"][0]["image"] for pod in pods()} == {"minikafka:current"}
