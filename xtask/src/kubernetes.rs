@@ -3,6 +3,7 @@
 use std::{env, fs};
 
 use crate::needs::Need;
+use crate::package::OWN;
 use crate::setup;
 use crate::shell::{Failed, Shell, has};
 
@@ -66,9 +67,11 @@ fn images(shell: &Shell, dir: &str) -> Result<(), Failed> {
     fs::create_dir_all(&sources).map_err(|e| Failed(format!("{sources}: {e}")))?;
     shell.run("sh", &["-c", &format!("git archive {PREVIOUS_RELEASE} | tar -x -C \"$0\""), &sources])?;
     let before = env::var("MINIKAFKA_BEFORE").or_else(|_| {
-        let build = ["build", "--release", "--locked", "--target-dir", "target", "-p", "minikafka-node"];
-        shell.run_in(sources.as_ref(), &[], "cargo", &build)?;
-        Ok(format!("{sources}/target/release/minikafka"))
+        // Link it statically, as in that release's image, so that it needs no library of this machine.
+        let program = format!("{sources}/target/minikafka");
+        let build = ["docker/compile.sh", OWN, "release", &program];
+        shell.run_in(sources.as_ref(), &[("CARGO_TARGET_DIR", "target")], "sh", &build)?;
+        Ok(program)
     })?;
     shell.run(&script, &[dir, "previous", &sources, &before])?;
 

@@ -18,7 +18,7 @@ const COMPLETIONS: [(&str, &str); 3] =
 /// Each kind of processor, by the name that Docker and the kits have for it, and by Rust's.
 const PROCESSORS: [(&str, &str); 2] = [("amd64", "x86_64"), ("arm64", "aarch64")];
 /// The processor of this machine.
-const OWN: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+pub(crate) const OWN: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 
 /// Writes all packages to `target/packages`. Without `processors`, Linux does so for both kinds, and macOS for its own.
 pub(crate) fn run(shell: &Shell, profile: &str, processors: &[&str]) -> Result<(), Failed> {
