@@ -57,6 +57,11 @@ impl Wire {
         Ok(Wire { stream, correlation_id: 0, scratch: BytesMut::new() })
     }
 
+    /// The address of this end of the connection.
+    pub fn local_address(&self) -> io::Result<SocketAddr> {
+        self.stream.local_addr()
+    }
+
     /// Connects from this address of the loopback interface.
     pub fn connect_from(address: &str, source: IpAddr) -> io::Result<Wire> {
         let address: SocketAddr = address.parse().map_err(io::Error::other)?;

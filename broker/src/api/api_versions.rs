@@ -45,6 +45,9 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
             || ctx.access(connection, header.api_key).may(Operation::ClusterAction, Resource::CLUSTER);
         connection.lifeline =
             ended.accept(&request, [connection.peer, connection.local], is_node).map(Box::new);
+        if connection.lifeline.is_some() {
+            return RequestOutcome::NoResponse;
+        }
     }
 
     // If the client expected another cluster or node, its metadata is stale, and it must bootstrap again.

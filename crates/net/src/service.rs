@@ -19,7 +19,7 @@ pub type PendingResponse = Pin<Box<dyn Future<Output = Option<Outbox>> + Send>>;
 pub enum RequestOutcome {
     /// The whole response is in the outbox, with its size field.
     Responded,
-    /// The request gets no response (Produce with acks=0).
+    /// The request gets no response (Produce with acks=0, or the claim of a lifeline).
     NoResponse,
     /// The request cannot be handled yet, and has had no effect. Once this future completes, the connection
     /// passes the same frame to the service again.

@@ -130,6 +130,9 @@ impl Service for ControllerService {
         state.broker = self.handle.record_heartbeat(&header, body, state.broker.take());
         if header.api_key == ApiKey::API_VERSIONS {
             state.lifeline = self.handle.accept_lifeline(&header, body, state.ends, &state.requester);
+            if state.lifeline.is_some() {
+                return RequestOutcome::NoResponse;
+            }
         }
 
         // Handle the request asynchronously. If the handler fails, returning `None` closes the connection.

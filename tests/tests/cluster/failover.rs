@@ -9,7 +9,8 @@ use minikafka_tests::failover::scene::{Fault, Rolled, Scene, Settings, StoodStil
 use minikafka_tests::faults::relay::Relay;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{LOOPBACK, Target, WAIT_TIMEOUT};
-use minikafka_tests::wire::{batch, produce_request};
+use minikafka_tests::wire::{Wire, batch, produce_request};
+use protocol::messages::ApiVersionsRequest;
 
 /// A session timeout that never ends within a test.
 const SESSION: &str = "60000";
@@ -18,6 +19,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 
 minikafka_tests::in_both_modes!(
     a_killed_broker_fails_over_before_its_session_expires,
+    an_accepted_lifeline_gets_no_response,
     a_frozen_broker_fails_over_when_its_session_expires,
     a_broker_behind_a_proxy_fails_over_only_when_its_session_expires,
     #[ignore = "needs Python"]
@@ -37,6 +39,25 @@ fn a_killed_broker_fails_over_before_its_session_expires(mode: Mode) {
         assert!(times.followed.max() < LIMIT, "what {victim} followed stood still: {:?}", times.followed);
         assert!(times.returned.max() < LIMIT, "{victim} came back late: {:?}", times.returned);
     }
+}
+
+/// If a node were killed before it has read a response, its kernel would reset the lifeline, which proves nothing.
+fn an_accepted_lifeline_gets_no_response(mode: Mode) {
+    let cluster = Cluster::start(Target::Ours, &[Role::Combined], mode, &[]);
+    let address = match mode {
+        Mode::KRaft(_) => format!("{LOOPBACK}:{}", cluster.node(1).controller_port()),
+        Mode::ZooKeeper(_) => cluster.node(1).bootstrap(),
+    };
+    let mut wire = Wire::connect(&address).unwrap();
+    let plain = ApiVersionsRequest::default()
+        .with_client_software_name("test".into())
+        .with_client_software_version("1".into());
+    let claim = format!("2 7 {} {address}", wire.local_address().unwrap());
+
+    wire.send(3, &plain.clone().with_unknown_tagged_field(20_000, claim.into())).unwrap();
+
+    // The call fails if the next response belongs to the claim.
+    assert_eq!(wire.call(3, &plain).unwrap().error_code, 0);
 }
 
 /// Silence does not show that a process has ended. The controller and the broker both log why it was fenced.

@@ -13,7 +13,8 @@
 //!   them, and its restart would look like the end of the process.
 //!
 //! Without this proof, the timeouts apply. The claim is a tagged field of ApiVersions, which Apache Kafka
-//! ignores.
+//! ignores. An accepted claim gets no response, because a kernel resets a socket that is closed with unread
+//! bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -189,7 +190,7 @@ async fn repeat_claim(
         stream.write_all(&frame).await?;
         stream.flush().await?;
 
-        // Responses must be read, because a kernel resets a socket that is closed with unread bytes.
+        // A peer that does not accept the claim responds to it.
         let due = Instant::now() + CLAIM_INTERVAL;
         loop {
             tokio::select! {
