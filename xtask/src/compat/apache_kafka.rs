@@ -90,7 +90,8 @@ fn classes(shell: &Shell, home: &Path) -> Result<(), Failed> {
     for directory in ["shim", "kafka/server", "org/apache/kafka/security/minikdc"] {
         sources.extend(java_files(&ours.join(directory))?);
     }
-    let absent = ours.join("Absent.java");
+    // Java compiles the classes beside a source file on demand, so beside ours it would not see Kafka's.
+    let absent = ours.join("generator/Absent.java");
     let inputs: Vec<&Path> = sources.iter().chain([&absent]).map(PathBuf::as_path).collect();
     let class_path = format!("{}/jars/libs/*", home.display());
     let dir = home.join("classes");
