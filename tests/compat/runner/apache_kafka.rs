@@ -185,7 +185,8 @@ impl Jvm {
         fs::create_dir_all(&logs).expect("the folder of the logs can be made");
         let (start, format) = node();
         let log4j = setup::client("java/log4j2.xml");
-        let err = fs::File::create(logs.join("jvm.log")).expect("the log can be made");
+        let log = logs.join("jvm.log");
+        let err = fs::File::create(&log).expect("the log can be made");
         let mut child = in_own_network("java")
             .args(["-Xmx768m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dlog.level=WARN"])
             .arg(format!("-Djava.io.tmpdir={}", logs.display()))
@@ -209,7 +210,12 @@ impl Jvm {
         let stdout = Output::default();
         stdout.follow(child.stdout.take().expect("stdout is piped"));
         let stdin = child.stdin.take().expect("stdin is piped");
-        Jvm { version: version.to_owned(), child, stdin, stdout }
+        let jvm = Jvm { version: version.to_owned(), child, stdin, stdout };
+
+        // A JVM that cannot run any test is a fault of the setup, and no result of a test.
+        let ready = jvm.stdout.wait(0, SILENCE, |line| (line == "READY").then_some(()));
+        assert!(ready.is_ok(), "the JVM for Apache Kafka's tests did not start: see {}", log.display());
+        jvm
     }
 }
 
