@@ -14,7 +14,7 @@ use crate::shell::{Failed, Shell};
 
 mod apache_kafka;
 
-const KAFKA_PYTHON: &str = "kafka-python==3.0.12";
+const KAFKA_PYTHON: &str = "kafka-python==3.0.13";
 /// The suites that are Go modules, each with the arguments of `go test` that select its tests.
 const GO_SUITES: [(&str, &str, &[&str]); 3] = [
     ("kafka-go", "github.com/segmentio/kafka-go@v0.4.51", &["./..."]),
@@ -127,12 +127,14 @@ fn librdkafka(shell: &Shell) -> Result<(), Failed> {
     })
 }
 
-/// The crate sources of rdkafka contain its tests.
+/// The crate sources of rdkafka contain its tests. Our module replaces the one that starts a container.
 fn rdkafka(shell: &Shell) -> Result<(), Failed> {
     let sources = crate_sources(shell, "rdkafka")?;
     let dir = suite_dir(shell, "rdkafka");
-    unless_stamped(&dir, &[], &sources.display().to_string(), || {
+    let ours = shell.root().join("tests/compat/rdkafka/containers.rs");
+    unless_stamped(&dir, &[&ours], &sources.display().to_string(), || {
         copy_writable(shell, &sources, &dir)?;
+        shell.run_in(&dir, &[], "cp", &[&ours.display().to_string(), "tests/utils"])?;
         // Otherwise cargo takes the copy for a member of our workspace.
         shell.run_in(&dir, &[], "sh", &["-c", "printf '\\n[workspace]\\n' >> Cargo.toml"])
     })?;

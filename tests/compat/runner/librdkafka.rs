@@ -2,7 +2,7 @@
 //!
 //! Each test file gets its own process and cluster, because a test that times out ends the whole test program.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
@@ -54,19 +54,19 @@ const SCENARIOS: [Scenario; 3] = [
 /// Runs the suite. The name of a test ends with the group protocol: `0030_offset_commit classic`.
 pub(crate) fn run(suite: &Suite) -> Vec<TestOutcome> {
     let entries = fs::read_dir(suite.sources().join("tests")).expect("the tests can be listed");
-    let files: BTreeSet<String> = entries
+    let files: BTreeMap<String, &[&str]> = entries
         .flatten()
-        .filter_map(|entry| Some(entry.file_name().to_str()?.get(..4)?.to_owned()))
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .filter_map(|name| Some((name.get(..4)?.to_owned(), protocols(&name))))
         .collect();
     let only = selection();
     let mut runs = Vec::new();
     // The slowest tests have high numbers, so they start first. Numbers from 1000 are for manual use.
-    for file in
-        files.iter().rev().filter(|file| file.starts_with('0') && (only.is_empty() || only.contains(*file)))
-    {
+    let is_chosen = |file: &str| file.starts_with('0') && (only.is_empty() || only.contains(file));
+    for (file, protocols) in files.iter().rev().filter(|(file, _)| is_chosen(file)) {
         for (at, scenario) in SCENARIOS.iter().enumerate() {
             if scenario.files.is_empty() || scenario.files.contains(&file.as_str()) {
-                runs.extend(["classic", "consumer"].map(|protocol| (file, at, protocol)));
+                runs.extend(protocols.iter().map(|protocol| (file, at, *protocol)));
             }
         }
     }
@@ -77,6 +77,11 @@ pub(crate) fn run(suite: &Suite) -> Vec<TestOutcome> {
     // A test fails if it fails in any scenario, and is skipped only if every scenario skips it.
     outcomes.sort_by_key(|o| (o.verdict == TestVerdict::Fail, o.verdict == TestVerdict::Pass));
     outcomes.into_iter().map(|o| (o.test.clone(), o)).collect::<BTreeMap<_, _>>().into_values().collect()
+}
+
+/// The group protocols with which a file runs. A share consumer ignores the choice, and its tests are the slowest.
+fn protocols(file_name: &str) -> &'static [&'static str] {
+    if file_name.contains("-share_") { &["consumer"] } else { &["classic", "consumer"] }
 }
 
 fn run_file(suite: &Suite, file: &str, at: usize, protocol: &str) -> Vec<TestOutcome> {

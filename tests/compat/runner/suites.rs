@@ -35,18 +35,12 @@ pub(crate) struct Suite {
 pub(crate) const SUITES: &[Suite] = &[
     Suite {
         name: "kafka-python",
-        what: "kafka-python 3.0.12, `test/integration`",
+        what: "kafka-python 3.0.13, `test/integration`",
         checkout: None,
         node: &[],
         run: python::kafka_python,
     },
-    Suite {
-        name: "rdkafka",
-        what: "rdkafka 0.39.0, all tests",
-        checkout: None,
-        node: &[("node.id", "0")],
-        run: rdkafka,
-    },
+    Suite { name: "rdkafka", what: "rdkafka 0.40.0, all tests", checkout: None, node: &[], run: rdkafka },
     Suite {
         name: "kafka-go",
         what: "segmentio/kafka-go 0.4.51, all packages",
@@ -79,13 +73,14 @@ pub(crate) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "librdkafka",
-        what: "librdkafka 2.12.1, the tests that use a broker, with both group protocols",
+        what: "librdkafka 2.16.0, the tests that use a broker, with both group protocols",
         checkout: None,
         node: &[
             ("num.partitions", "4"),
             ("default.replication.factor", "3"),
             ("offsets.topic.replication.factor", "3"),
             ("group.initial.rebalance.delay.ms", "3000"),
+            ("group.share.min.record.lock.duration.ms", "1000"),
             ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
             ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
             ("allow.everyone.if.no.acl.found", "true"),
@@ -129,14 +124,14 @@ pub(crate) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "aiokafka",
-        what: "aiokafka 0.14.0, the tests that talk to a broker",
+        what: "aiokafka 0.15.0, the tests that talk to a broker",
         checkout: Some("MINIKAFKA_COMPAT_AIOKAFKA"),
         node: &[],
         run: python::aiokafka,
     },
     Suite {
         name: "confluent",
-        what: "confluent-kafka-python 2.15.0, `tests/integration/{admin,consumer,producer}`",
+        what: "confluent-kafka-python 2.17.0, `tests/integration/{admin,consumer,producer}`",
         checkout: Some("MINIKAFKA_COMPAT_CONFLUENT"),
         node: &[
             ("num.partitions", "4"),
