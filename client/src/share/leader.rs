@@ -278,7 +278,8 @@ impl Task {
             share_session_epoch: request.epoch,
             max_wait_ms: timeout_ms(config.fetch_max_wait.min(fetch.max_wait.unwrap_or_default())),
             min_bytes: config.fetch_min_bytes,
-            max_bytes: config.fetch_max_bytes,
+            // Unlike a Fetch, a ShareFetch for zero bytes does not return the first batch.
+            max_bytes: config.fetch_max_bytes.max(1),
             max_records: count,
             batch_size: count,
             share_acquire_mode: config.share_acquire_mode as i8,

@@ -273,7 +273,12 @@ impl ShareFetch {
             false => ReadBound::HighWatermark,
         };
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-        let records = i64::from(request.max_records);
+
+        // A request for no records or no bytes only acknowledges, or changes the session. It does not wait.
+        let (records, min_bytes) = match request.max_records == 0 || request.max_bytes == 0 {
+            true => (0, 0),
+            false => (i64::from(request.max_records), bytes(request.min_bytes).min(max_bytes)),
+        };
 
         Self {
             ctx: ctx.clone(),
@@ -282,7 +287,7 @@ impl ShareFetch {
             // Only the leader may hand out records. Setting `version` to 0 enforces that, because the read is
             // then treated as a Fetch of version 0, which followers do not serve.
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None, wants_records: true },
-            min_bytes: bytes(request.min_bytes).min(max_bytes),
+            min_bytes,
             is_first: request.share_session_epoch == INITIAL_EPOCH,
             acquisition: AcquireRequest {
                 member: member.id.clone(),

@@ -52,6 +52,7 @@ fn share_groups_behave_as_in_kafka_4_4() {
         a_member_can_rejoin_with_epoch_0,
         ids_and_epochs_are_validated,
         a_partition_can_be_acknowledged_and_forgotten_at_once,
+        a_fetch_for_nothing_returns_at_once_without_records,
         the_record_lock_limit_holds_within_a_batch,
         a_disconnected_member_releases_only_its_own_records,
         a_final_delivery_does_not_hold_back_other_partitions,
@@ -173,6 +174,20 @@ fn a_partition_can_be_acknowledged_and_forgotten_at_once(node: &Node) {
     member.send(&request);
     group.produce(1, 1);
     assert_eq!(member.fetch(&[], 10), [(1, 0, 0, 1)]);
+}
+
+fn a_fetch_for_nothing_returns_at_once_without_records(node: &Node) {
+    let group = Group::new(node, "nothing", 1);
+    let mut member = group.join("a");
+    group.produce(0, 2);
+    assert_eq!(member.fetch(&[0], 1), [(0, 0, 0, 1)]);
+
+    for (max_records, max_bytes) in [(1, 0), (0, i32::MAX)] {
+        let request = member.request(&[], max_records);
+        assert_eq!(member.send(&ShareFetchRequest { max_bytes, max_wait_ms: 600_000, ..request }), []);
+    }
+
+    assert_eq!(member.fetch(&[0], 1), [(0, 1, 1, 1)]);
 }
 
 fn the_record_lock_limit_holds_within_a_batch(node: &Node) {
