@@ -56,7 +56,8 @@ pub(crate) fn confluent(suite: &Suite) -> Vec<TestOutcome> {
     copy(&checkout.join("tests"), &dir.join("tests"));
     let mut node = suite.node();
     let folders = ["admin", "consumer", "producer"].map(|folder| format!("tests/integration/{folder}"));
-    let words: Vec<&str> = ["--timeout=90"].into_iter().chain(folders.iter().map(String::as_str)).collect();
+    let mut words = vec!["--timeout=90", "--asyncio-mode=auto"];
+    words.extend(folders.iter().map(String::as_str));
     let env = [("BROKERS", "localhost:9092")];
     let outcomes = pytest(suite, dir, &[&ours("confluent"), dir], &env, &words);
     node.stop();
