@@ -13,7 +13,6 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use protocol::ErrorCode;
 use protocol::messages::list_offsets_request::ListOffsetsPartition;
@@ -26,9 +25,7 @@ use crate::limits::shortage::MemoryWait;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Locked, LockedLog, Partition, PartitionState, ReadBound, Role};
 use crate::replica::stall_wait;
-
-/// How long a request waits for syncs. On a slower disk, it reports the offsets without them.
-const SYNC_WAIT: Duration = Duration::from_secs(1);
+use crate::replica::sync_wait::wait_for_acknowledged;
 
 pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
@@ -244,18 +241,6 @@ impl Lookup {
             false if self.version >= 5 => Err(ErrorCode::OFFSET_NOT_AVAILABLE),
             false => Err(ErrorCode::LEADER_NOT_AVAILABLE),
         }
-    }
-}
-
-/// Waits briefly until the records that these partitions have acknowledged with acks=1 are synced.
-///
-/// In Kafka, the only replica of a partition counts such records in its latest offset at once, and programs
-/// that write and then ask for the end of the log rely on that.
-pub(super) async fn wait_for_acknowledged(partitions: impl Iterator<Item = Arc<Partition>>) {
-    let mut ack = None;
-    let _registrations: Vec<_> = partitions.filter_map(|it| it.await_acknowledged(&mut ack)).collect();
-    if let Some(ack) = ack {
-        let _ = tokio::time::timeout(SYNC_WAIT, ack.completed()).await;
     }
 }
 

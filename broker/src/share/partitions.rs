@@ -34,6 +34,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::{Acknowledged, SharePartitionSnapshot, ShareSnapshot};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{LockedLog, Partition};
+use crate::replica::sync_wait::wait_for_acknowledged;
 use crate::replica::waiters::Waiters;
 
 use super::in_flight::{ARCHIVING, AcquireLimit, InFlight, Limits, Lock, Write};
@@ -369,6 +370,8 @@ impl SharePartitions {
         partition: &Arc<Partition>,
         epochs: (i32, i32),
     ) -> Result<i64, ErrorCode> {
+        wait_for_acknowledged([partition.clone()]).await;
+
         let start = match self.group_config(&self.metadata.image(), &key.group).start {
             ShareStart::Latest => partition.high_watermark(),
             ShareStart::Earliest => log_start(partition)?,

@@ -16,11 +16,13 @@ use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
+use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use protocol::messages::{
-    FindCoordinatorRequest, GroupId, ListOffsetsRequest, OffsetCommitRequest, WriteTxnMarkersRequest,
+    DeleteRecordsRequest, FindCoordinatorRequest, GroupId, ListOffsetsRequest, OffsetCommitRequest,
+    WriteTxnMarkersRequest,
 };
 
 /// How long a test looks for a response that must not come.
@@ -271,6 +273,26 @@ fn latest_offset_includes_a_write_that_was_just_acknowledged_with_acks_1() {
         let id = send(&mut wire, 0, 1);
         assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, offset));
         assert_eq!(wire.call(5, &latest).expect("a response").topics[0].partitions[0].offset, offset + 1);
+    }
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn delete_records_includes_a_write_that_was_just_acknowledged_with_acks_1() {
+    let it = Synced::with(&[]);
+    let _slow = Injection::slow_syncs(it.node.pid());
+    let mut wire = it.wire();
+
+    // -1 means all records.
+    for (offset, up_to) in [(1, -1), (2, 3)] {
+        let id = send(&mut wire, 0, 1);
+        assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, offset));
+
+        let partition = DeleteRecordsPartition::default().with_offset(up_to);
+        let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(vec![partition]);
+        let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+        let deleted = &wire.call(2, &request).expect("a response").topics[0].partitions[0];
+        assert_eq!((deleted.error_code, deleted.low_watermark), (0, offset + 1));
     }
 }
 

@@ -12,6 +12,7 @@ use crate::metadata_cache::{MetadataCache, is_internal};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Partition, PartitionState, Role};
 use crate::replica::stall_wait;
+use crate::replica::sync_wait::wait_for_acknowledged;
 use crate::replica::waiters::{Wait, WaitsFor};
 
 /// In a request, this offset means the high watermark.
@@ -35,6 +36,14 @@ pub(crate) async fn handle(
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
     let deadline = Instant::now() + crate::clock::millis(i64::from(request.timeout_ms));
+
+    // Only records below the high watermark can be deleted.
+    let mut partitions = Vec::new();
+    for topic in &request.topics {
+        let indexes = topic.partitions.iter().map(|p| p.partition_index);
+        partitions.extend(indexes.filter_map(|index| replicas.by_name(&topic.name.0, index).ok()));
+    }
+    wait_for_acknowledged(partitions).await;
 
     // Advance the log start offsets in memory. If a disk is stalled, first give it a moment to recover.
     let mut deletions = Vec::new();

@@ -29,7 +29,7 @@ pub(crate) fn delete_records(
             let index = asked.partition_index;
             let Ok(replica) = ctx.replicas.by_name(&topic.name, index) else { continue };
             let start = replica.lock_unless_hung().map(|state| state.log.log_start_offset());
-            let target = if asked.offset < 0 { replica.high_watermark() } else { asked.offset };
+            let target = if asked.offset < 0 { replica.log_end_offset() } else { asked.offset };
             if start.is_some_and(|start| start >= target) {
                 continue;
             }
