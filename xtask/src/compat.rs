@@ -116,12 +116,12 @@ fn crate_sources(shell: &Shell, name: &str) -> Result<PathBuf, Failed> {
 fn librdkafka(shell: &Shell) -> Result<(), Failed> {
     let sources = crate_sources(shell, "rdkafka-sys")?.join("librdkafka");
     let dir = suite_dir(shell, "librdkafka");
-    unless_stamped(&dir, &[], &sources.display().to_string(), || {
+    // Without RapidJSON, the suite skips the tests that read statistics. Debian's has an error in an unused template.
+    let build = "./configure --disable-optimization --disable-debug-symbols --disable-curl --disable-gssapi \
+                 --CXXFLAGS=-Wno-template-body && make -j2 libs && make -j2 -C tests build && make -C tests/java";
+    unless_stamped(&dir, &[], &format!("{} {build}", sources.display()), || {
         copy_writable(shell, &sources, &dir)?;
-        // Without RapidJSON, the suite skips the tests that read statistics.
         setup::install(shell, &["g++", "libssl-dev", "libzstd-dev", "rapidjson-dev", "zlib1g-dev"])?;
-        let build = "./configure --disable-optimization --disable-debug-symbols --disable-curl --disable-gssapi \
-                     && make libs && make -C tests build && make -C tests/java";
         let kafka = shell.setup_dir().join(format!("kafka-{}", apache_kafka::NEWEST)).display().to_string();
         shell.run_in(&dir, &[("KAFKA_PATH", &kafka)], "sh", &["-c", build])
     })
