@@ -134,7 +134,7 @@ fn check(
         Some(name) if !assignors.iter().any(|assignor| assignor.name() == name.as_str()) => {
             let names: Vec<&str> = assignors.iter().map(|assignor| assignor.name()).collect();
             let message =
-                format!("The assignor {name} is not supported. Supported assignors: {}.", names.join(", "));
+                format!("ServerAssignor {name} is not supported. Supported assignors: {}.", names.join(", "));
             Err(rejection(ErrorCode::UNSUPPORTED_ASSIGNOR, &message))
         }
         _ => Ok(()),
