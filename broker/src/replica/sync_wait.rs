@@ -12,11 +12,11 @@ use crate::replica::partition::Partition;
 const SYNC_WAIT: Duration = Duration::from_secs(1);
 
 /// Waits briefly until the records that these partitions have acknowledged with acks=1 are synced.
-pub(crate) async fn wait_for_acknowledged(partitions: impl IntoIterator<Item = Arc<Partition>>) {
+/// Returns whether that happened in time.
+pub(crate) async fn wait_for_acknowledged(partitions: impl IntoIterator<Item = Arc<Partition>>) -> bool {
     let mut ack = None;
     let _registrations: Vec<_> =
         partitions.into_iter().filter_map(|it| it.await_acknowledged(&mut ack)).collect();
-    if let Some(ack) = ack {
-        let _ = tokio::time::timeout(SYNC_WAIT, ack.completed()).await;
-    }
+    let Some(ack) = ack else { return true };
+    tokio::time::timeout(SYNC_WAIT, ack.completed()).await.is_ok()
 }

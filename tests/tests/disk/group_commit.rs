@@ -287,13 +287,32 @@ fn delete_records_includes_a_write_that_was_just_acknowledged_with_acks_1() {
     for (offset, up_to) in [(1, -1), (2, 3)] {
         let id = send(&mut wire, 0, 1);
         assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, offset));
-
-        let partition = DeleteRecordsPartition::default().with_offset(up_to);
-        let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(vec![partition]);
-        let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-        let deleted = &wire.call(2, &request).expect("a response").topics[0].partitions[0];
-        assert_eq!((deleted.error_code, deleted.low_watermark), (0, offset + 1));
+        assert_eq!(delete_records(&mut wire, up_to), (ErrorCode::NONE, offset + 1));
     }
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn delete_records_times_out_rather_than_leave_an_acknowledged_write() {
+    let it = Synced::with(&[]);
+    let mut wire = it.wire();
+    let held = hold_syncs(&it.node, "t-0");
+    let id = send(&mut wire, 0, 1);
+    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
+
+    assert_eq!(delete_records(&mut wire, -1), (ErrorCode::REQUEST_TIMED_OUT, -1));
+
+    drop(held);
+    wait_for("the deletion", || delete_records(&mut wire, -1) == (ErrorCode::NONE, 2));
+}
+
+/// Deletes the records of `t-0` below an offset. Returns the error and the low watermark.
+fn delete_records(wire: &mut Wire, offset: i64) -> (ErrorCode, i64) {
+    let partition = DeleteRecordsPartition::default().with_offset(offset);
+    let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(vec![partition]);
+    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+    let deleted = &wire.call(2, &request).expect("a response").topics[0].partitions[0];
+    (ErrorCode(deleted.error_code), deleted.low_watermark)
 }
 
 #[test]

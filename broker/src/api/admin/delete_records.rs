@@ -37,20 +37,20 @@ pub(crate) async fn handle(
 ) -> DeleteRecordsResponse {
     let deadline = Instant::now() + crate::clock::millis(i64::from(request.timeout_ms));
 
-    // Only records below the high watermark can be deleted.
+    // Only records below the high watermark can be deleted, so let it reach the acknowledged ones.
     let mut partitions = Vec::new();
     for topic in &request.topics {
         let indexes = topic.partitions.iter().map(|p| p.partition_index);
         partitions.extend(indexes.filter_map(|index| replicas.by_name(&topic.name.0, index).ok()));
     }
-    wait_for_acknowledged(partitions).await;
+    let is_synced = wait_for_acknowledged(partitions).await;
 
     // Advance the log start offsets in memory. If a disk is stalled, first give it a moment to recover.
     let mut deletions = Vec::new();
     for topic in &request.topics {
         for p in &topic.partitions {
             stall_wait::wait_briefly(&replicas, &topic.name.0, p.partition_index).await;
-            let deleted = delete(&replicas, &topic.name.0, p.partition_index, p.offset);
+            let deleted = delete(&replicas, &topic.name.0, p.partition_index, p.offset, is_synced);
             deletions.push(
                 deleted.map_or_else(|error| Deletion::Done(Err(error)), |(p, at)| Deletion::Begun(p, at)),
             );
@@ -152,12 +152,14 @@ fn low_watermark(metadata: &MetadataCache, partition: &Partition) -> Result<i64,
 }
 
 /// Removes the records on this broker. Returns the partition,
-/// and the log start offset that the other replicas must reach.
+/// and the log start offset that the other replicas must reach. `is_synced` is false if the wait for
+/// acknowledged records timed out.
 fn delete(
     replicas: &ReplicaManager,
     topic: &str,
     index: i32,
     offset: i64,
+    is_synced: bool,
 ) -> Result<(Arc<Partition>, i64), ErrorCode> {
     // The coordinators rebuild their state from the internal topics, so clients must not truncate those.
     if is_internal(topic) {
@@ -171,7 +173,15 @@ fn delete(
     // Hold the partition's lock while validating the offset and advancing the log start, so that the
     // leadership cannot change between the two steps.
     let mut state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
-    let target = target(&state, offset, partition.high_watermark())?;
+    let high_watermark = partition.high_watermark();
+
+    // Deleting up to a high watermark that lags would leave acknowledged records. The client can retry.
+    let is_lagging = !is_synced && state.is_leader() && high_watermark < partition.log_end_offset();
+    if is_lagging && (offset == HIGH_WATERMARK || offset > high_watermark) {
+        return Err(ErrorCode::REQUEST_TIMED_OUT);
+    }
+
+    let target = target(&state, offset, high_watermark)?;
     state.log.advance_log_start(target);
     drop(state);
 
