@@ -25,6 +25,7 @@ pub(super) use self::subscriptions::Subscriptions;
 use super::Cluster;
 use super::node_state::NodeState;
 use super::route::Route;
+use super::slot::Slot;
 
 /// The number of events that are kept.
 const MAX_EVENTS: usize = 1000;
@@ -158,7 +159,18 @@ impl Cluster {
 
     /// Adds an event.
     pub fn note_event(&self, text: impl Into<String>) {
-        self.events.newest.lock().push(&text.into(), None, None);
+        self.change_with_event(|| Some(text.into()));
+    }
+
+    /// Makes a change, and adds the event that `change` returns. Both happen under the lock of the events, so
+    /// whoever has seen the change also finds its event.
+    pub(super) fn change_with_event(&self, change: impl FnOnce() -> Option<String>) {
+        let mut newest = self.events.newest.lock();
+        if let Some(text) = change() {
+            newest.push(&text, None, None);
+        }
+        drop(newest);
+
         self.changed.notify_waiters();
     }
 
@@ -234,8 +246,8 @@ impl Cluster {
         reporter.map_or(runs(node), |reporter| reporter == node)
     }
 
-    /// Reports that a node has entered a new state.
-    pub(super) fn node_entered(&self, node: i32, state: NodeState) {
+    /// Sets the state of a node, and reports it if it is new.
+    pub(super) fn enter_state(&self, slot: &Slot, state: NodeState) {
         let description = match state {
             NodeState::Running => "is running",
             NodeState::Frozen => "is frozen",
@@ -245,9 +257,15 @@ impl Cluster {
             NodeState::Failed => "has failed",
         };
 
+        // Lock the events first, so that whoever has seen the state also finds its event.
+        let mut newest = self.events.newest.lock();
+        if slot.state.send_replace(state) == state {
+            return;
+        }
+
         // If the node began to start while events were muted, as during a reset, omit its "is running" event
         // too.
-        let mut newest = self.events.newest.lock();
+        let node = slot.id();
         if !(newest.muted_starts.remove(&node) && state == NodeState::Running) {
             newest.push(&format!("Node {node} {description}"), None, None);
         }
@@ -261,5 +279,6 @@ impl Cluster {
             // offsets, and their changes would then look as if they had already been reported.
             *self.events.last_reported.lock() = None;
         }
+        self.changed.notify_waiters();
     }
 }

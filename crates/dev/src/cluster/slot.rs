@@ -181,11 +181,9 @@ impl Slot {
 
     pub(super) fn enter(&self, state: NodeState) {
         self.faults.wake_writers();
-        if self.state.send_replace(state) != state
-            && let Some(cluster) = self.cluster.upgrade()
-        {
-            cluster.node_entered(self.id, state);
-            cluster.changed.notify_waiters();
+        match self.cluster.upgrade() {
+            Some(cluster) => cluster.enter_state(self, state),
+            None => self.state.send_modify(|current| *current = state),
         }
     }
 }

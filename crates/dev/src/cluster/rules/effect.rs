@@ -384,13 +384,13 @@ impl Intercepted {
         let name = injection::api_name(self.header.api_key).unwrap_or("a request");
         let (id, request) = (&rule.id, format!("{name} of {} at node {}", self.client, self.node));
         self.cluster.record_hit(id, &self.client);
-        match taken.hit() {
-            1 => self.cluster.note_event(format!("Rule {id} fired: {request}")),
+        self.cluster.change_with_event(|| match taken.hit() {
+            1 => Some(format!("Rule {id} fired: {request}")),
             hits if Some(hits) == rule.rule.times => {
-                self.cluster.note_event(format!("Rule {id} fired for the last time: {request}"));
+                Some(format!("Rule {id} fired for the last time: {request}"))
             }
-            _ => self.cluster.changed.notify_waiters(),
-        }
+            _ => None,
+        });
     }
 
     /// Whether the next request must wait, because the connection is muted.

@@ -128,10 +128,9 @@ impl Cluster {
 
     fn record_registry_hit(&self, rule: &ActiveRule, api: RegistryApi) {
         self.record_hit(&rule.id, "");
-        match rule.hit() {
-            1 => self.note_event(format!("Rule {} fired: {}", rule.id, api.name())),
-            _ => self.changed.notify_waiters(),
-        }
+        self.change_with_event(|| {
+            (rule.hit() == 1).then(|| format!("Rule {} fired: {}", rule.id, api.name()))
+        });
     }
 
     /// Applies a rule's effect. Returns `None` if the rule only delays the request, `Some(None)` if it closes
