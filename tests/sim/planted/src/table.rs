@@ -167,10 +167,10 @@ bugs! {
     /// A follower truncates to its high watermark when the leader changes (before KIP-101).
     TruncateToHighWatermark = "truncate-to-high-watermark" [
         before(
-            "broker/src/replica/partition.rs",
+            "broker/src/replica/partition/roles.rs",
             "self.try_commit(state); self.debug_check_offsets(state);",
             "if matches!(applied, Applied::Follows | Applied::Resigned) { self.truncate(state, \
-             Truncation::To(self.high_watermark()))?.remove().ok(); }",
+             super::Truncation::To(self.high_watermark()))?.remove().ok(); }",
         ),
     ]
 
@@ -191,7 +191,7 @@ bugs! {
     /// A leader does not resign when the metadata names another leader.
     LeaderForEver = "leader-for-ever" [
         before(
-            "broker/src/replica/partition.rs",
+            "broker/src/replica/partition/roles.rs",
             "let new_epoch =",
             "if state.is_leader() { return Ok(Applied::Unchanged); }",
         ),
