@@ -275,7 +275,7 @@ impl ShareFetch {
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
 
         // A request for no records or no bytes only acknowledges, or changes the session. It does not wait.
-        let (records, min_bytes) = match request.max_records == 0 || request.max_bytes == 0 {
+        let (records, min_bytes) = match request.max_records <= 0 || request.max_bytes <= 0 {
             true => (0, 0),
             false => (i64::from(request.max_records), bytes(request.min_bytes).min(max_bytes)),
         };

@@ -182,7 +182,7 @@ fn a_fetch_for_nothing_returns_at_once_without_records(node: &Node) {
     group.produce(0, 2);
     assert_eq!(member.fetch(&[0], 1), [(0, 0, 0, 1)]);
 
-    for (max_records, max_bytes) in [(1, 0), (0, i32::MAX)] {
+    for (max_records, max_bytes) in [(1, 0), (0, i32::MAX), (-1, i32::MAX)] {
         let request = member.request(&[], max_records);
         assert_eq!(member.send(&ShareFetchRequest { max_bytes, max_wait_ms: 600_000, ..request }), []);
     }
