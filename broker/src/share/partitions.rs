@@ -34,7 +34,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::{Acknowledged, SharePartitionSnapshot, ShareSnapshot};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{LockedLog, Partition};
-use crate::replica::sync_wait::wait_for_acknowledged;
+use crate::replica::sync_wait::current_end;
 use crate::replica::waiters::Waiters;
 
 use super::in_flight::{ARCHIVING, AcquireLimit, InFlight, Limits, Lock, Write};
@@ -370,13 +370,12 @@ impl SharePartitions {
         partition: &Arc<Partition>,
         epochs: (i32, i32),
     ) -> Result<i64, ErrorCode> {
-        wait_for_acknowledged([partition.clone()]).await;
-
         let start = match self.group_config(&self.metadata.image(), &key.group).start {
-            ShareStart::Latest => partition.high_watermark(),
+            ShareStart::Latest => current_end(partition).await,
             ShareStart::Earliest => log_start(partition)?,
             ShareStart::Ago(ms) => {
                 let (searched, since_ms) = (partition.clone(), clock::now_ms().saturating_sub(ms));
+                let end = current_end(partition).await;
                 let search = move || {
                     let lock = || searched.lock_unless_offline().map(LockedLog).map_err(|_| SearchFailed);
                     offset_for_timestamp(lock, since_ms)
@@ -384,7 +383,7 @@ impl SharePartitions {
                 let found = self.replicas.read_blocking(partition.log_dir(), search).await;
                 let found = found.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
                 let found = found.map_err(|SearchFailed| ErrorCode::KAFKA_STORAGE_ERROR)?;
-                found.map_or(partition.high_watermark(), |found| found.offset)
+                found.map_or(end, |found| found.offset.min(end))
             }
         };
 

@@ -1,6 +1,8 @@
 //! Tests the syncs of writes: requests share their syncs, and nothing is acknowledged or visible before its sync. The tests
 //! count syncs, hold them or let them fail.
 
+mod acks_1;
+
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -16,14 +18,9 @@ use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
-use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
-use protocol::messages::{
-    DeleteRecordsRequest, FindCoordinatorRequest, GroupId, ListOffsetsRequest, OffsetCommitRequest,
-    WriteTxnMarkersRequest,
-};
+use protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequest, WriteTxnMarkersRequest};
 
 /// How long a test looks for a response that must not come.
 const SILENCE: Duration = Duration::from_millis(100);
@@ -239,80 +236,6 @@ fn a_failed_sync_fails_every_request_that_waited_for_it() {
     let _broken = Injection::begin(it.node.pid(), &other, "fsync,fdatasync", "EIO:delay_enter=300ms");
     assert_eq!(it.burst(4, 4), [(ErrorCode::KAFKA_STORAGE_ERROR, -1); 16]);
     assert_eq!(it.produce(0), (ErrorCode::NONE, 1));
-}
-
-#[test]
-#[ignore = "needs strace"]
-fn by_default_acks_all_and_consumers_wait_for_the_sync_but_acks_1_does_not() {
-    let it = Synced::with(&[]);
-    let mut wire = it.wire();
-    let held = hold_syncs(&it.node, "t-0");
-
-    let id = send(&mut wire, 0, 1);
-    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
-    let id = send(&mut wire, 0, -1);
-    assert_waits(&mut wire);
-    assert_eq!(it.fetch("t", 1), (1, false));
-
-    drop(held);
-    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 2));
-    assert_eq!(it.fetch("t", 1), (3, true));
-}
-
-#[test]
-#[ignore = "needs strace"]
-fn latest_offset_includes_a_write_that_was_just_acknowledged_with_acks_1() {
-    let it = Synced::with(&[]);
-    let _slow = Injection::slow_syncs(it.node.pid());
-    let mut wire = it.wire();
-    let partition = ListOffsetsPartition::default().with_timestamp(-1);
-    let topic = ListOffsetsTopic::default().with_name(name("t")).with_partitions(vec![partition]);
-    let latest = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
-
-    for offset in 1..5 {
-        let id = send(&mut wire, 0, 1);
-        assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, offset));
-        assert_eq!(wire.call(5, &latest).expect("a response").topics[0].partitions[0].offset, offset + 1);
-    }
-}
-
-#[test]
-#[ignore = "needs strace"]
-fn delete_records_includes_a_write_that_was_just_acknowledged_with_acks_1() {
-    let it = Synced::with(&[]);
-    let _slow = Injection::slow_syncs(it.node.pid());
-    let mut wire = it.wire();
-
-    // -1 means all records.
-    for (offset, up_to) in [(1, -1), (2, 3)] {
-        let id = send(&mut wire, 0, 1);
-        assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, offset));
-        assert_eq!(delete_records(&mut wire, up_to), (ErrorCode::NONE, offset + 1));
-    }
-}
-
-#[test]
-#[ignore = "needs strace"]
-fn delete_records_times_out_rather_than_leave_an_acknowledged_write() {
-    let it = Synced::with(&[]);
-    let mut wire = it.wire();
-    let held = hold_syncs(&it.node, "t-0");
-    let id = send(&mut wire, 0, 1);
-    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
-
-    assert_eq!(delete_records(&mut wire, -1), (ErrorCode::REQUEST_TIMED_OUT, -1));
-
-    drop(held);
-    wait_for("the deletion", || delete_records(&mut wire, -1) == (ErrorCode::NONE, 2));
-}
-
-/// Deletes the records of `t-0` below an offset. Returns the error and the low watermark.
-fn delete_records(wire: &mut Wire, offset: i64) -> (ErrorCode, i64) {
-    let partition = DeleteRecordsPartition::default().with_offset(offset);
-    let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(vec![partition]);
-    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-    let deleted = &wire.call(2, &request).expect("a response").topics[0].partitions[0];
-    (ErrorCode(deleted.error_code), deleted.low_watermark)
 }
 
 #[test]

@@ -6,19 +6,30 @@ use net::tasks::run_blocking;
 use protocol::ErrorCode;
 use protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::metadata_cache::{MetadataCache, is_internal};
+use crate::replica::acks::{AckEntry, PendingAck};
 use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::{Partition, PartitionState, Role};
+use crate::replica::partition::{Locked, Partition, PartitionState, Role};
 use crate::replica::stall_wait;
-use crate::replica::sync_wait::wait_for_acknowledged;
 use crate::replica::waiters::{Wait, WaitsFor};
 
 /// In a request, this offset means the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 /// The low watermark in an error response (`DeleteRecordsResponse.INVALID_LOW_WATERMARK`).
 const INVALID_LOW_WATERMARK: i64 = -1;
+
+/// A valid deletion that has not begun.
+struct Planned {
+    partition: Arc<Partition>,
+    /// The offset in the request.
+    requested: i64,
+    /// The offset that it meant when the request arrived.
+    target: i64,
+    /// Set if records below `target` were acknowledged with acks=1, and are waiting for their sync.
+    sync: Option<AckEntry>,
+}
 
 /// The state of the deletion in one partition of the request.
 enum Deletion {
@@ -37,24 +48,28 @@ pub(crate) async fn handle(
 ) -> DeleteRecordsResponse {
     let deadline = Instant::now() + crate::clock::millis(i64::from(request.timeout_ms));
 
-    // Only records below the high watermark can be deleted, so let it reach the acknowledged ones.
-    let mut partitions = Vec::new();
-    for topic in &request.topics {
-        let indexes = topic.partitions.iter().map(|p| p.partition_index);
-        partitions.extend(indexes.filter_map(|index| replicas.by_name(&topic.name.0, index).ok()));
-    }
-    let is_synced = wait_for_acknowledged(partitions).await;
-
-    // Advance the log start offsets in memory. If a disk is stalled, first give it a moment to recover.
-    let mut deletions = Vec::new();
+    // Validate the offsets. If a disk is stalled, first give it a moment to recover.
+    let mut syncs = None;
+    let mut plans = Vec::new();
     for topic in &request.topics {
         for p in &topic.partitions {
             stall_wait::wait_briefly(&replicas, &topic.name.0, p.partition_index).await;
-            let deleted = delete(&replicas, &topic.name.0, p.partition_index, p.offset, is_synced);
-            deletions.push(
-                deleted.map_or_else(|error| Deletion::Done(Err(error)), |(p, at)| Deletion::Begun(p, at)),
-            );
+            plans.push(plan(&replicas, &topic.name.0, p.partition_index, p.offset, &mut syncs));
         }
+    }
+
+    // Only records below the high watermark can be deleted, so let it reach the acknowledged ones.
+    if let Some(syncs) = syncs {
+        let _ = timeout_at(deadline, syncs.completed()).await;
+    }
+
+    // Advance the log start offsets in memory.
+    let mut deletions = Vec::new();
+    for planned in plans {
+        if let Ok(planned) = &planned {
+            stall_wait::wait_briefly_for(&replicas, &planned.partition).await;
+        }
+        deletions.push(planned.and_then(begin).unwrap_or_else(|error| Deletion::Done(Err(error))));
     }
 
     // Persist the new offsets before responding. Doing so for all partitions at once takes one write per
@@ -139,59 +154,68 @@ async fn wait_for_replicas(cache: &MetadataCache, deletions: &mut [Deletion], de
 
 /// Returns the lowest log start offset among the live replicas of a partition that this broker leads.
 fn low_watermark(metadata: &MetadataCache, partition: &Partition) -> Result<i64, ErrorCode> {
-    if partition.is_offline() {
-        return Err(ErrorCode::KAFKA_STORAGE_ERROR);
-    }
     let image = metadata.image();
     let is_alive = |id| image.cluster.broker(id).is_some_and(|broker| !broker.fenced);
-    let state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = lock(partition)?;
     match &state.role {
         Role::Leader(leadership) => Ok(leadership.low_watermark(state.log.log_start_offset(), is_alive)),
         _ => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
     }
 }
 
-/// Removes the records on this broker. Returns the partition,
-/// and the log start offset that the other replicas must reach. `is_synced` is false if the wait for
-/// acknowledged records timed out.
-fn delete(
+/// Validates the deletion in one partition. If it needs a sync first, makes `syncs` wait for that.
+fn plan(
     replicas: &ReplicaManager,
     topic: &str,
     index: i32,
-    offset: i64,
-    is_synced: bool,
-) -> Result<(Arc<Partition>, i64), ErrorCode> {
+    requested: i64,
+    syncs: &mut Option<Arc<PendingAck>>,
+) -> Result<Planned, ErrorCode> {
     // The coordinators rebuild their state from the internal topics, so clients must not truncate those.
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let partition = replicas.by_name(topic, index)?;
-    if partition.is_offline() {
-        return Err(ErrorCode::KAFKA_STORAGE_ERROR);
+
+    let state = lock(&partition)?;
+    let target = target(&state, requested, partition.acknowledged_end(&state))?;
+    let sync = partition.await_sync(&state, target, syncs);
+    drop(state);
+
+    Ok(Planned { partition, requested, target, sync })
+}
+
+/// Removes the records on this broker.
+fn begin(planned: Planned) -> Result<Deletion, ErrorCode> {
+    // Without the sync, acknowledged records would stay although the deletion succeeds.
+    match planned.sync.as_ref().map(AckEntry::result) {
+        None | Some(Some(ErrorCode::NONE)) => {}
+        Some(error) => return Err(error.unwrap_or(ErrorCode::REQUEST_TIMED_OUT)),
     }
 
-    // Hold the partition's lock while validating the offset and advancing the log start, so that the
-    // leadership cannot change between the two steps.
-    let mut state = partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
-    let high_watermark = partition.high_watermark();
-
-    // Deleting up to a high watermark that lags would leave acknowledged records. The client can retry.
-    let is_lagging = !is_synced && state.is_leader() && high_watermark < partition.log_end_offset();
-    if is_lagging && (offset == HIGH_WATERMARK || offset > high_watermark) {
-        return Err(ErrorCode::REQUEST_TIMED_OUT);
-    }
-
-    let target = target(&state, offset, high_watermark)?;
+    // Validate the offset again, and hold the lock until the log start has advanced, so that the leadership
+    // cannot change between the two steps. Records that arrived during the wait are kept.
+    let partition = planned.partition;
+    let mut state = lock(&partition)?;
+    let target = target(&state, planned.requested, partition.high_watermark())?.min(planned.target);
     state.log.advance_log_start(target);
     drop(state);
 
     // Followers learn the new offset from a Fetch response, so complete their parked fetches now.
     partition.waiters.complete_follower_fetches();
-    Ok((partition, target))
+    Ok(Deletion::Begun(partition, target))
 }
 
-/// Validates a request to delete the records below `offset`, and returns the new log start offset.
-fn target(state: &PartitionState, offset: i64, high_watermark: i64) -> Result<i64, ErrorCode> {
+fn lock(partition: &Partition) -> Result<Locked<'_>, ErrorCode> {
+    if partition.is_offline() {
+        return Err(ErrorCode::KAFKA_STORAGE_ERROR);
+    }
+    partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)
+}
+
+/// Validates a request to delete the records below `offset`, and returns the new log start offset, which is
+/// at most `end`.
+fn target(state: &PartitionState, offset: i64, end: i64) -> Result<i64, ErrorCode> {
     if !state.is_leader() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
@@ -199,9 +223,8 @@ fn target(state: &PartitionState, offset: i64, high_watermark: i64) -> Result<i6
         return Err(ErrorCode::POLICY_VIOLATION);
     }
 
-    // Only committed records can be deleted.
-    let target = if offset == HIGH_WATERMARK { high_watermark } else { offset };
-    if target < 0 || target > high_watermark {
+    let target = if offset == HIGH_WATERMARK { end } else { offset };
+    if target < 0 || target > end {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     Ok(target)

@@ -211,6 +211,11 @@ impl Partition {
         (state.sync_limit() < offset).then(|| self.enqueue(&self.sync_acks, offset, ack))
     }
 
+    /// The high watermark, or the end of the records that were acknowledged without a sync if that is higher.
+    pub(crate) fn acknowledged_end(&self, state: &PartitionState) -> i64 {
+        state.sync.acknowledged_to.min(state.log.log_end_offset()).max(self.high_watermark())
+    }
+
     /// Makes `ack` wait until the records that were acknowledged without a sync are synced. Returns `None` if
     /// there are none.
     pub(crate) fn await_acknowledged(&self, ack: &mut Option<Arc<PendingAck>>) -> Option<AckEntry> {
@@ -219,7 +224,7 @@ impl Partition {
         }
 
         let state = self.lock_unless_stalled().filter(|state| state.is_leader())?;
-        self.await_sync(&state, state.sync.acknowledged_to, ack)
+        self.await_sync(&state, self.acknowledged_end(&state), ack)
     }
 
     /// Called just before a sync. Returns the number of appends that share it, or `None` if the log needs no
