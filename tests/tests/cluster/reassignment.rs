@@ -254,6 +254,8 @@ fn delete_records_waits_for_all_live_replicas(mode: Mode) {
     cluster.node(3).freeze();
     assert_eq!(delete_records(&mut wire, "short", 6, 300), (ErrorCode::REQUEST_TIMED_OUT, 4));
     assert_eq!(delete_records(&mut wire, "short", 7, 60_000), (ErrorCode::NONE, 7));
+    // In ZooKeeper mode, the ISR shrinks only after the broker is gone. Do not take the old one for its return.
+    cluster.wait_partition(1, "short", 0, |view| view.isr == [1, 2]);
     cluster.node(3).thaw();
     cluster.wait_partition(1, "short", 0, |view| view.isr == [1, 2, 3]);
     assert_eq!(delete_records(&mut wire, "short", -1, 30_000), (ErrorCode::NONE, 10));
