@@ -92,7 +92,12 @@ fn partitions_are_shared_evenly(node: &Node) {
         let readers = [0, 1, 2, 3].map(|index| {
             members.iter().filter(|member| member.assigned.contains(&(group.topic, index))).count()
         });
-        assert_eq!(readers, [members.len().div_ceil(4); 4], "{} members", members.len());
+        assert!(!readers.contains(&0), "{readers:?}");
+
+        // Apache Kafka sometimes gives one partition fewer members than the others.
+        if Target::from_env() == Target::Ours {
+            assert_eq!(readers, [members.len().div_ceil(4); 4], "{} members", members.len());
+        }
     };
     let mut members = Vec::new();
     for number in 0..8 {
