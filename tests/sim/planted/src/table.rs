@@ -235,7 +235,7 @@ bugs! {
     /// A follower that searches for its position in the log must wait for the high watermark. The high watermark may
     /// in turn wait for this follower.
     FollowerWaitsForCommit = "follower-waits-for-commit" [
-        instead("broker/src/api/list_offsets.rs", "waits = bound != ReadBound::LogEnd", "waits = true"),
+        instead("broker/src/api/list_offsets.rs", "!waits", "false"),
     ]
 
     /// After a restart, or after a log has moved to another directory, only the last batch of each producer is known.
