@@ -188,9 +188,11 @@ fn plan(
 /// Removes the records on this broker.
 fn begin(planned: Planned) -> Result<Deletion, ErrorCode> {
     // Without the sync, acknowledged records would stay although the deletion succeeds.
-    match planned.sync.as_ref().map(AckEntry::result) {
-        None | Some(Some(ErrorCode::NONE)) => {}
-        Some(error) => return Err(error.unwrap_or(ErrorCode::REQUEST_TIMED_OUT)),
+    if let Some(sync) = &planned.sync {
+        let error = sync.result().unwrap_or(ErrorCode::REQUEST_TIMED_OUT);
+        if error != ErrorCode::NONE {
+            return Err(error);
+        }
     }
 
     // Validate the offset again, and hold the lock until the log start has advanced, so that the leadership
