@@ -12,6 +12,7 @@
 //! |---|---|---|
 //! | the directory and its parents | when they are created | |
 //! | `bootstrap.checkpoint`, then `meta.properties` | when they are written | without the latter, the directory is not formatted |
+//! | the list of a broker's log directories, a deleted replica's delay | when they are written | the broker checks for lost replicas, or uses its default delay |
 //! | offset checkpoints | at each write | rebuilt from the logs |
 //! | `.kafka_cleanshutdown` | after all logs; its removal before the first write | without it, the logs are recovered |
 //! | `partition.metadata` | before the first record | written again |
@@ -20,6 +21,9 @@
 //! | metadata log: synced end | when it is created or lowered | written again |
 
 mod clean_shutdown;
+mod delete_delay;
+mod dir_list;
+mod lock;
 mod meta_properties;
 mod offset_checkpoint;
 mod partition_metadata;
@@ -32,20 +36,20 @@ use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
+use self::lock::DirLock;
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::{PartitionDir, TopicPartition, marked_dir_name};
-use crate::platform::DirLock;
+use crate::platform;
 
 pub use clean_shutdown::CleanShutdown;
+pub use delete_delay::{read_delete_delay, write_delete_delay};
 pub use meta_properties::{MetaProperties, MetaPropertiesError};
 pub use partition_metadata::{read_partition_metadata, remove_partition_metadata, write_partition_metadata};
 pub use versions::{UNKNOWN_REMEDY, check_versions};
 
 /// The subdirectory of the metadata log, which is not a topic partition.
 pub const CLUSTER_METADATA_DIR: &str = "__cluster_metadata-0";
-/// The file that keeps other processes out of a log directory.
-const LOCK_FILE: &str = ".lock";
 
 /// Why a log directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -109,7 +113,7 @@ impl LogDir {
     /// Creates the directory if it is missing, and locks it. Reads and writes nothing else.
     pub fn open(path: &Path) -> Result<LogDir, DirError> {
         durable::create_dir_all(path).map_err(StorageError::of("create", path))?;
-        let lock = DirLock::take(path, &path.join(LOCK_FILE))?;
+        let lock = DirLock::take(path)?;
         Ok(LogDir {
             path: path.to_path_buf(),
             lock: lock.ok_or_else(|| DirError::Locked(path.to_path_buf()))?,
@@ -278,11 +282,15 @@ impl LogDir {
 
     /// Syncs the logs of all replicas at once. At shutdown, this is faster than syncing each file.
     pub fn sync_filesystem(&self) -> Result<(), DirError> {
-        if durable::is_persistent(&self.path) { Ok(self.lock.sync_logs(&self.path)?) } else { Ok(()) }
+        if durable::is_persistent(&self.path) {
+            Ok(platform::sync_logs(&self.path, &self.lock.file)?)
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether [`LogDir::sync_filesystem`] is a single system call, regardless of the number of logs.
-    pub const SYNCS_IN_ONE_CALL: bool = DirLock::SYNCS_IN_ONE_CALL;
+    pub const SYNCS_IN_ONE_CALL: bool = platform::SYNCS_IN_ONE_CALL;
 
     /// Like [`write_partition_metadata`] for many replicas. Syncs the whole file system instead of each file.
     pub fn write_topic_ids(&self, dirs: &[(PathBuf, Uuid)]) -> Result<(), DirError> {
@@ -316,7 +324,7 @@ impl VolumeSpace {
 /// Whether a log directory is on a case-insensitive file system, as is usual on macOS. The test looks for the
 /// lock file under an upper-case name, so it only works if the directory has been locked at least once.
 pub fn ignores_case(dir: &Path) -> bool {
-    dir.join(LOCK_FILE.to_ascii_uppercase()).exists()
+    dir.join(lock::FILE.to_ascii_uppercase()).exists()
 }
 
 /// Removes a directory recursively, and succeeds if it does not exist.

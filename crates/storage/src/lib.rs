@@ -21,6 +21,7 @@ pub mod leader_epochs;
 pub mod log;
 pub mod names;
 mod open_files;
+mod own_file;
 mod platform;
 pub mod producer_state;
 mod scan;

@@ -61,7 +61,16 @@ pub(crate) struct DataDir {
     log: Option<(PathBuf, File)>,
     /// Transactions since the last snapshot.
     since_snapshot: usize,
-    _lock: File,
+    /// These also keep the cleaner of /tmp out of the folders.
+    _locks: Vec<File>,
+}
+
+/// Locks a folder until the result is dropped.
+fn lock(dir: &Path) -> Result<File, DataError> {
+    let lock = File::open(dir).map_err(DataError::of(dir))?;
+    lock.try_lock()
+        .map_err(|_| DataError::new(dir, "another server is using this directory. Stop it first"))?;
+    Ok(lock)
 }
 
 impl DataDir {
@@ -78,10 +87,11 @@ impl DataDir {
             sync_dir(dir)?;
         }
 
-        let lock = File::open(&settings.data_dir).map_err(DataError::of(&settings.data_dir))?;
-        lock.try_lock().map_err(|_| {
-            DataError::new(&settings.data_dir, "another server is using this directory. Stop it first")
-        })?;
+        let mut locks = vec![lock(&settings.data_dir)?];
+        let real_path = |dir: &Path| dir.canonicalize().map_err(DataError::of(dir));
+        if real_path(&settings.log_dir)? != real_path(&settings.data_dir)? {
+            locks.push(lock(&settings.log_dir)?);
+        }
 
         let (database, replayed) = read(&settings)?;
         let is_new = files(&settings.data_dir, "snapshot")?.is_empty();
@@ -97,7 +107,7 @@ impl DataDir {
         if is_new || replayed > 0 {
             write_snapshot(&settings, &database)?;
         }
-        Ok((Self { settings, log: None, since_snapshot: 0, _lock: lock }, database))
+        Ok((Self { settings, log: None, since_snapshot: 0, _locks: locks }, database))
     }
 
     /// Writes transactions to the log, and syncs it.

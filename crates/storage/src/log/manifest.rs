@@ -29,8 +29,8 @@ use super::api::Kind;
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::{FileKind, MANIFEST_FILE};
+use crate::own_file;
 
-const VERSION: &str = "0";
 /// A marker value for [`Entries::segments`] that makes the next startup rebuild the segment's transaction
 /// index. It describes an empty `.log` file with a one-byte `.txnindex`, so it never matches the sizes of
 /// valid files.
@@ -71,11 +71,7 @@ impl Entries {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let (body, crc) = text.rsplit_once("crc ")?;
-        let mut lines = body.lines();
-        if crc.trim_end().parse() != Ok(crc32c::crc32c(body.as_bytes())) || lines.next()? != VERSION {
-            return None;
-        }
+        let lines = own_file::decode(text)?.lines();
 
         let mut entries = Self::default();
         for line in lines {
@@ -97,12 +93,12 @@ impl Entries {
     }
 
     fn encode(&self) -> String {
-        let mut body = format!("{VERSION}\nsynced {}\n", self.synced_to);
+        let mut body = format!("synced {}\n", self.synced_to);
         body.extend((self.deleting_below > 0).then(|| format!("gap -1 {}\n", self.deleting_below)));
         body.extend(self.gaps.iter().map(|(end, start)| format!("gap {start} {end}\n")));
         body.extend(self.segments.iter().map(|(base, [log, txn])| format!("segment {base} {log} {txn}\n")));
         body.extend(self.missing.iter().map(|range| format!("missing {} {}\n", range.start, range.end)));
-        format!("{body}crc {}\n", crc32c::crc32c(body.as_bytes()))
+        own_file::encode(&body)
     }
 
     /// Whether `gap` lies entirely within a recorded gap.

@@ -10,27 +10,14 @@ use std::path::Path;
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, sendfile, syncfs};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
-use super::{open_lock_file, try_lock, try_lock_as_java};
 use crate::error::StorageError;
 
-/// The lock of a log directory. It is released when this is dropped.
-#[derive(Debug)]
-pub(crate) struct DirLock(File);
+/// Whether [`sync_logs`] is a single system call.
+pub(crate) const SYNCS_IN_ONE_CALL: bool = true;
 
-impl DirLock {
-    pub(crate) const SYNCS_IN_ONE_CALL: bool = true;
-
-    /// Locks a log directory, or returns `None` if it is already locked. On Linux, an `flock` lock and a
-    /// POSIX record lock do not conflict, so both are taken on the lock file.
-    pub(crate) fn take(_dir: &Path, lock_file: &Path) -> Result<Option<Self>, StorageError> {
-        let file = open_lock_file(lock_file)?;
-        Ok((try_lock(&file, lock_file)? && try_lock_as_java(&file, lock_file)?).then_some(Self(file)))
-    }
-
-    /// Syncs the whole file system with `syncfs`, which reports write errors since Linux 5.8.
-    pub(crate) fn sync_logs(&self, dir: &Path) -> Result<(), StorageError> {
-        syncfs(&self.0).map_err(|e| StorageError::of("sync", dir)(e.into()))
-    }
+/// Syncs the whole file system of `file` with `syncfs`, which reports write errors since Linux 5.8.
+pub(crate) fn sync_logs(dir: &Path, file: &File) -> Result<(), StorageError> {
+    syncfs(file).map_err(|e| StorageError::of("sync", dir)(e.into()))
 }
 
 /// Whether the byte at `position` can be read without waiting for the disk. Returns true if the file system

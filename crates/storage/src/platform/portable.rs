@@ -9,52 +9,24 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::path::Path;
 
-use super::{open_lock_file, try_lock, try_lock_as_java};
 use crate::error::StorageError;
 use crate::names::PartitionDir;
 
-/// The lock of a log directory. It is released when this is dropped.
-#[derive(Debug)]
-pub(crate) struct DirLock {
-    /// Holds the POSIX record lock. This field comes first so that it is closed before `_dir` releases the
-    /// `flock` lock.
-    ///
-    /// In the other order, another thread could lock the directory in between. Closing this file would then
-    /// release that thread's record lock too, because record locks belong to the whole process.
-    lock_file: File,
-    _dir: File,
-}
+/// Whether [`sync_logs`] is a single system call.
+pub(crate) const SYNCS_IN_ONE_CALL: bool = false;
 
-impl DirLock {
-    pub(crate) const SYNCS_IN_ONE_CALL: bool = false;
-
-    /// Locks a log directory, or returns `None` if it is already locked.
-    ///
-    /// On macOS and the BSDs, an `flock` lock and a POSIX record lock on the same file conflict, even within
-    /// one process. So the record lock is taken on the lock file, and the `flock` lock on the directory
-    /// itself.
-    pub(crate) fn take(dir: &Path, lock_file: &Path) -> Result<Option<Self>, StorageError> {
-        let opened = File::open(dir).map_err(StorageError::of("open", dir))?;
-        if !try_lock(&opened, dir)? {
-            return Ok(None);
+/// Syncs the files of all replicas. Each file is sent to the drive with a plain `fsync`. Flushing the drive's
+/// cache is the slow part, so that is done only once, with `file`, which is any open file in `dir`.
+pub(crate) fn sync_logs(dir: &Path, file: &File) -> Result<(), StorageError> {
+    for folder in list(dir)? {
+        let kind = folder.file_name().to_str().and_then(PartitionDir::parse);
+        if matches!(kind, Some(PartitionDir::Current(_))) && folder.path().is_dir() {
+            list(&folder.path())?.iter().try_for_each(|file| hand_over(&file.path()))?;
+            hand_over(&folder.path())?;
         }
-        let file = open_lock_file(lock_file)?;
-        Ok(try_lock_as_java(&file, lock_file)?.then_some(Self { lock_file: file, _dir: opened }))
     }
-
-    /// Syncs the files of all replicas. Each file is sent to the drive with a plain `fsync`. Flushing the
-    /// drive's cache is the slow part, so that is done only once, at the end.
-    pub(crate) fn sync_logs(&self, dir: &Path) -> Result<(), StorageError> {
-        for folder in list(dir)? {
-            let kind = folder.file_name().to_str().and_then(PartitionDir::parse);
-            if matches!(kind, Some(PartitionDir::Current(_))) && folder.path().is_dir() {
-                list(&folder.path())?.iter().try_for_each(|file| hand_over(&file.path()))?;
-                hand_over(&folder.path())?;
-            }
-        }
-        hand_over(dir)?;
-        self.lock_file.sync_all().map_err(StorageError::of("sync", dir))
-    }
+    hand_over(dir)?;
+    file.sync_all().map_err(StorageError::of("sync", dir))
 }
 
 fn list(dir: &Path) -> Result<Vec<DirEntry>, StorageError> {

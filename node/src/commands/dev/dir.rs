@@ -10,7 +10,7 @@
 //!   it is locked, the process creates a new one.
 //! - A directory is renamed before it is deleted, so the remains of an interrupted deletion are recognizable.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::CommandExt;
@@ -33,8 +33,6 @@ const REMOVED: &str = ".removed";
 pub(crate) struct TemporaryDir {
     path: PathBuf,
     _unsynced: ThrowAway,
-    /// A lock on the directory itself, which stops systemd-tmpfiles from deleting old files in it.
-    _in_use: Option<File>,
     /// The thread that deletes the leftovers of killed processes.
     sweeper: Option<JoinHandle<()>>,
     /// See [`TemporaryDir::remove_after_a_kill`].
@@ -75,8 +73,7 @@ impl TemporaryDir {
     }
 
     fn at(path: PathBuf) -> Self {
-        let in_use = File::open(&path).ok().filter(|dir| dir.try_lock_shared().is_ok());
-        Self { _unsynced: ThrowAway::at(&path), _in_use: in_use, path, sweeper: None, remover: None }
+        Self { _unsynced: ThrowAway::at(&path), path, sweeper: None, remover: None }
     }
 
     /// Starts a shell that deletes the directory if this process exits without doing so, as a test does on
@@ -166,11 +163,5 @@ mod tests {
         drop(TemporaryDir::at(live.clone()));
         assert!(unmarked.exists() && renamed.exists() && similar.exists());
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 3, "only those of the user are left");
-    }
-
-    #[test]
-    fn directory_is_locked_against_the_cleaning_of_tmp() {
-        let dir = TemporaryDir::at(tempfile::tempdir().unwrap().keep());
-        assert!(File::open(dir.path()).unwrap().try_lock().is_err());
     }
 }
