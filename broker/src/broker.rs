@@ -111,12 +111,12 @@ pub enum StartError {
     /// A log contains a batch that is not corrupt, but has a format that this version cannot read.
     #[error("{0}")]
     UnknownFormat(String),
-    /// A partition has a log in two directories. This occurs only in ZooKeeper mode, where the metadata does
-    /// not say which of the logs is valid.
+    /// A partition has logs with different records in two directories. This occurs only in ZooKeeper mode,
+    /// where the metadata does not say which of the logs is valid.
     #[error(
-        "Duplicate log directories for {name} are found in both {} and {}. Either one of the directories was missing \
-         at an earlier start, or a failure interrupted a move between them. Delete one of the two: the newer one, \
-         unless the other one has fewer records",
+        "Duplicate log directories for {name} are found in both {} and {}, and each may have records that the \
+         other lacks. Probably one of the directories was missing at an earlier start. Compare the two with \
+         kafka-dump-log, and move one of them out of its log directory",
         .paths[0].display(), .paths[1].display()
     )]
     DuplicateLogs {
@@ -547,10 +547,9 @@ async fn open(
     if dirs.iter().all(DirState::is_offline) {
         return Err(StartError::NoLogDir);
     }
-    // A ZooKeeper controller does not assign directories, so there is no way to determine which of two
-    // duplicate logs is valid.
-    if let Some((name, paths)) = zk_metadata.and_then(|_| loaded.duplicate()) {
-        return Err(StartError::DuplicateLogs { name, paths });
+    // A ZooKeeper controller does not assign directories, so it cannot settle a conflict between two logs.
+    if let Some(conflict) = loaded.order_duplicates().filter(|_| zk_metadata.is_some()) {
+        return Err(StartError::DuplicateLogs { name: conflict.name, paths: conflict.paths });
     }
 
     let mut metadata = MetadataCache::new(config.node_id, &config.cluster_id, &config.inter_broker_listener);

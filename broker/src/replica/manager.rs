@@ -15,6 +15,7 @@
 mod apply;
 pub(crate) mod checkpoints;
 mod deletions;
+mod duplicates;
 mod failures;
 mod hosted;
 pub(crate) mod load;

@@ -3,9 +3,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::Target;
+use minikafka_tests::setup;
 use minikafka_tests::wait::wait_for;
 
 const METADATA_LOG: &str = "__cluster_metadata-0";
@@ -89,4 +91,31 @@ fn a_deleted_topic_keeps_its_files_for_the_delay_despite_a_restart() {
     cluster.node(1).set(DELAY, Some("1"));
     cluster.start_all();
     wait_for("the removal", || !is_kept());
+}
+
+#[test]
+fn a_topics_own_delay_outlasts_a_restart() {
+    let extra = [("log.segment.delete.delay.ms", "86400000")];
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined], Mode::KRAFT, &extra);
+    let (data, address) = (cluster.node(1).data(), cluster.node(1).bootstrap());
+    let is_kept = |topic: &str| {
+        let mut names =
+            fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().file_name().display().to_string());
+        names.any(|name| name.starts_with(topic) && name.ends_with("-delete"))
+    };
+    for (topic, config) in [("own", "file.delete.delay.ms=86400001"), ("default", "retention.ms=-1")] {
+        let create = ["--bootstrap-server", &address, "--create", "--topic", topic, "--config", config];
+        assert!(
+            Command::new(setup::minikafka()).arg("kafka-topics").args(create).status().unwrap().success()
+        );
+        cluster.produce(topic, 0, "a");
+        cluster.wire(1).delete_topic(topic).unwrap();
+        wait_for("the rename", || is_kept(topic));
+    }
+
+    cluster.node(1).set("log.segment.delete.delay.ms", Some("1"));
+    cluster.node_mut(1).restart();
+    wait_for("the removal", || !is_kept("default"));
+    cluster.node_mut(1).stop();
+    assert!(is_kept("own"));
 }

@@ -285,8 +285,8 @@ impl ReplicaManager {
         for other in found {
             if let Some(claimed) = claimed.as_ref().filter(|claimed| claimed.topic_id == other.topic_id) {
                 tracing::error!(
-                    "{name} is in two log directories. New records go to {}, so do not delete that folder. To move a replica, \
-                     use kafka-reassign-partitions",
+                    "{name} is in two log directories, as after a crash during a move. New records go to {}, so do not \
+                     delete that folder. To move a replica, use kafka-reassign-partitions",
                     claimed.log.dir().display()
                 );
             }

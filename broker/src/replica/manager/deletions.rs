@@ -16,9 +16,10 @@ use metadata::MetadataImage;
 use metadata::config::{NoOverrides, TopicConfig};
 use metadata::local::{DroppedReplica, LocalChanges, LocalPartition};
 use storage::TopicPartition;
+use storage::dirs::{read_delete_delay, write_delete_delay};
 use uuid::Uuid;
 
-use super::{ApplyAttempt, LeadershipChange, ReplicaManager};
+use super::{ApplyAttempt, DELETE, LeadershipChange, ReplicaManager, random_uuid};
 use crate::replica::followed_leader::FollowRequest;
 use crate::replica::partition::Partition;
 
@@ -77,9 +78,45 @@ impl ReplicaManager {
     /// Schedules the removal of the deleted replicas that the last run has left. As in Kafka, their delay starts
     /// again. Call this once the dynamic configuration is known.
     pub(crate) fn resume_deletions(&self, image: &MetadataImage) {
-        let defaults = self.settings.with_layers(image, |layers| TopicConfig::of(&NoOverrides, layers));
-        let delay_ms = defaults.file_delete_delay_ms;
-        self.deleted_dirs.lock().drain(..).for_each(|path| self.remove_later(path, delay_ms));
+        let default_ms = self.default_delete_delay_ms(image);
+        for path in std::mem::take(&mut *self.deleted_dirs.lock()) {
+            let delay_ms = read_delete_delay(&path).unwrap_or(default_ms);
+            self.remove_later(path, delay_ms);
+        }
+    }
+
+    fn default_delete_delay_ms(&self, image: &MetadataImage) -> i64 {
+        self.settings.with_layers(image, |layers| TopicConfig::of(&NoOverrides, layers)).file_delete_delay_ms
+    }
+
+    /// Renames a partition directory to mark it as deleted, and schedules its removal.
+    pub(super) fn mark_dir_deleted(
+        &self,
+        name: &TopicPartition,
+        log_dir: usize,
+        path: PathBuf,
+        delay_ms: i64,
+    ) {
+        let dir = &self.dirs[log_dir];
+        if dir.is_offline() {
+            return;
+        }
+        let path = match dir.dir.mark_dir(&path, name, random_uuid(), DELETE) {
+            Ok(path) => path,
+            Err(error) => {
+                self.io_failed(log_dir, &error);
+                return;
+            }
+        };
+
+        // A topic's own delay must survive a restart. A full disk must not keep the topic from being deleted.
+        if delay_ms > 0
+            && delay_ms != self.default_delete_delay_ms(&self.shared.metadata.image())
+            && let Err(error) = write_delete_delay(&path, delay_ms)
+        {
+            tracing::warn!("{name}: after a restart, its files have the broker's default delay: {error}");
+        }
+        self.remove_later(path, delay_ms);
     }
 
     /// Takes deleted replicas out of service, and queues their partition directories for renaming. The caller

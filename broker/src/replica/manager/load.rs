@@ -38,8 +38,7 @@ type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
 /// The logs that were found in the log directories at startup.
 #[derive(Default)]
 pub(crate) struct Loaded {
-    /// The opened logs, by partition. A partition has several logs only if someone has moved partition
-    /// directories by hand.
+    /// The opened logs, by partition. A partition can have several ([`super::duplicates`]).
     pub(crate) logs: Logs,
     /// The logs that have not been opened yet. This is empty unless the node has a single log directory and
     /// was shut down cleanly.
@@ -100,27 +99,6 @@ impl Loaded {
             );
         }
         previous_epoch(self.clean_epoch, self.has_lost)
-    }
-
-    /// Finds a partition with two logs that may belong to the same topic, and returns their partition
-    /// directories.
-    pub(crate) fn duplicate(&self) -> Option<(TopicPartition, [PathBuf; 2])> {
-        for (name, logs) in &self.logs {
-            for (at, first) in logs.iter().enumerate() {
-                for second in &logs[at + 1..] {
-                    let may_be_same_topic = first.topic_id.is_none()
-                        || second.topic_id.is_none()
-                        || first.topic_id == second.topic_id;
-                    if may_be_same_topic {
-                        return Some((
-                            name.clone(),
-                            [first.log.dir().to_owned(), second.log.dir().to_owned()],
-                        ));
-                    }
-                }
-            }
-        }
-        None
     }
 }
 

@@ -33,7 +33,7 @@ use crate::clock;
 use crate::replica::dir_state::NameClash;
 use crate::replica::followed_leader::divergence_offset;
 use crate::replica::manager::load::{ClosedLog, topic_id_of};
-use crate::replica::manager::{DELETE, DirAssignment, ReplicaManager, random_uuid};
+use crate::replica::manager::{DirAssignment, ReplicaManager, random_uuid};
 use crate::replica::partition::{Partition, PartitionState, ReadBound, append_copied};
 use crate::replica::stall_detector::StallDetector;
 
@@ -404,24 +404,6 @@ impl ReplicaManager {
         strays.into_iter().for_each(|found| self.mark_dir_deleted(&found.name, found.log_dir, found.path, 0));
     }
 
-    /// Renames a partition directory to mark it as deleted, and schedules its removal.
-    pub(super) fn mark_dir_deleted(
-        &self,
-        name: &TopicPartition,
-        log_dir: usize,
-        path: PathBuf,
-        delay_ms: i64,
-    ) {
-        let dir = &self.dirs[log_dir];
-        if dir.is_offline() {
-            return;
-        }
-        match dir.dir.mark_dir(&path, name, random_uuid(), DELETE) {
-            Ok(path) => self.remove_later(path, delay_ms),
-            Err(error) => drop(self.io_failed(log_dir, &error)),
-        }
-    }
-
     /// Aborts a move, and deletes the copy. If the new directory may already have been reported to the
     /// controller, the replica's current directory is reported again.
     pub(crate) fn abort_move(&self, ended: &Move) {
@@ -531,10 +513,14 @@ impl ReplicaManager {
             return Ok(Progress::Over);
         }
 
-        // Delete the old log.
+        // Delete the old log. Until that is durable, the new log must not change: after a crash, the next
+        // startup can choose between the two only if one continues the other ([`super::duplicates`]).
         let delay_ms = state.settings.log.file_delete_delay_ms;
         partition.write_elsewhere(&mut state, from, |_| {
             self.mark_dir_deleted(&partition.name, from, old_path, delay_ms);
+            if let Err(error) = self.dirs[from].dir.sync() {
+                self.io_failed(from, &error);
+            }
         });
         self.dirs[from].remove_replica();
         self.dirs[to].add_replica();
