@@ -12,6 +12,7 @@ use std::path::Path;
 use broker::DiskWait;
 use metadata::config::node::NodeConfig;
 use storage::dirs::{CLUSTER_METADATA_DIR, DirError, LogDir, MetaProperties, check_versions};
+use storage::names::{PartitionDir, TopicPartition};
 use uuid::Uuid;
 
 /// The remedy for a directory that is not formatted, while others are.
@@ -182,6 +183,15 @@ fn open_formatted(path: &str) -> Result<(LogDir, MetaProperties), OpenError> {
     let dir = LogDir::open(Path::new(path))?;
     let properties = dir.meta_properties()?.ok_or_else(|| not_formatted(path))?;
     Ok((dir, properties))
+}
+
+/// The replicas that have a directory in `dir`.
+pub(crate) fn replicas_in(dir: &LogDir) -> Result<Vec<TopicPartition>, DirError> {
+    let replicas = dir.partition_dirs()?.into_iter().filter_map(|(_, kind)| match kind {
+        PartitionDir::Current(partition) => Some(partition),
+        _ => None,
+    });
+    Ok(replicas.collect())
 }
 
 pub(crate) fn reject<T>(message: String) -> Result<T, OpenError> {

@@ -4,6 +4,7 @@
 //!   Joining::connect ─▶ cluster id, broker id ─▶ (the node opens its directories) ─▶ Joining::start
 //! ```
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig, Layers};
 use net::client::{ClientLimits, ClientSecurity};
 use net::dev::process;
+use storage::TopicPartition;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
@@ -24,7 +26,7 @@ use crate::start::{OwnRuntime, StartError, connection_limits, entropy, periods, 
 use crate::store::LeaderAndEpoch;
 use crate::store::zookeeper::session::Ensemble;
 use crate::store::zookeeper::{Settings, ZooKeeperStore};
-use crate::zookeeper::broker::{RegistrationError, Unusable, ZkBroker, Znodes};
+use crate::zookeeper::broker::{MissingLogs, RegistrationError, Unusable, ZkBroker, Znodes};
 use crate::zookeeper::control_requests::{self, Brokers};
 
 /// The maximum size of a response to a control request.
@@ -94,6 +96,15 @@ impl Joining {
     /// Another process with this id is alive.
     pub fn check_broker_id(&self, id: i32) -> Result<(), JoinError> {
         Ok(self.block_on(self.member.check_predecessor(id))??)
+    }
+
+    /// Checks that broker `id`, whose disks have the logs in `found`, would serve no partition as empty. This
+    /// blocks until the brokers with the other in-sync replicas run.
+    ///
+    /// # Errors
+    /// The broker lacks the only in-sync replica of a partition.
+    pub fn check_logs(&self, id: i32, found: &HashSet<TopicPartition>) -> Result<(), JoinError> {
+        Ok(self.block_on(self.member.check_logs(id, found))??)
     }
 
     /// Reads znodes. This blocks until ZooKeeper responds.
@@ -184,6 +195,14 @@ pub enum JoinError {
     /// Another live process has this broker id.
     #[error(transparent)]
     Registration(#[from] RegistrationError),
+    /// The broker lacks the only in-sync replica of some partitions.
+    #[error(
+        "The log directories lack {0}, and no other replica is in sync. If a disk is not mounted, mount it. If \
+         log.dirs has changed, correct it. If the records are gone, start once with --override \
+         recreate.lost.partitions=true, or in a container with KAFKA_RECREATE_LOST_PARTITIONS=true. Each partition \
+         then continues with the records of its other replicas, or empty"
+    )]
+    MissingLogs(#[from] MissingLogs),
     /// A test has killed the node.
     #[error("the node was killed while it waited for ZooKeeper")]
     Killed,

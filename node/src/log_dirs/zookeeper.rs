@@ -3,17 +3,26 @@
 //!
 //! The broker gets the cluster id from ZooKeeper, and locks and reads the directories. If it has no broker id
 //! yet, it generates one in ZooKeeper. Only then does it claim the directories by writing both ids to them.
+//!
+//! An empty directory may be new, or the mount point of a disk that is not mounted. So if the directories are
+//! not those of the last run, the broker first asks ZooKeeper whether it lacks records that only it had.
 
-use std::path::{Path, PathBuf};
+use std::collections::HashSet;
+use std::path::Path;
 
 use metadata::config::node::NodeConfig;
+use storage::TopicPartition;
 use storage::dirs::{DirError, LogDir, MetaProperties, check_versions};
 use uuid::Uuid;
 
-use super::{OpenDirs, OpenError, reject, verify_ids};
+use super::{OpenDirs, OpenError, reject, replicas_in, verify_ids};
 
 /// The locked directories of a broker that may not know its id yet.
-pub(crate) struct UnclaimedDirs(Vec<(LogDir, Option<MetaProperties>)>);
+pub(crate) struct UnclaimedDirs {
+    opened: Vec<(LogDir, Option<MetaProperties>)>,
+    /// The number of entries in `log.dirs`, including the unreadable ones.
+    configured: usize,
+}
 
 /// Locks and reads the directories of `log.dirs`. A directory that cannot be read is left out.
 ///
@@ -35,7 +44,7 @@ pub(crate) fn open(config: &NodeConfig) -> Result<UnclaimedDirs, OpenError> {
     }
     match failure {
         Some(e) if opened.is_empty() => Err(e.into()),
-        _ => Ok(UnclaimedDirs(opened)),
+        _ => Ok(UnclaimedDirs { opened, configured: config.log_dirs.len() }),
     }
 }
 
@@ -58,31 +67,69 @@ fn open_one(path: &str) -> Result<(LogDir, Option<MetaProperties>), OpenError> {
 impl UnclaimedDirs {
     /// The broker id that an earlier run stored in the directories.
     pub(crate) fn broker_id(&self) -> Option<i32> {
-        self.0.iter().find_map(|(_, properties)| properties.as_ref()?.node_id)
+        self.opened.iter().find_map(|(_, properties)| properties.as_ref()?.node_id)
     }
 
-    /// Writes the cluster id and the broker id to the directories. ZooKeeper mode stores no directory ids, so
-    /// `random_id` provides temporary ones, which are kept only in memory.
+    /// Checks that no directory belongs to another broker or cluster.
     ///
     /// # Errors
     ///
-    /// A directory belongs to another broker or cluster, in which case nothing was written, or a write fails.
+    /// One does.
+    pub(crate) fn verify(&self, cluster_id: &str, broker_id: i32) -> Result<(), OpenError> {
+        for (dir, properties) in &self.opened {
+            let Some(properties) = properties else { continue };
+            verify_ids(&dir.path().join("meta.properties"), properties, Some(cluster_id), broker_id)?;
+        }
+        Ok(())
+    }
+
+    /// The replicas in the directories, if a directory of the last run may be gone.
+    ///
+    /// `None` if these are the same directories. A replica without a log is then new: the last run ended
+    /// before it created the log. Also `None` while a directory is unreadable, because the broker then keeps
+    /// every replica that it does not find offline.
+    pub(crate) fn replicas_after_a_change(&self) -> Option<HashSet<TopicPartition>> {
+        let list = self.list();
+        let is_known = |(dir, properties): &(LogDir, Option<_>)| {
+            properties.is_some() && dir.has_dir_list(list.as_deref())
+        };
+        if self.opened.len() < self.configured || self.opened.iter().all(is_known) {
+            return None;
+        }
+
+        // A directory that cannot be listed shows no replicas, which is the safe side.
+        Some(self.opened.iter().flat_map(|(dir, _)| replicas_in(dir).unwrap_or_default()).collect())
+    }
+
+    /// The list that each directory stores. A single configured directory needs none.
+    fn list(&self) -> Option<Vec<&Path>> {
+        (self.configured > 1).then(|| self.opened.iter().map(|(dir, _)| dir.path()).collect())
+    }
+
+    /// Writes the cluster id, the broker id and the list of all directories to each [verified](Self::verify)
+    /// directory. ZooKeeper mode stores no directory ids, so `random_id` provides temporary ones, which are
+    /// kept only in memory.
+    ///
+    /// # Errors
+    ///
+    /// A write fails.
     pub(crate) fn claim(
         self,
         cluster_id: &str,
         broker_id: i32,
         random_id: impl Fn() -> Uuid,
     ) -> Result<OpenDirs, OpenError> {
-        let path = |dir: &LogDir| -> PathBuf { dir.path().join("meta.properties") };
-
-        // Check all directories before writing to any of them.
-        for (dir, properties) in &self.0 {
-            let Some(properties) = properties else { continue };
-            verify_ids(&path(dir), properties, Some(cluster_id), broker_id)?;
+        // A directory that has filled up or become read-only must not fail the startup. With an old list, it
+        // only causes another check.
+        let list = self.list();
+        for (dir, _) in self.opened.iter().filter(|(dir, _)| !dir.has_dir_list(list.as_deref())) {
+            if let Err(error) = dir.write_dir_list(list.as_deref()) {
+                tracing::warn!("{error}");
+            }
         }
 
         let mut dirs = Vec::new();
-        for (dir, stored) in self.0 {
+        for (dir, stored) in self.opened {
             let properties = MetaProperties {
                 cluster_id: Some(cluster_id.to_owned()),
                 node_id: Some(broker_id),
@@ -115,7 +162,26 @@ mod tests {
     }
 
     fn claim(config: &NodeConfig, cluster_id: &str, broker_id: i32) -> Result<OpenDirs, OpenError> {
-        open(config)?.claim(cluster_id, broker_id, Uuid::max)
+        let dirs = open(config)?;
+        dirs.verify(cluster_id, broker_id)?;
+        dirs.claim(cluster_id, broker_id, Uuid::max)
+    }
+
+    #[test]
+    fn new_emptied_or_removed_directory_is_a_change() {
+        let parent = tempfile::tempdir().unwrap();
+        let (a, b) = (parent.path().join("a"), parent.path().join("b"));
+        let has_changed = |dirs: &[&Path]| {
+            let has_changed = open(&config(dirs)).unwrap().replicas_after_a_change().is_some();
+            claim(&config(dirs), "cluster", 1).unwrap();
+            has_changed
+        };
+
+        assert!(has_changed(&[&a]) && !has_changed(&[&a]));
+        assert!(has_changed(&[&a, &b]) && !has_changed(&[&a, &b]));
+        fs::remove_dir_all(&b).unwrap();
+        assert!(has_changed(&[&a, &b]));
+        assert!(has_changed(&[&a]) && !has_changed(&[&a]));
     }
 
     #[test]

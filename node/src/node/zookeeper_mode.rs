@@ -99,11 +99,18 @@ pub(crate) fn join(
         None => return Err(ClusterError::NoId),
     };
     config.set_broker_id(id);
-    let dirs = dirs.claim(&cluster_id, id, random_id)?;
+    dirs.verify(&cluster_id, id)?;
 
     // Check for another live broker with this id now. The check probes the registered addresses, so it must
     // run before this node starts listening.
     joining.check_broker_id(id)?;
+
+    // Claim the directories only after this check, so that a refused start is refused again.
+    let recreates = BrokerSettings::of(&Layers::of(&config.properties)).recreate_lost_partitions;
+    if !recreates && let Some(found) = dirs.replicas_after_a_change() {
+        joining.check_logs(id, &found)?;
+    }
+    let dirs = dirs.claim(&cluster_id, id, random_id)?;
 
     // Read the dynamic properties early, because the listeners may need the keystores that they name.
     let stored = StoredConfig::find(id, &joining.read(vec![StoredConfig::path(id)])?).unwrap_or_default();

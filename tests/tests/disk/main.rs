@@ -10,5 +10,6 @@ mod holes;
 mod hung_disk;
 mod kill;
 mod many_logs;
+mod missing;
 mod old_formats;
 mod strays;

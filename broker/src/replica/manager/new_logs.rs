@@ -11,6 +11,7 @@ use std::thread;
 
 use metadata::directory::{LOST, is_reserved};
 use metadata::local::LocalPartition;
+use metadata::partition::NO_LEADER;
 use parking_lot::Mutex;
 use storage::dirs::{LogDir, remove_dir, write_partition_metadata};
 use storage::{Log, LogConfig, OpenArgs, OpenError, StorageError, TopicPartition};
@@ -202,8 +203,8 @@ impl ReplicaManager {
         settings: &TopicSettings,
     ) -> Result<Option<usize>, ReplicaError> {
         let name = TopicPartition::new(&local.topic, local.partition);
-        let may_get_new_log = may_get_new_log(&local.state, self.node_id)
-            || self.is_replaceable(&local.state, settings.min_insync_replicas());
+        let is_replaceable = self.is_replaceable(&local.state, settings.min_insync_replicas());
+        let may_get_new_log = may_get_new_log(&local.state, self.node_id) || is_replaceable;
         if let Some(copy) = self.future_logs.lock().get(&name)
             && !may_get_new_log
         {
@@ -219,7 +220,10 @@ impl ReplicaManager {
             return Ok(Some(at));
         }
 
-        if !is_reserved(assigned) && !may_get_new_log {
+        // Without a leader, there is nothing to copy yet. A new log would only hide the missing directory from
+        // a replica that counts the surviving ones ([`super::replaceable`]).
+        let has_source = is_replaceable || (may_get_new_log && local.state.leader != NO_LEADER);
+        if !is_reserved(assigned) && !has_source {
             return Err(ReplicaError::DirectoryMissing(protocol::base64_id(assigned)));
         }
         // As in Kafka, do not recreate the replicas of a failed disk on the other disks, which may have no

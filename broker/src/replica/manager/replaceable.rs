@@ -4,8 +4,8 @@
 //! The controller can elect only this replica, so the partition stays offline until the replica has a log.
 //!
 //! If `min.insync.replicas` is greater than 1, every committed record was also written to another replica. So
-//! this replica gets a new, empty log once so many other replicas are alive that one of them must have all
-//! committed records ([`enough_others`]). It is then elected, finds the replica with the most records, and
+//! this replica gets a new, empty log once so many other replicas are alive, on their old disks, that one of
+//! them must have all committed records ([`enough_others`]). It is then elected, finds the replica with the most records, and
 //! hands the leadership over to that replica ([`crate::replica::recovery`]).
 //!
 //! If `min.insync.replicas` is 1, the lost log may have had the only copy of some committed records, so it is
@@ -43,9 +43,12 @@ impl ReplicaManager {
         let Some(enough) = enough_others(state.replicas.len(), min_isr) else { return false };
 
         let image = self.shared.metadata.image();
-        let is_alive = |id: &&i32| image.cluster.broker(**id).is_some_and(|broker| !broker.fenced);
+        let has_its_disk = |id: &&i32| {
+            let known = image.cluster.broker(**id).zip(state.directory(**id));
+            known.is_some_and(|(broker, dir)| !broker.fenced && broker.has_online_directory(dir))
+        };
         let others = state.replicas.iter().filter(|id| **id != self.node_id);
-        others.filter(is_alive).count() >= enough
+        others.filter(has_its_disk).count() >= enough
     }
 
     /// Whether any replica whose log directory is missing can now get a new log. That becomes possible when

@@ -120,7 +120,7 @@ pub(super) async fn check_predecessor(
 }
 
 /// A TLS listener is probed with TLS, because it would count a plaintext request as a failed authentication.
-async fn probe(Endpoint { host, port, security_protocol, .. }: &Endpoint) -> Reach {
+pub(super) async fn probe(Endpoint { host, port, security_protocol, .. }: &Endpoint) -> Reach {
     let with_tls = [SecurityProtocol::Ssl, SecurityProtocol::SaslSsl].map(SecurityProtocol::code);
     match with_tls.contains(security_protocol) {
         true => look_at_tls(host, *port, PROBE_TIMEOUT).await,

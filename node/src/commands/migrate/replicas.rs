@@ -12,6 +12,8 @@ use storage::dirs::{
 };
 use storage::names::{PartitionDir, TopicPartition};
 
+use crate::log_dirs::replicas_in;
+
 /// The maximum number of partitions listed in a message.
 const MAX_PARTITIONS_IN_MESSAGE: usize = 5;
 
@@ -29,10 +31,7 @@ pub(super) fn missing<'a>(
 ) -> Result<Vec<TopicPartition>, DirError> {
     let mut found = BTreeSet::new();
     for dir in dirs {
-        found.extend(dir.partition_dirs()?.into_iter().filter_map(|(_, kind)| match kind {
-            PartitionDir::Current(partition) => Some(partition),
-            _ => None,
-        }));
+        found.extend(replicas_in(dir)?);
     }
 
     let mut missing = Vec::new();

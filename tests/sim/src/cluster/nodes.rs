@@ -50,7 +50,8 @@ impl Nodes {
                 machine: os::add_machine(Machine::new(label(id), host(id).parse().unwrap(), disks)),
                 process: None,
                 should_run: false,
-                is_formatted: Arc::new(AtomicBool::new(false)),
+                // In ZooKeeper mode, the first disks need no formatting.
+                is_formatted: Arc::new(AtomicBool::new(plan.mode != Mode::KRaft)),
                 is_busy: false,
                 is_corrupt: false,
                 refetch: Refetch::default(),
@@ -204,7 +205,17 @@ fn serve(plan: &Plan, id: i32, is_formatted: &AtomicBool, stop: CancellationToke
         simulation::format(plan.properties(id), CLUSTER_ID, plan.initial_controllers(id), features)?;
         is_formatted.store(true, Ordering::Relaxed);
     }
-    simulation::start(plan.properties(id), stop)
+
+    // In ZooKeeper mode, the operator who has replaced a disk follows the broker's advice.
+    const RECREATE: &str = "recreate.lost.partitions";
+    let mut properties = plan.properties(id);
+    match simulation::start(properties.clone(), stop.clone()) {
+        Err(refusal) if !is_formatted.load(Ordering::Relaxed) && refusal.to_string().contains(RECREATE) => {
+            properties.insert(RECREATE.to_owned(), "true".to_owned());
+            simulation::start(properties, stop)
+        }
+        ended => ended,
+    }
 }
 
 fn serve_zookeeper(properties: Properties, stop: CancellationToken) -> Result<(), Failure> {

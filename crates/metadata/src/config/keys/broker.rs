@@ -53,6 +53,10 @@ const KEYS = [
     string("metrics.listener").own()
         .does("Comma-separated addresses that serve /metrics and /health: http://host:port or unix:/path. Disabled if unset.")
         => metrics_listener: Option<String>,
+    boolean("recreate.lost.partitions").own().or("false")
+        .does("In ZooKeeper mode, whether a broker starts although it has lost the disk with the only in-sync replica of a \
+               partition. The partition continues with the records of its other replicas, or empty. Set it for one start.")
+        => recreate_lost_partitions: bool,
 
     // Keys of the process itself: roles, quorum, metadata log, listeners, and limits for the network and for
     // requests.
@@ -243,7 +247,8 @@ const KEYS = [
     list("log.cleanup.policy").or("delete").list_of(CLEANUP_POLICIES).cluster_wide()
         .does("Default for the topic property cleanup.policy."),
     string("log.dir").shown_as_list().or("/tmp/kafka-logs")
-        .does("Directory for partition data, used if log.dirs is not set."),
+        .does("Directory for partition data, used if log.dirs is not set. Outside of the container images, the default \
+               is ${kafka.home}/data/kafka-logs."),
     long("log.dir.failure.timeout.ms").or("30000"),
     string("log.dirs").shown_as_list().does("Comma-separated directories for partition data."),
     long("log.flush.interval.messages").or("1").at_least(1).cluster_wide()
