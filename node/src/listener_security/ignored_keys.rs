@@ -34,12 +34,12 @@ const PROTECTIONS: [&str; 12] = [
 /// The mechanism prefixes that a property name can contain.
 const MECHANISMS: [&str; 4] = ["oauthbearer.", "plain.", "scram-sha-256.", "scram-sha-512."];
 
-/// Checks the properties. Returns warnings about settings that have no effect, and leave nothing open.
+/// Checks the properties.
 ///
 /// # Errors
 ///
 /// A setting asks for a protection that would be off. The message suggests a fix.
-pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
+pub(crate) fn check(config: &NodeConfig) -> Result<(), String> {
     let listeners: Vec<ListenerKeys<'_>> = config
         .listeners
         .iter()
@@ -63,7 +63,7 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
             return Err(format!("{name} is a security setting that this node would not enforce: {reason}"));
         }
     }
-    Ok(warnings(config, &listeners))
+    Ok(())
 }
 
 /// Lowercases a name and removes its separators, because users often get case and separators wrong.
@@ -161,7 +161,8 @@ fn lost_client_auth(
     })
 }
 
-/// Returns an explanation if `ssl.client.auth`, without a prefix, requires certificates of nobody.
+/// Returns an explanation if `ssl.client.auth`, without a prefix, leaves a listener without certificates that it seems
+/// to be meant for.
 fn idle_client_auth(
     config: &NodeConfig,
     listeners: &[ListenerKeys<'_>],
@@ -172,24 +173,21 @@ fn idle_client_auth(
         return None;
     }
 
+    if let Some(left_out) = listeners.iter().find(|own| own.has_tls() && own.get(CLIENT_AUTH).is_none()) {
+        let own = left_out.name_of(CLIENT_AUTH);
+        return Some(format!(
+            "without a prefix, it does not apply to SASL_SSL. Set {own} to required or to none. {IN_VARIABLES}"
+        ));
+    }
+
     // In a shared file, a controller's line may be meant for the brokers, and a broker's for the controllers.
     let has_tls = |name: &String| {
         matches!(config.protocols.get(name), Some(SecurityProtocol::Ssl | SecurityProtocol::SaslSsl))
     };
     let is_for_others =
         !config.is_broker || (!config.is_controller && config.controller_listener_names.iter().any(has_tls));
-    if is_for_others || listeners.iter().any(|own| own.has_tls() && !own.has_sasl()) {
-        return None;
-    }
-
-    if !listeners.iter().any(ListenerKeys::has_tls) {
-        return Some("no listener uses TLS. See listener.security.protocol.map".to_owned());
-    }
-    let left_out = listeners.iter().find(|own| own.has_tls() && own.get(CLIENT_AUTH).is_none())?;
-    let own = left_out.name_of(CLIENT_AUTH);
-    Some(format!(
-        "without a prefix, it does not apply to SASL_SSL. Set {own} to required or to none. {IN_VARIABLES}"
-    ))
+    let is_idle = !is_for_others && !listeners.iter().any(ListenerKeys::has_tls);
+    is_idle.then(|| "no listener uses TLS. See listener.security.protocol.map".to_owned())
 }
 
 /// Returns the reason if Apache Kafka would enforce a property, but this node cannot.
@@ -208,30 +206,14 @@ fn unsupported(listeners: &[ListenerKeys<'_>], name: &str, value: &str) -> Optio
 
 /// Returns the reason if an authorization property has no effect because there is no authorizer.
 fn without_authorizer(config: &NodeConfig, name: &str, value: &str) -> Option<String> {
-    let restricts = name == "allow.everyone.if.no.acl.found" && !value.eq_ignore_ascii_case("true");
-    (config.authorizer.is_none() && (restricts || normalized(name).starts_with("authorizerclass"))).then(
-        || format!("without {AUTHORIZER}, all operations are allowed. Set that, or remove this property"),
-    )
-}
-
-fn warnings(config: &NodeConfig, listeners: &[ListenerKeys<'_>]) -> Vec<String> {
-    let set = |key: &str| config.properties.original(key).map(str::trim).filter(|value| !value.is_empty());
-    let mut warnings = Vec::new();
-    if config.authorizer.is_none() && set("super.users").is_some() {
-        warnings.push(format!("super.users has no effect: without {AUTHORIZER}, all operations are allowed"));
-    }
-    if set(CLIENT_AUTH).is_some_and(|mode| !admits_everyone(mode)) {
-        let left_out =
-            listeners.iter().filter(|listener| listener.has_tls() && listener.get(CLIENT_AUTH).is_none());
-        warnings.extend(left_out.map(|listener| {
-            let own = listener.name_of(CLIENT_AUTH);
-            format!(
-                "{CLIENT_AUTH} is ignored for SASL_SSL, so clients can authenticate without a certificate. \
-                 Set {own} to request one"
-            )
-        }));
-    }
-    warnings
+    let restricts = match name {
+        "super.users" => true,
+        "allow.everyone.if.no.acl.found" => !value.eq_ignore_ascii_case("true"),
+        _ => normalized(name).starts_with("authorizerclass"),
+    };
+    (config.authorizer.is_none() && restricts).then(|| {
+        format!("without {AUTHORIZER}, all operations are allowed. Set that, or remove this property")
+    })
 }
 
 /// Checks the options for a JVM, such as `KAFKA_OPTS`.
@@ -301,6 +283,8 @@ mod tests {
             ("listener.name.tls.authorizer.class.name=a.B", "the correct name is authorizer.class.name"),
             ("authorizer.class=kafka.security.authorizer.AclAuthorizer", "without authorizer.class.name"),
             ("allow.everyone.if.no.acl.found=false", "all operations are allowed"),
+            ("super.users=User:a", "all operations are allowed"),
+            ("ssl.client.auth=required", "Set listener.name.sasl_ssl."),
         ] {
             let refusal = check(&config(line)).unwrap_err();
             let name = line.split('=').next().unwrap();
@@ -334,20 +318,15 @@ mod tests {
             "ssl.client.auth=required listeners=PLAINTEXT://:1,SASL_SSL://:3 listener.name.sasl_ssl.ssl.client.auth=none",
             "allow.everyone.if.no.acl.found=true zookeeper.protocol=PLAINTEXT authorizer.class.name=",
         ] {
-            assert_eq!(check(&config(lines)), Ok(Vec::new()), "{lines}");
+            assert_eq!(check(&config(lines)), Ok(()), "{lines}");
         }
         assert_eq!(check_java_options(&config(""), "-Xmx1g -Djavax.net.ssl.trustStore=x"), Ok(()));
-        let warnings = check(&config("ssl.client.auth=required super.users=User:a")).unwrap();
-        assert!(
-            warnings.len() == 2 && warnings[1].contains("listener.name.sasl_ssl.ssl.client.auth"),
-            "{warnings:?}"
-        );
     }
 
     #[test]
     fn custom_ssl_provider_is_accepted_without_tls_listeners() {
-        assert_eq!(check(&config("ssl.provider=SunJSSE")), Ok(Vec::new()));
-        assert_eq!(check(&config("listeners=PLAINTEXT://:1 ssl.provider=BCJSSE")), Ok(Vec::new()));
+        assert_eq!(check(&config("ssl.provider=SunJSSE")), Ok(()));
+        assert_eq!(check(&config("listeners=PLAINTEXT://:1 ssl.provider=BCJSSE")), Ok(()));
     }
 
     #[test]
@@ -356,7 +335,7 @@ mod tests {
                      listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,SASL_PLAIN:SASL_PLAINTEXT";
         let with =
             |key: &str| check(&config(&format!("{lines} listener.name.{key}.sasl.enabled.mechanisms=PLAIN")));
-        assert_eq!(with("sasl_plain"), Ok(Vec::new()));
+        assert_eq!(with("sasl_plain"), Ok(()));
         assert!(with("SASL_PLAIN").unwrap_err().contains("the correct name is"));
     }
 }

@@ -172,7 +172,9 @@ impl Security {
     }
 
     /// The ACL of a new znode. `path` is without the chroot.
-    pub(super) fn acl(&self, path: &str, has_logged_in: bool) -> Vec<Acl> {
+    pub(super) fn acl(&self, path: &str) -> Vec<Acl> {
+        // A connection is used only if the server has accepted its login.
+        let has_logged_in = self.credentials.is_some();
         let is_protected = match self.set_acl {
             SetAcl::Never => false,
             SetAcl::IfLoggedIn => has_logged_in,
@@ -376,7 +378,7 @@ mod tests {
     fn only_the_creator_may_read_znodes_with_credentials() {
         let security = read("set.acl=true", "").unwrap();
         let of_everyone = |path| {
-            let acl = security.acl(path, true);
+            let acl = security.acl(path);
             acl.iter().find(|entry| entry.id.scheme == "world").map(|entry| entry.permissions)
         };
         assert_eq!(of_everyone("/config/users/ann"), None);

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::error::Error;
 use super::handshake::{Connection, Login, Session, within};
 use super::progress::Progress;
-use super::security::{Security, SetAcl};
+use super::security::Security;
 use crate::acl::Acl;
 use crate::path;
 use crate::request::Connect;
@@ -44,10 +44,7 @@ pub struct Servers {
     last_zxid: AtomicI64,
     progress: Mutex<Option<Progress>>,
     security: Security,
-    /// Whether any server has accepted the login. From then on, no connection is anonymous.
-    has_logged_in: AtomicBool,
     warned: LogPause,
-    warned_of_login: LogPause,
 }
 
 #[derive(Debug)]
@@ -87,9 +84,7 @@ impl Servers {
             last_zxid: AtomicI64::new(0),
             progress: Mutex::default(),
             security,
-            has_logged_in: AtomicBool::new(false),
             warned: LogPause::default(),
-            warned_of_login: LogPause::default(),
         })
     }
 
@@ -101,7 +96,7 @@ impl Servers {
     /// The ACL of a new znode. `path` includes the chroot, or is one of the chroot's ancestors.
     pub(super) fn acl(&self, path: &str) -> Vec<Acl> {
         let below_chroot = path.strip_prefix(&self.chroot).filter(|rest| rest.starts_with('/'));
-        self.security.acl(below_chroot.unwrap_or(path), self.has_logged_in.load(Ordering::Relaxed))
+        self.security.acl(below_chroot.unwrap_or(path))
     }
 
     /// From now on, only a server that has this transaction can be used.
@@ -227,7 +222,7 @@ impl Servers {
         address: SocketAddr,
         request: &Connect,
     ) -> io::Result<Result<Connection, Error>> {
-        let Security { tls, credentials, has_certificate, set_acl } = &self.security;
+        let Security { tls, credentials, .. } = &self.security;
         let mut connection = Connection::open((server.host(), address), tls.as_ref(), request).await?;
         let Some(credentials) = credentials.as_ref().filter(|_| !connection.session.timeout.is_zero()) else {
             return Ok(Ok(connection));
@@ -237,28 +232,18 @@ impl Servers {
         let name = &server.name;
         let user = &credentials.user;
         let failure = match login {
-            Login::Accepted => {
-                self.has_logged_in.store(true, Ordering::Relaxed);
-                return Ok(Ok(connection));
-            }
-            Login::Ignored => format!("the server {name} has ignored the SASL login of user {user}"),
+            Login::Accepted => return Ok(Ok(connection)),
+            Login::Ignored => format!(
+                "the server {name} has ignored the SASL login of user {user}, so it admits anyone. Enable SASL in \
+                 ZooKeeper. If it needs no login, remove the Client section of the JAAS configuration, or add \
+                 -Dzookeeper.sasl.client=false to KAFKA_OPTS"
+            ),
             Login::Rejected => format!(
                 "the server {name} has rejected the SASL login of user {user}: the username or the password in \
                  the Client section of the JAAS configuration is wrong"
             ),
         };
-
-        let is_required = self.has_logged_in.load(Ordering::Relaxed)
-            || login == Login::Rejected
-            || (*set_acl == SetAcl::Always && !has_certificate);
-        if is_required {
-            return Ok(Err(Error::Rejected(failure)));
-        }
-
-        if self.warned_of_login.is_over(Instant::now()) {
-            tracing::warn!("Using ZooKeeper without a login, because {failure}");
-        }
-        Ok(Ok(connection))
+        Ok(Err(Error::Rejected(failure)))
     }
 
     fn request(&self, session: Option<&Session>, last_zxid: i64) -> Connect {
