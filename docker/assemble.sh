@@ -60,6 +60,9 @@ for home in opt/kafka opt/bitnami/kafka; do
   find "$root/$home/bin" -type f ! -name '*.sh' -delete
   "$root/usr/bin/minikafka" link "$root/$home/bin" /usr/bin/minikafka
   rm "$root/$home/config/server.properties" "$root/$home/config/kraft/server.properties"
+  # Compose files mount their volumes at Kafka's paths.
+  # shellcheck disable=SC2016 # The placeholder is text.
+  find "$root/$home/config" -name '*.properties' -exec sed -i -e '/^# ${kafka.home}/d' -e 's|=${kafka.home}/data/|=/tmp/|' {} +
   # Other containers must be able to connect.
   find "$root/$home/config" -name '*.properties' ! -name broker.properties \
     -exec sed -i -e '/^listeners=/s|//localhost:|//:|g' -e '/^clientPortAddress=/d' {} +

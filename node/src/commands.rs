@@ -19,9 +19,3 @@ pub(crate) mod stop;
 pub(crate) mod storage;
 pub(crate) mod transfer;
 pub(crate) mod zookeeper;
-
-/// The host that a server listens on if the user names none: loopback, except in our images, where a published
-/// port needs all interfaces.
-fn default_host() -> &'static str {
-    if ::container::health::is_here() { "" } else { net::LOOPBACK }
-}

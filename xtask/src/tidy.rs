@@ -37,6 +37,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "protocol",
             "text",
+            "settings",
             "security",
             "metadata",
             "storage",

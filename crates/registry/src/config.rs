@@ -28,7 +28,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         LISTENERS,
         "http://0.0.0.0:8081",
-        "The addresses to listen on, separated by commas. Without a file and outside of a container, the default host is localhost. https:// takes ssl.keystore.* and the other ssl.* properties of a broker.",
+        "The addresses to listen on, separated by commas. Outside of the container images, the default host is localhost. https:// takes ssl.keystore.* and the other ssl.* properties of a broker.",
     ),
     (BOOTSTRAP_SERVERS, "", "The brokers of the cluster that stores the schemas. Required."),
     (TOPIC, crate::TOPIC, "The topic that stores the schemas. It is created if it does not exist."),

@@ -14,9 +14,10 @@ use clap::ValueEnum;
 use figment::value::{Dict, Map, Value};
 use figment::{Error, Figment, Metadata, Profile, Provider};
 use security::jaas;
-use text::latin1;
 use text::properties::{self, Pairs};
 use tracing::subscriber::NoSubscriber;
+
+use crate::data_dirs;
 
 /// Where the properties of a node come from.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
@@ -68,9 +69,6 @@ pub enum SourceError {
     Merge(#[from] Box<Error>),
 }
 
-/// The keys that name directories with data, of a node and of a ZooKeeper server.
-const DIR_KEYS: [&str; 5] = ["log.dirs", "log.dir", "metadata.log.dir", "dataDir", "dataLogDir"];
-
 /// Warns once, however often a file is read. Commands without a log, such as `storage format`, use standard error.
 fn warn(message: String) {
     static SAID: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
@@ -105,29 +103,28 @@ pub fn read_file(path: &Path) -> io::Result<Pairs> {
     let text = text::read_bytes(path)?;
     let (mut pairs, warnings) = properties::parse(&text).map_err(io::Error::other)?;
     warnings.iter().for_each(|warning| warn(warning.in_file(path.display())));
-    for key in DIR_KEYS {
-        if let Some(dirs) = pairs.get_mut(key).filter(|dirs| !dirs.is_ascii()) {
-            *dirs = dirs.split(',').map(where_the_data_is).collect::<Vec<_>>().join(",");
-        }
-    }
+    data_dirs::resolve(&mut pairs, path)?.into_iter().for_each(warn);
     Ok(pairs)
 }
 
-/// Java and earlier releases read UTF-8 as ISO 8859-1: for `données` they make the directory `donnÃ©es`. Data that is there
-/// must not be left behind.
-fn where_the_data_is(dir: &str) -> String {
-    let has_data = |dir: &str| {
-        ["meta.properties", "version-2"].iter().any(|name| Path::new(dir.trim()).join(name).exists())
-    };
-    let misread = latin1(dir.as_bytes());
-    if has_data(dir) || !has_data(&misread) {
-        return dir.to_owned();
+/// Gives a node whose properties name no log directory the default one, beside the installation of `file`.
+///
+/// # Errors
+///
+/// The installation's path cannot be written in a property.
+pub fn add_default_log_dir(properties: &mut Pairs, file: &Path) -> Result<(), SourceError> {
+    if ["log.dirs", "log.dir"].iter().any(|key| properties.contains_key(*key)) {
+        return Ok(());
     }
-    warn(format!(
-        "Using {misread} instead of {dir}, because the data is there. It is the same name decoded as ISO \
-         8859-1. To silence this warning, stop the server and rename the directory"
-    ));
-    misread
+
+    let mut default = Pairs::from([("log.dirs".to_owned(), data_dirs::DEFAULT_LOG_DIR.to_owned())]);
+    let warnings = data_dirs::resolve(&mut default, file);
+    warnings
+        .map_err(|reason| SourceError::File { path: file.to_owned(), reason })?
+        .into_iter()
+        .for_each(warn);
+    properties.extend(default);
+    Ok(())
 }
 
 /// The properties of one source, with the name of the source.

@@ -15,6 +15,7 @@ use settings::{properties, providers};
 
 use crate::cli::DashboardOptions;
 use crate::config::certificate_watcher::{CertificateWatcher, INTERVAL_KEY};
+use crate::config::listening;
 use crate::config::renewal::{Https, KafkaClient, RegistryClient, Renewable};
 use crate::process::logging;
 use crate::process::signals::{Signals, Stop};
@@ -158,7 +159,7 @@ async fn serve(settings: Settings, unresolved: Unresolved, mut hosts: Vec<String
     let tls = settings.https.map(|pairs| https(&pairs, unresolved.https)).transpose();
     let tls = tls.map_err(|why| format!("HTTPS: {why}"))?;
 
-    let host = settings.host.unwrap_or_else(|| super::default_host().to_owned());
+    let host = settings.host.unwrap_or_else(|| listening::default_host().to_owned());
     let listener = net::Listener::bind(&host, settings.port.unwrap_or(8080)).await?;
     let address = listener.address();
     let is_open = settings.login.is_none() && !address.ip().is_loopback();

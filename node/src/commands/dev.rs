@@ -39,6 +39,7 @@ pub(crate) use self::command::run;
 use self::dir::TemporaryDir;
 use crate::commands::format;
 use crate::commands::start::{self, StartError, configure};
+use crate::config::listening;
 use crate::log_dirs;
 use crate::node::{self, NodeError};
 use crate::process::limits;
@@ -416,9 +417,7 @@ fn setup(
 /// Returns the host of the client listener, which is empty for all interfaces.
 fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
     let Some(requested) = &plan.host else {
-        // Who sets the addresses expects connections from elsewhere, as with Kafka.
-        let has_addresses = listeners.is_some() || plan.properties.contains_key("advertised.listeners");
-        return Ok(if has_addresses { "" } else { super::default_host() }.to_owned());
+        return Ok(listening::default_host_of_broker(&plan.properties).to_owned());
     };
     let host = match listeners {
         // Reject the combination: `listeners` would override `--host`, so the node could listen on an
@@ -640,6 +639,11 @@ fn run_node(
 ) -> Result<(), StartError> {
     let data = data_dir.of_node(member.number).display().to_string();
     let mut properties = properties_of(member, &data, plan.properties.clone());
+    // An external ZooKeeper remembers the topics of earlier runs, whose temporary records were meant to go.
+    if data_dir.is_temporary && matches!(member.metadata, Metadata::ZooKeeper { is_built_in: false, .. }) {
+        properties.entry("recreate.lost.partitions".to_owned()).or_insert_with(|| "true".to_owned());
+    }
+
     // Only one node can bind the address of `--metrics`, so it goes to the first node, and the others keep
     // their default. `--metrics off` applies to all nodes.
     let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");

@@ -31,7 +31,7 @@ use metadata::config::zookeeper::parse_connect;
 use metadata::config::{ConfigError, StaticConfig};
 use metadata::image::ConfigResource;
 use metadata::zookeeper::migration::{LEVEL, TIMESTAMP_LIMIT};
-use settings::properties::{self, SourceError};
+use settings::properties::{SourceError, Sources};
 use storage::dirs::DirError;
 use tokio::runtime::Runtime;
 use zookeeper::client::SetAcl;
@@ -39,6 +39,7 @@ use zookeeper::client::SetAcl;
 use self::dirs::Dirs;
 use crate::cli::MigrateOptions;
 use crate::commands::format::{self, FormatError, Plan, initial_voters};
+use crate::config::node_file;
 use crate::log_dirs::OpenError;
 
 /// How long ZooKeeper keeps the session of this command if the command is killed.
@@ -82,7 +83,7 @@ pub(crate) fn run(options: &MigrateOptions) -> ExitCode {
 }
 
 fn read_config(file: &Path) -> Result<NodeConfig, MigrateError> {
-    let mut properties = properties::load(Some(file), properties::process_environment(), &[])?;
+    let mut properties = node_file::read(file, Sources::All, &[])?;
     settings::providers::resolve(&mut properties).map_err(|e| ConfigError::Invalid(e.to_string()))?;
     Ok(NodeConfig::new(StaticConfig::new(properties)?)?)
 }

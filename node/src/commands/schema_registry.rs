@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cli::SchemaRegistryOptions;
 use crate::config::certificate_watcher::CertificateWatcher;
+use crate::config::listening;
 use crate::config::renewal::{Https, KafkaClient, Properties, Renewable};
 use crate::declared;
 use crate::process::signals::{Signals, Stop};
@@ -56,22 +57,8 @@ fn read(options: &SchemaRegistryOptions) -> Outcome<(Properties, CertificateWatc
     bitnami::translate(&mut properties)?;
 
     let watcher = CertificateWatcher::of(&properties, unresolved)?;
-    Ok((if file.is_some() { properties } else { with_default_host(properties) }, watcher))
-}
-
-/// Only a file has Confluent's default, which is all interfaces.
-fn with_default_host(mut properties: Properties) -> Properties {
-    const KEY: &str = "listeners";
-    let host = super::default_host();
-    if !host.is_empty() && properties.get(KEY).is_none_or(|own| own.trim_matches([',', ' ']).is_empty()) {
-        let port: u16 = properties.get("port").and_then(|port| port.parse().ok()).unwrap_or(8081);
-        tracing::info!(
-            target: "minikafka",
-            "Only this machine can connect. For other machines and containers, use --override {KEY}=http://ADDRESS:{port}"
-        );
-        properties.insert(KEY.to_owned(), format!("http://{host}:{port}"));
-    }
-    properties
+    listening::default_for_registry(&mut properties);
+    Ok((properties, watcher))
 }
 
 async fn until_signal(properties: Properties, watcher: CertificateWatcher) -> Outcome<Stop> {

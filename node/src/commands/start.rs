@@ -12,13 +12,13 @@ use container::HEALTH_ADDRESS;
 use metadata::config::describe::may_be_shown;
 use metadata::config::node::{Mode, NodeConfig};
 use metadata::config::{ConfigError, Kind, Layers, StaticConfig};
-use settings::properties::{self, SourceError, Sources};
+use settings::properties::{SourceError, Sources};
 use settings::providers;
 
 use crate::cli::StartOptions;
 use crate::commands::format::FormatError;
 use crate::config::certificate_watcher::CertificateWatcher;
-use crate::config::typos;
+use crate::config::{listening, node_file, typos};
 use crate::listener_security::{classes, ignored_keys};
 use crate::log_dirs::{self, OpenDirs, OpenError};
 use crate::node::zookeeper_mode::{self, ClusterError};
@@ -73,8 +73,8 @@ pub(crate) fn fail(error: &StartError) -> ExitCode {
 }
 
 fn start(options: &StartOptions) -> Result<u8, StartError> {
-    let environment = properties::environment_for(options.sources);
-    let mut properties = properties::load(Some(&options.file), environment, &options.overrides)?;
+    let mut properties = node_file::read(&options.file, options.sources, &options.overrides)?;
+    listening::default_for_broker(&mut properties).map_err(ConfigError::Invalid)?;
     if matches!(options.sources, Sources::Container) {
         // The user may have mounted this file, so it may lack the properties that the container needs.
         container::set_for_container(&mut properties, HEALTH_ADDRESS);
@@ -145,9 +145,8 @@ pub(crate) fn prepare(
 pub(crate) fn check(properties: BTreeMap<String, String>) -> Result<NodeConfig, StartError> {
     let config = NodeConfig::new(StaticConfig::new(properties)?)?;
     reject_unsupported(&config)?;
-    let ignored_warnings = ignored_keys::check(&config).map_err(ConfigError::Invalid)?;
-    for warning in config.warnings.iter().chain(&ignored_warnings).chain(&typos::warnings(&config.properties))
-    {
+    ignored_keys::check(&config).map_err(ConfigError::Invalid)?;
+    for warning in config.warnings.iter().chain(&typos::warnings(&config.properties)) {
         tracing::warn!("{warning}");
     }
     Ok(config)

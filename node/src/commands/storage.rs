@@ -6,7 +6,6 @@ use std::process::ExitCode;
 
 use metadata::config::StaticConfig;
 use metadata::config::node::{Mode, NodeConfig};
-use settings::properties;
 use settings::properties::Sources;
 use storage::dirs::MetaProperties;
 
@@ -14,6 +13,7 @@ use crate::cli::StorageCommand;
 use crate::commands::container;
 use crate::commands::format::{self, FormatError, directories};
 use crate::commands::start::StartError;
+use crate::config::node_file;
 use crate::node;
 
 const LEGACY_FORMAT: &str = "The kafka configuration file appears to be for a legacy cluster. Formatting is only supported \
@@ -47,7 +47,7 @@ pub(crate) fn run(sources: Sources, command: &StorageCommand) -> ExitCode {
 }
 
 fn read_config(file: &Path, sources: Sources) -> Result<NodeConfig, StartError> {
-    let mut properties = properties::load(Some(file), properties::environment_for(sources), &[])?;
+    let mut properties = node_file::read(file, sources, &[])?;
     crate::commands::start::prepare(&mut properties, None)?;
     Ok(NodeConfig::new(StaticConfig::new(properties)?)?)
 }

@@ -11,6 +11,7 @@ use tokio::runtime::Builder;
 use zookeeper::{Config, ConfigError, DataError, Service, StartError};
 
 use crate::cli::ZooKeeperOptions;
+use crate::config::listening;
 use crate::process::logging;
 use crate::process::signals::{Signals, Stop};
 
@@ -46,7 +47,6 @@ pub(crate) fn run(options: &ZooKeeperOptions) -> ExitCode {
     logging::init(&options.log);
     logging::log_release();
     let properties = properties::load(options.file.as_deref(), std::iter::empty(), &options.overrides);
-    let properties = properties.map(|own| if options.file.is_some() { own } else { with_default_host(own) });
     end(properties.map_err(ServerError::from).and_then(|properties| serve(with_logins(properties), None)))
 }
 
@@ -56,23 +56,6 @@ fn with_logins(mut properties: BTreeMap<String, String>) -> BTreeMap<String, Str
         let system = security::java_options::system_properties(&options).into_iter();
         let logins = system.filter(|(key, _)| Config::asks_for_logins(key));
         properties.extend(logins.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    }
-    properties
-}
-
-/// Only a file has ZooKeeper's own default, which is all interfaces.
-fn with_default_host(mut properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
-    const KEY: &str = "clientPortAddress";
-    let host = super::default_host();
-    let has_address = |(key, value): (&String, &String)| {
-        key == KEY
-            || key.starts_with("server.") && value.split_once(';').is_some_and(|(_, own)| own.contains(':'))
-    };
-    if !host.is_empty() && !properties.iter().any(has_address) {
-        tracing::info!(
-            "Only this machine can connect. For other machines and containers, use --override {KEY}=ADDRESS"
-        );
-        properties.insert(KEY.to_owned(), host.to_owned());
     }
     properties
 }
@@ -87,7 +70,8 @@ fn end(served: Result<Stop, ServerError>) -> ExitCode {
     }
 }
 
-fn serve(properties: BTreeMap<String, String>, admin_port: Option<u16>) -> Result<Stop, ServerError> {
+fn serve(mut properties: BTreeMap<String, String>, admin_port: Option<u16>) -> Result<Stop, ServerError> {
+    listening::default_for_zookeeper(&mut properties);
     let config = Config::new(properties)?;
     if !config.unused.is_empty() {
         tracing::warn!("Configuration properties that have no effect here: {}", config.unused.join(", "));

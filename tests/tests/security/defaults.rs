@@ -66,6 +66,24 @@ fn no_server_responds_to_another_machine_unless_it_is_told_to() {
     assert_eq!(open_ports(&network), [0; 0]);
     drop(without_files);
 
+    let files = [
+        ("zoo.cfg", "clientPort=2181"),
+        (
+            "broker.properties",
+            "zookeeper.connect=localhost:2181\nlog.dirs=records\noffsets.topic.replication.factor=1",
+        ),
+        ("registry.properties", "kafkastore.bootstrap.servers=localhost:9092"),
+    ];
+    files.iter().for_each(|(name, text)| fs::write(dir.join(name), text).unwrap());
+    let without_addresses = [
+        serve(dir, "zookeeper zoo.cfg", 2181),
+        serve(dir, "start broker.properties", 9092),
+        serve(dir, "schema-registry registry.properties", 8081),
+        serve(dir, "dev --port 9093 --override advertised.listeners=PLAINTEXT://localhost:9093", 9093),
+    ];
+    assert_eq!(open_ports(&network), [0; 0]);
+    drop(without_addresses);
+
     assert!(command(dir, "layout . --zookeeper").output().unwrap().status.success());
     let from_layout = [
         serve(dir, "zookeeper config/zookeeper.properties --override dataDir=znodes", 2181),

@@ -62,7 +62,6 @@ fn three_edited_copies_start_as_daemons_and_stop_one_by_one() {
     let cluster_id = home.succeeds("bin/kafka-storage.sh random-uuid");
 
     for (id, controller) in members() {
-        let directory = home.directory.path().display().to_string();
         let copy = home
             .read("config/kraft/server.properties")
             .replace("voters=1@localhost:9093", &format!("voters={voters}"))
@@ -70,7 +69,7 @@ fn three_edited_copies_start_as_daemons_and_stop_one_by_one() {
             .replace("://:", "://localhost:")
             .replace(":9092", &format!(":{id}"))
             .replace(":9093", &format!(":{controller}"))
-            .replace("/tmp/kraft-combined-logs", &format!("{directory}/data-{id}"));
+            .replace("kraft-combined-logs", &format!("kraft-combined-logs-{id}"));
         fs::write(home.directory.path().join(format!("config/{id}.properties")), copy).unwrap();
         home.succeeds(&format!("bin/kafka-storage.sh format -c config/{id}.properties -t {cluster_id}"));
         assert_eq!(
@@ -79,6 +78,9 @@ fn three_edited_copies_start_as_daemons_and_stop_one_by_one() {
         );
     }
     wait_for("three nodes", || home.read("logs/server.log").matches("Kafka Server started").count() == 3);
+    assert!(
+        home.read(&format!("data/kraft-combined-logs-{one}/meta.properties")).contains(cluster_id.trim())
+    );
     assert!(home.read("logs/kafkaServer.out").contains("Kafka Server started"));
     home.succeeds(&format!(
         "bin/kafka-topics.sh --bootstrap-server http://localhost:{one}/ --create --topic orders --replication-factor 3"
@@ -89,6 +91,25 @@ fn three_edited_copies_start_as_daemons_and_stop_one_by_one() {
     wait_for("the end of one node", || TcpStream::connect(("127.0.0.1", controllers[1])).is_err());
     assert_eq!(home.read("logs/server.log").matches("due to signal SIGTERM").count(), 1);
     assert!([one, three].iter().all(|port| TcpStream::connect(("127.0.0.1", *port)).is_ok()));
+}
+
+#[test]
+fn the_data_of_a_moved_layout_is_found_from_any_working_directory() {
+    let home = Home::new();
+    home.succeeds("sed 's/kraft-combined-logs/own/' config/server.properties > config/own.properties");
+    home.succeeds(
+        "bin/kafka-storage.sh format --standalone -t bWluaWthZmthLXRlc3RzIQ -c config/own.properties",
+    );
+    home.succeeds("mkdir moved && mv config data moved");
+
+    let file = "../moved/config/own.properties";
+    assert!(
+        home.succeeds(&format!("cd bin && ./kafka-storage.sh info -c {file}")).contains("/moved/data/own")
+    );
+    let add = "--bootstrap-server localhost:1 add-controller --dry-run";
+    let output =
+        home.succeeds(&format!("cd bin && ./kafka-metadata-quorum.sh --command-config {file} {add}"));
+    assert!(output.contains("with directory id"), "{output}");
 }
 
 #[test]

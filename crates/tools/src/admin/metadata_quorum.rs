@@ -197,12 +197,17 @@ async fn add(
     config: &Properties,
     admin: impl FnOnce() -> Thrown<Admin>,
 ) -> Result<(), Exit> {
-    if parsed.value("--command-config").is_none() {
+    let Some(file) = parsed.value("--command-config") else {
         return terse(
             "You must supply the configuration file of the controller you are adding when using add-controller.",
         );
-    }
-    let request = new_voter::request(config).map_err(Exit::Terse)?;
+    };
+
+    // Look for the directory where the controller itself does.
+    let mut config = config.clone();
+    settings::data_dirs::resolve(&mut config, file.as_ref())
+        .map_err(|error| Exception::file(file, &error))?;
+    let request = new_voter::request(&config).map_err(Exit::Terse)?;
     if parsed.has("--dry-run") {
         screen::out(format!("DRY RUN of adding {}", new_voter::describe(&request)));
         return Ok(());

@@ -12,6 +12,7 @@ use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use tokio::net::TcpListener;
 
+use crate::config::listening;
 use crate::observe::http;
 
 /// Returns the AdminServer's port, or `None` if the properties disable it.
@@ -40,7 +41,10 @@ pub(super) async fn serve(port: Option<u16>) -> Infallible {
 }
 
 fn bind(port: u16) -> io::Result<TcpListener> {
-    TcpListener::from_std(net::bind_first(&net::addresses_to_bind("", port)?, net::listen)?)
+    TcpListener::from_std(net::bind_first(
+        &net::addresses_to_bind(listening::default_host(), port)?,
+        net::listen,
+    )?)
 }
 
 async fn respond(request: Request<Incoming>) -> Response<Full<Bytes>> {
