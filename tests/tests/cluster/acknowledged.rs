@@ -444,7 +444,8 @@ fn a_lost_log_tail_is_refetched_even_after_a_second_crash() {
 /// exists.
 #[test]
 fn a_follower_refetches_a_log_with_a_corrupt_leader_epoch_or_an_offset_gap() {
-    let mut cluster = cluster(&[]);
+    // Below a checkpointed recovery point, a gap in a log without a manifest counts as legitimate.
+    let mut cluster = cluster(&[("replica.high.watermark.checkpoint.interval.ms", "600000")]);
     let [epoch, hole] = ["epoch", "hole"].map(|topic| write_thirty(&cluster, topic, &[2, 3]));
     cluster.node_mut(3).kill();
     let write = |topic: &str, base: usize, bytes: &[u8]| {
