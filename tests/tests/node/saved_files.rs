@@ -71,6 +71,6 @@ fn a_log_directory_is_found_under_the_latin1_misreading_of_its_name() {
     node.format();
     fs::rename(&meant, &made).expect("the folder has the name that was meant");
     let node = node.started();
-    assert!(node.output().text(0).contains("rename the directory"));
+    assert!(node.output().text(0).contains("move the directory"));
     assert!(!meant.exists());
 }

@@ -135,3 +135,14 @@ fn other_users_have_no_rights_to_partitions_and_metadata() {
         assert_eq!(fs::metadata(node.data().join(name)).unwrap().permissions().mode() & 0o007, 0, "{name}");
     }
 }
+
+#[test]
+fn broker_does_not_use_a_zookeeper_that_ignores_its_login() {
+    let mut cluster = Cluster::prepared(&[Target::Ours], &[Role::Combined], Mode::ZOOKEEPER, &[]);
+    let login = r#"org.apache.zookeeper.server.auth.DigestLoginModule required username="a" password="b";"#;
+    cluster.node(1).set("zookeeper.sasl.jaas.config", Some(login));
+    cluster.node(1).set("zookeeper.connection.timeout.ms", Some("5000"));
+
+    let (code, output) = cluster.node_mut(1).try_start().unwrap_err();
+    assert!(code == Some(1) && output.contains("has ignored the SASL login of user a"), "{output}");
+}
