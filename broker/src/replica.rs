@@ -93,6 +93,7 @@ pub(crate) mod leader;
 pub(crate) mod leader_contacts;
 pub(crate) mod loss;
 pub(crate) mod manager;
+pub(crate) mod overtaking;
 pub(crate) mod own_append;
 pub(crate) mod partition;
 pub(crate) mod quota;

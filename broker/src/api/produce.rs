@@ -32,14 +32,14 @@ use std::sync::Arc;
 
 use net::{Outbox, RequestOutcome, RetainedMemory};
 use protocol::ErrorCode;
-use protocol::batch::{batches, message_set};
+use protocol::batch::{BatchHeader, batches, message_set};
 use protocol::compress::{CLIENT_RATIO, DecompressError, max_decompressed};
 use protocol::frame::{DISCARDED_RECORDS, POSTPONED_RECORDS};
 use protocol::request::HeaderView;
 use protocol::response_parts::{Part, Scope};
 use protocol::wire::FieldWriter;
 use storage::validate::{self, ValidateError};
-use storage::{AppendOrigin, ProducerArgs, VerificationGuard};
+use storage::{AppendOrigin, Log, ProducerArgs, VerificationGuard};
 
 use self::request::{PartitionResult, ProduceRequest, ProducedTopic, TopicResult};
 use crate::api::Request;
@@ -243,8 +243,23 @@ fn undecodable(header: &HeaderView) -> RequestOutcome {
 }
 
 impl Appending<'_> {
-    /// Appends the batch of one partition.
+    /// Appends the batch of one partition, or remembers that its producer will send it again.
     fn produce(&mut self, topic: &ProducedTopic, result: &mut PartitionResult, frame: &mut [u8]) {
+        let records = result.records.clone();
+        self.try_produce(topic, result, frame);
+
+        // A producer splits a batch that is too large, and the parts keep their sequence numbers.
+        let comes_again = |error: ErrorCode| error.is_retriable() || error == ErrorCode::MESSAGE_TOO_LARGE;
+        if result.error.is_error()
+            && comes_again(result.error)
+            && let Some(Ok(batch)) = records.and_then(|range| frame.get(range)).map(BatchHeader::parse_current)
+            && batch.has_producer_id()
+        {
+            self.ctx.rejected_batches.record((topic, result.index), &batch);
+        }
+    }
+
+    fn try_produce(&mut self, topic: &ProducedTopic, result: &mut PartitionResult, frame: &mut [u8]) {
         let ctx = self.ctx;
         let header = self.header;
         let permit = self.permits.as_mut().and_then(Iterator::next);
@@ -320,11 +335,11 @@ impl Appending<'_> {
         // this worker's other connections meanwhile.
         let bytes = records.len();
         if header.api_version < BATCHES {
-            run_blocking(|| self.append_messages(&partition, records, result));
+            run_blocking(|| self.append_messages(topic, &partition, records, result));
         } else if bytes <= INLINE_BYTES {
-            self.append(&partition, records, result);
+            self.append(topic, &partition, records, result);
         } else {
-            tokio::task::block_in_place(|| self.append(&partition, records, result));
+            tokio::task::block_in_place(|| self.append(topic, &partition, records, result));
         }
         if result.error != ErrorCode::NONE {
             count_failure(&partition, result.error, bytes);
@@ -333,7 +348,7 @@ impl Appending<'_> {
 
     /// Appends the message set of an old producer.
     #[cold]
-    fn append_messages(&mut self, partition: &Arc<Partition>, set: &mut [u8], result: &mut PartitionResult) {
+    fn append_messages(&mut self, topic: &ProducedTopic, partition: &Arc<Partition>, set: &mut [u8], result: &mut PartitionResult) {
         if set.is_empty() {
             // Versions before 3 allow an empty message set. Nothing is appended, and the response has no
             // offset.
@@ -348,8 +363,8 @@ impl Appending<'_> {
         }
 
         match message_set::to_batch(set, max_decompressed(set.len().min(max_bytes), CLIENT_RATIO)) {
-            Ok(Some(mut batch)) => self.append(partition, &mut batch, result),
-            Ok(None) => self.append(partition, set, result),
+            Ok(Some(mut batch)) => self.append(topic, partition, &mut batch, result),
+            Ok(None) => self.append(topic, partition, set, result),
             Err(error) if error.is_shortage() => {
                 result.error = produce_error(self.request_bytes, &partition.name)
             }
@@ -358,7 +373,7 @@ impl Appending<'_> {
     }
 
     /// Validates a batch without holding the partition's lock, and then appends it.
-    fn append(&mut self, partition: &Arc<Partition>, records: &mut [u8], result: &mut PartitionResult) {
+    fn append(&mut self, topic: &ProducedTopic, partition: &Arc<Partition>, records: &mut [u8], result: &mut PartitionResult) {
         let now_ms = clock::now_ms();
         let settings = partition.settings();
         let args = settings.validate_args(&partition.name, now_ms);
@@ -392,13 +407,22 @@ impl Appending<'_> {
             Some(batch) => &mut batch[..],
             None => &mut records[..validated.len],
         };
-        self.append_validated(partition, records, now_ms, result);
+        self.append_validated(topic, partition, (&validated.first, records), now_ms, result);
+    }
+
+    /// Whether appending this batch could leave an earlier batch of its producer behind for good.
+    fn is_overtaking(&self, partition: (&ProducedTopic, i32), batch: &BatchHeader, log: &Log) -> bool {
+        batch.has_producer_id()
+            && batch.base_sequence != 0
+            && log.producers().get(batch.producer_id).is_none()
+            && self.ctx.rejected_batches.is_overtaking(partition, batch, log.log_end_offset() == 0)
     }
 
     fn append_validated(
         &mut self,
+        topic: &ProducedTopic,
         partition: &Arc<Partition>,
-        records: &mut [u8],
+        (batch, records): (&BatchHeader, &mut [u8]),
         now_ms: i64,
         result: &mut PartitionResult,
     ) {
@@ -426,6 +450,9 @@ impl Appending<'_> {
         if let Err(error) = writable(partition, &state, self.acks) {
             result.error = error;
             return;
+        }
+        if self.is_overtaking((topic, result.index), batch, &state.log) {
+            return result.reject_for_order();
         }
 
         let producer_args = ProducerArgs { origin: AppendOrigin::Client, guard: self.guard };
@@ -538,6 +565,14 @@ impl PartitionResult {
             "The disk of broker {node_id} is nearly full: its free space is below log.dir.reserved.space. \
              Writes resume when space is freed."
         ));
+    }
+
+    /// All clients retry this error without changing their epoch. OUT_OF_ORDER_SEQUENCE_NUMBER can make them
+    /// abort a transaction, or give up.
+    #[cold]
+    fn reject_for_order(&mut self) {
+        self.error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+        self.message = Some("The producer's previous batch is not in the log. Send the batches again, in order.".into());
     }
 
     /// Records a validation error in this result. As in Kafka, the response has an error message only if

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -36,6 +37,8 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct ClusterClock {
     ages: Arc<Ages>,
     survivors: Arc<Survivors>,
+    /// Whether the cluster has been reset to a snapshot.
+    was_reset: AtomicBool,
     /// Maps each node id to the node's replica manager. With these direct references, a clock advance also
     /// reaches a node that is frozen or not ready.
     nodes: Mutex<BTreeMap<i32, Weak<ReplicaManager>>>,
@@ -48,6 +51,9 @@ impl ClusterClock {
         ctx.groups.set_dev_clock(self.ages.clone());
         ctx.transactions.set_dev_clock(self.ages.clone(), self.survivors.clone());
         ctx.shares.age_locks(self.ages.advanced_ms());
+        if self.was_reset.load(Ordering::Relaxed) {
+            ctx.rejected_batches.record_reset();
+        }
         self.nodes.lock().insert(ctx.config.node_id, Arc::downgrade(&ctx.replicas));
     }
 
@@ -99,6 +105,7 @@ impl ClusterClock {
     pub fn restore(&self, saved: SavedAges) {
         self.nodes.lock().clear();
         self.survivors.reset();
+        self.was_reset.store(true, Ordering::Relaxed);
         self.ages.restore(saved);
     }
 }

@@ -477,3 +477,54 @@ async fn deleting_topics_under_load_does_not_fail_a_directory() {
     assert_eq!(write(&mut client, &broker, "t", batch(0, &[b"a"])).await.0, ErrorCode::NONE);
     Arc::into_inner(broker).unwrap().stop().await;
 }
+
+/// Writes one batch of producer 7 to `t` for each sequence number, and returns the errors.
+async fn write_sequences(client: &mut Client, broker: &TestBroker, sequences: &[i32]) -> Vec<ErrorCode> {
+    let mut errors = Vec::new();
+    for sequence in sequences {
+        errors.push(write(client, broker, "t", sequenced(7, *sequence)).await.0);
+    }
+    errors
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn batches_in_flight_do_not_overtake_a_rejected_first_batch() {
+    let broker = TestBroker::start().await;
+    let mut client = Client::connect(broker.address()).await;
+    let errors = write_sequences(&mut client, &broker, &[0]).await;
+    assert_eq!(errors, [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
+
+    // Another producer is quicker, so the partition is not empty.
+    broker.create_topic("t", 1).await;
+    assert_eq!(write(&mut client, &broker, "t", sequenced(8, 0)).await, (ErrorCode::NONE, 0));
+    assert_eq!(write_sequences(&mut client, &broker, &[1, 2]).await, [ErrorCode::NOT_LEADER_OR_FOLLOWER; 2]);
+
+    assert_eq!(write_sequences(&mut client, &broker, &[0, 1, 2]).await, [ErrorCode::NONE; 3]);
+    assert_eq!(read(&mut client, &broker, "t", 0).await.1, 4);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_partition_waits_for_a_first_batch_that_went_to_another_broker() {
+    let broker = TestBroker::start().await;
+    let mut client = Client::connect(broker.address()).await;
+    broker.create_topic("t", 1).await;
+
+    assert_eq!(write_sequences(&mut client, &broker, &[1, 2]).await, [ErrorCode::NOT_LEADER_OR_FOLLOWER; 2]);
+    assert_eq!(write_sequences(&mut client, &broker, &[0, 1, 2]).await, [ErrorCode::NONE; 3]);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn producer_continues_its_sequence_in_a_recreated_topic() {
+    let broker = TestBroker::start().await;
+    let mut client = Client::connect(broker.address()).await;
+    broker.create_topic("t", 1).await;
+    assert_eq!(write_sequences(&mut client, &broker, &[0, 1]).await, [ErrorCode::NONE; 2]);
+
+    broker.delete_topic("t").await;
+    broker.create_topic("t", 1).await;
+    assert_eq!(write_sequences(&mut client, &broker, &[2, 3]).await, [ErrorCode::NOT_LEADER_OR_FOLLOWER; 2]);
+    assert_eq!(write_sequences(&mut client, &broker, &[2, 3]).await, [ErrorCode::NONE; 2]);
+    broker.stop().await;
+}

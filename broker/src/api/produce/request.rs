@@ -37,7 +37,7 @@ pub(crate) struct TopicResult {
 }
 
 /// How the request identifies a topic: by name, or by id from version 13 on.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 pub(crate) enum ProducedTopic {
     Name(CompactString),
     Id(Uuid),
