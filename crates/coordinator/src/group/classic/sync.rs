@@ -100,11 +100,22 @@ impl ClassicGroup {
         let differs = |theirs: &Option<Arc<str>>, ours: &Option<Arc<str>>| {
             theirs.is_some() && ours.is_some() && theirs != ours
         };
-        if differs(&request.protocol_type, &self.protocol_type) || differs(&request.protocol, &self.protocol)
-        {
+        if differs(&request.protocol_type, &self.protocol_type) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
-        Ok(())
+        if !differs(&request.protocol, &self.protocol) {
+            return Ok(());
+        }
+
+        // A member that joined just before a downgrade was told its own preferred protocol, which the group
+        // may not have selected. It must join again, whereas INCONSISTENT_GROUP_PROTOCOL would end it.
+        let offered = self.members.get(&request.member_id).into_iter().flat_map(|member| &member.protocols);
+        let is_offered = offered.map(|(name, _)| name).any(|name| Some(name) == request.protocol.as_ref());
+        match self.state {
+            State::PreparingRebalance => Err(ErrorCode::REBALANCE_IN_PROGRESS),
+            State::Stable if is_offered => Err(ErrorCode::REBALANCE_IN_PROGRESS),
+            _ => Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        }
     }
 
     fn sync_arrived(&mut self, member_id: &str, out: &mut Vec<Effect>) {

@@ -16,7 +16,7 @@ use protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscriptio
 use protocol::{Encodable, ErrorCode};
 
 use super::member::{Member, MemberMetadata};
-use super::{Change, ConsumerGroup, Partitions, View};
+use super::{Change, ConsumerGroup, Partitions, Subscriptions, View};
 use crate::group::classic::{
     CONSUMER_PROTOCOL_TYPE, JoinRequest, JoinResponse, LeaveRequest, LeaveResult, Protocol, SyncRequest,
     SyncResponse,
@@ -107,16 +107,14 @@ impl ConsumerGroup {
         let (id, member, classic) =
             self.classic_member(&request.member_id, instance_id, request.generation)?;
 
-        // The request must name the protocol from the JoinGroup response.
-        let protocol = classic.supported_protocols.first();
+        // The request names the protocol from the JoinGroup response. If the group was still classic then,
+        // that can be any of the member's protocols.
+        let mut offered = classic.supported_protocols.iter();
+        let protocol = offered.find(|own| request.protocol.as_deref().is_none_or(|name| own.name == name));
         let is_other_type =
             request.protocol_type.as_ref().is_some_and(|name| **name != *CONSUMER_PROTOCOL_TYPE);
-        let is_other_protocol = request
-            .protocol
-            .as_ref()
-            .is_some_and(|name| protocol.is_none_or(|offered| *offered.name != **name));
-        if is_other_type || is_other_protocol {
-            let message = "The protocol is not the one that the member got when it joined.";
+        if is_other_type || (request.protocol.is_some() && protocol.is_none()) {
+            let message = "The member did not offer this protocol when it joined.";
             return Err(Rejected::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message));
         }
 
@@ -148,9 +146,10 @@ impl ConsumerGroup {
         member_id: &str,
         instance_id: Option<&str>,
         generation: i32,
+        view: &View<'_>,
     ) -> Result<Change<ErrorCode>, Rejected> {
         let (id, member, classic) = self.classic_member(member_id, instance_id, generation)?;
-        let mut change = self.unchanged(ErrorCode::NONE);
+        let mut change = self.check_topics(view).map(|()| ErrorCode::NONE);
         let session = When::In(classic.session_timeout_ms);
         change.timer_updates.push(TimerUpdate {
             member: id.clone(),
@@ -171,6 +170,25 @@ impl ConsumerGroup {
             change.timer_updates.push(join_timeout(id, member));
         }
         Ok(change)
+    }
+
+    /// Bumps the group epoch if the subscribed topics have changed. The classic members of a consumer group
+    /// have no leader that would notice, and the group may have no other members.
+    fn check_topics(&self, view: &View<'_>) -> Change<()> {
+        let mut change = self.unchanged(());
+        if self.soft.checked_at.is_some_and(|at| at >= view.topics_changed) {
+            return change;
+        }
+
+        let hash = Subscriptions::of(self, [], None, &self.matches).hash(view.metadata);
+        if hash != self.metadata_hash {
+            change.records.push(self.epoch_record(self.epoch + 1, hash));
+        }
+        if self.has_old_metadata {
+            change.records.push(self.old_metadata_tombstone());
+        }
+        change.soft.checked_at = Some(view.metadata.provenance.last_offset);
+        change
     }
 
     /// Whether a classic member must rejoin to get a newer assignment.
@@ -270,7 +288,7 @@ fn updated_metadata(
     let rack_id = subscription.rack_id.as_ref().filter(|rack| !rack.is_empty());
     MemberMetadata {
         instance_id: request.instance_id.clone().or_else(|| known.instance_id.clone()),
-        rack_id: rack_id.map(|rack| Arc::from(rack.as_str())).or_else(|| known.rack_id.clone()),
+        rack_id: rack_id.map(|rack| Arc::from(rack.as_str())),
         client_id: request.client_id.clone(),
         client_host: request.client_host.clone(),
         topics: subscription.topics.iter().map(|topic| Arc::from(topic.as_str())).collect(),

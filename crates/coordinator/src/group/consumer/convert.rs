@@ -82,11 +82,10 @@ impl ConsumerGroup {
         let mut members: Vec<(&Arc<str>, MemberMetadata, Partitions)> = Vec::new();
         let mut claims: Vec<Claim> = Vec::new();
         for (member_id, member) in &classic.members {
-            let offered = match &classic.protocol {
-                Some(protocol) => member.metadata(Some(protocol)),
-                None => member.protocols.first().map(|(_, metadata)| metadata.clone()).unwrap_or_default(),
-            };
-            let Some(subscription) = subscription(&offered) else {
+            // During a rebalance, no protocol may be selected yet, or a joining member may not offer it.
+            let selected = member.protocols.iter().find(|(name, _)| Some(name) == classic.protocol.as_ref());
+            let offered = selected.or(member.protocols.first());
+            let Some(subscription) = offered.and_then(|(_, metadata)| subscription(metadata)) else {
                 return reject("the subscription of a member cannot be read");
             };
             let Some(assigned) = assigned(&member.assignment, view) else {
@@ -132,10 +131,13 @@ impl ConsumerGroup {
         let subscriptions = Subscriptions::new(members.iter().map(|(_, metadata, _)| metadata), &matches);
         let targets = targets(members, view);
         let assigned: usize = targets.iter().map(|target| target.iter().count()).sum();
-        let is_complete =
-            classic.state() == State::Stable && assigned == subscriptions.partitions(view.metadata);
-        // If partitions may be unassigned, store a metadata hash of 0. It differs from the real hash, which
-        // forces a new assignment even if the joining member changes nothing else.
+        let has_surplus = members.iter().zip(&targets).any(|((_, _, owned), target)| owned != target);
+        let is_complete = classic.state() == State::Stable
+            && !has_surplus
+            && assigned == subscriptions.partitions(view.metadata);
+        // If partitions may be unassigned, or a member must give some up, store a metadata hash of 0. It
+        // differs from the real hash, which forces a new assignment even if the joining member changes
+        // nothing else.
         let hash = if is_complete { subscriptions.hash(view.metadata) } else { 0 };
 
         let mut records: Vec<OffsetsRecord> = Vec::with_capacity(3 * members.len() + 2);

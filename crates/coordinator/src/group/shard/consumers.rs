@@ -298,13 +298,14 @@ impl Shard {
         generation: i32,
         cx: &mut Cx<'_>,
     ) -> ErrorCode {
+        let context = self.consumer_context(group_id, cx.now);
         let Some((id, entry)) = self.consumers.get_key_value(group_id) else {
             return ErrorCode::UNKNOWN_MEMBER_ID;
         };
         let id = id.clone();
         let beat = entry
             .group
-            .classic_heartbeat(member_id, instance_id, generation)
+            .classic_heartbeat(member_id, instance_id, generation, &context.view())
             .map_err(|rejection| rejection.error);
         beat.and_then(|change| self.write_consumer_change(&id, change, cx)).unwrap_or_else(|error| error)
     }

@@ -402,3 +402,166 @@ fn members_that_expire_together_are_removed_one_at_a_time() {
         assert_eq!(world.shard.uses("g", "t"), left > 0);
     }
 }
+
+/// A JoinGroup that offers these protocols, and subscribes to `t`.
+fn offering(member_id: &str, new_member_id: &str, names: &[&str]) -> JoinRequest {
+    let subscription = Bytes::from_static(&[0, 0, 0, 0, 0, 1, 0, 1, b't', 255, 255, 255, 255]);
+    let protocols = names.iter().map(|name| (Arc::from(*name), subscription.clone())).collect();
+    JoinRequest { protocols, ..join_of(member_id, new_member_id) }
+}
+
+impl World {
+    fn send_join(&mut self, request: JoinRequest) -> Token {
+        let token = self.token();
+        self.run(|shard, cx| shard.join("g", request, token, cx));
+        token
+    }
+
+    fn joined(&mut self, token: Token) -> JoinResponse {
+        match self.responses.remove(&token) {
+            Some(ShardResponse::Join(reply)) => reply,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Sends the SyncGroup that follows a JoinGroup response, and returns its error.
+    fn sync_after(&mut self, joined: &JoinResponse) -> ErrorCode {
+        let request =
+            SyncRequest { protocol: joined.protocol.clone(), ..sync_of(&joined.member_id, joined.generation) };
+        let token = self.token();
+        self.run(|shard, cx| shard.sync("g", request, token, cx));
+        match self.responses.remove(&token) {
+            Some(ShardResponse::Sync(reply)) => reply.error,
+            Some(ShardResponse::Done(Err(error))) => error,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn fail_over(&mut self) {
+        let end = self.log.high_watermark();
+        self.shard = self.replayed();
+        self.run(|shard, cx| shard.loaded(end, end, cx));
+    }
+}
+
+#[test]
+fn member_may_sync_with_the_protocol_that_the_group_selected_before_its_upgrade() {
+    let mut world = world();
+    let first = world.send_join(offering("", "m", &["range", "sticky"]));
+    world.send_join(offering("", "n", &["sticky"]));
+    world.pass(6_000);
+    let joined = world.joined(first);
+    assert_eq!(joined.protocol.as_deref(), Some("sticky"));
+
+    world.beat(&heartbeat("c", 0)).unwrap();
+    assert_eq!(world.sync_after(&joined), ErrorCode::REBALANCE_IN_PROGRESS);
+    let wrong = JoinResponse { protocol: Some("other".into()), ..joined };
+    assert_eq!(world.sync_after(&wrong), ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+}
+
+#[test]
+fn group_is_upgraded_while_a_joining_member_lacks_the_selected_protocol() {
+    let mut world = world();
+    world.send_join(offering("", "m", &["range", "sticky"]));
+    world.pass(3_000);
+    world.sync(1, &assignment(0, &[0, 1]));
+    let parked = world.send_join(offering("", "n", &["sticky"]));
+
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 0)), (2, Some(vec![])));
+    assert_eq!(world.joined(parked).error, ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(world.shard.describe_consumer("g").unwrap().members.len(), 3);
+}
+
+/// A consumer group with the static member `c`, and two classic members that prefer different protocols.
+/// Returns the last JoinGroup response to `m`, which names a protocol that a downgrade does not select.
+fn mixed_group() -> (World, JoinResponse) {
+    let mut world = world_with(1);
+    world.beat(&static_join()).unwrap();
+    world.send_join(offering("", "m", &["range", "sticky"]));
+    world.send_join(offering("", "n", &["sticky"]));
+    world.beat(&heartbeat("c", 2)).unwrap();
+
+    let again = world.send_join(offering("m", "", &["range", "sticky"]));
+    let joined = world.joined(again);
+    assert_eq!((joined.protocol.as_deref(), world.kind()), (Some("range"), ("consumer", "Stable")));
+    (world, joined)
+}
+
+#[test]
+fn member_that_joined_before_a_downgrade_is_told_to_join_again() {
+    let (mut world, joined) = mixed_group();
+    world.send_join(JoinRequest { instance_id: Some("i".into()), ..offering("", "s", &["sticky"]) });
+    assert_eq!(world.kind(), ("classic", "Stable"));
+    assert_eq!(world.sync_after(&joined), ErrorCode::REBALANCE_IN_PROGRESS);
+
+    let again = world.send_join(offering("m", "", &["range", "sticky"]));
+    let joined = world.joined(again);
+    assert_eq!((joined.protocol.as_deref(), world.sync_after(&joined)), (Some("sticky"), ErrorCode::NONE));
+}
+
+#[test]
+fn member_that_joined_before_the_last_consumer_left_is_told_to_join_again() {
+    let (mut world, joined) = mixed_group();
+    world.beat(&heartbeat("c", -1)).unwrap();
+    assert_eq!(world.kind(), ("classic", "PreparingRebalance"));
+    assert_eq!(world.sync_after(&joined), ErrorCode::REBALANCE_IN_PROGRESS);
+
+    // A new coordinator knows only the selected protocol of each member.
+    world.fail_over();
+    assert_eq!(world.sync_after(&joined), ErrorCode::REBALANCE_IN_PROGRESS);
+}
+
+#[test]
+fn upgrade_takes_a_partition_from_its_second_owner() {
+    let mut world = world();
+    world.send_join(JoinRequest { instance_id: Some("i".into()), ..offering("", "m", &["range"]) });
+    world.send_join(offering("", "n", &["range"]));
+    world.pass(6_000);
+    let assignments = HashMap::from([("m".into(), assignment(0, &[0])), ("n".into(), assignment(0, &[0, 1]))]);
+    let token = world.token();
+    world.run(|shard, cx| shard.sync("g", SyncRequest { assignments, ..sync_of("m", 1) }, token, cx));
+
+    assert_eq!(world.epoch_and_assignment(&static_join()), (2, Some(vec![0])));
+    let told = world.run(|shard, cx| shard.heartbeat("g", "n", None, 1, cx));
+    assert_eq!(told, ErrorCode::REBALANCE_IN_PROGRESS);
+}
+
+/// A consumer group that may not be downgraded, whose only member `m` is classic. Returns its generation.
+fn only_a_classic_member() -> (World, i32) {
+    let mut world = world();
+    let mut config = GroupConfig::clone(&world.shard.config);
+    config.consumer.may_downgrade = false;
+    world.shard.config = Arc::new(config);
+
+    world.beat(&heartbeat("c", 0)).unwrap();
+    world.join("", &[]);
+    world.beat(&heartbeat("c", -1)).unwrap();
+    let generation = world.join("m", &[]).generation;
+    assert_eq!(world.sync(generation, &Bytes::new()).assignment, assignment(1, &[0, 1]));
+    (world, generation)
+}
+
+#[test]
+fn consumer_group_with_only_classic_members_notices_new_partitions() {
+    let (mut world, generation) = only_a_classic_member();
+    world.fail_over();
+    assert_eq!([(); 2].map(|()| world.classic_beat(generation)), [ErrorCode::NONE; 2]);
+
+    world.shard.cluster = world_with(3).shard.cluster;
+    world.fail_over();
+    world.classic_beat(generation);
+    assert_eq!(world.classic_beat(generation), ErrorCode::REBALANCE_IN_PROGRESS);
+    let generation = world.join("m", &[0, 1]).generation;
+    assert_eq!(world.sync(generation, &Bytes::new()).assignment, assignment(1, &[0, 1, 2]));
+}
+
+#[test]
+fn classic_member_of_a_consumer_group_keeps_its_session_timeout_after_a_failover() {
+    let (mut world, _) = only_a_classic_member();
+    world.fail_over();
+
+    world.pass(9_999);
+    assert_eq!(world.kind(), ("consumer", "Stable"));
+    world.pass(1);
+    assert_eq!(world.kind(), ("consumer", "Empty"));
+}
