@@ -635,7 +635,6 @@ fn context(
         verifier: Arc::new(verifier),
         sessions,
         awaited_commits: AwaitedCommits::default(),
-        rejected_batches: Default::default(),
         throttles,
         settings,
         heavy: Heavy::new(1),

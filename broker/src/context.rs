@@ -29,7 +29,6 @@ use crate::metadata_source::zookeeper::ZkMetadata;
 use crate::metrics::Metrics;
 use crate::replica::awaited_commits::AwaitedCommits;
 use crate::replica::manager::ReplicaManager;
-use crate::replica::overtaking::RejectedBatches;
 use crate::replica::quota::Throttles;
 use crate::share::SharePartitions;
 use crate::verification::TransactionVerifier;
@@ -69,7 +68,6 @@ pub(crate) struct Context {
     pub(crate) replicas: Arc<ReplicaManager>,
     pub(crate) sessions: FetchSessions,
     pub(crate) awaited_commits: AwaitedCommits,
-    pub(crate) rejected_batches: RejectedBatches,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) share_states: Arc<ShareCoordinator>,

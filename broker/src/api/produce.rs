@@ -252,10 +252,11 @@ impl Appending<'_> {
         let comes_again = |error: ErrorCode| error.is_retriable() || error == ErrorCode::MESSAGE_TOO_LARGE;
         if result.error.is_error()
             && comes_again(result.error)
-            && let Some(Ok(batch)) = records.and_then(|range| frame.get(range)).map(BatchHeader::parse_current)
+            && let Some(Ok(batch)) =
+                records.and_then(|range| frame.get(range)).map(BatchHeader::parse_current)
             && batch.has_producer_id()
         {
-            self.ctx.rejected_batches.record((topic, result.index), &batch);
+            self.ctx.replicas.rejected_batches.record((topic, result.index), &batch);
         }
     }
 
@@ -348,7 +349,13 @@ impl Appending<'_> {
 
     /// Appends the message set of an old producer.
     #[cold]
-    fn append_messages(&mut self, topic: &ProducedTopic, partition: &Arc<Partition>, set: &mut [u8], result: &mut PartitionResult) {
+    fn append_messages(
+        &mut self,
+        topic: &ProducedTopic,
+        partition: &Arc<Partition>,
+        set: &mut [u8],
+        result: &mut PartitionResult,
+    ) {
         if set.is_empty() {
             // Versions before 3 allow an empty message set. Nothing is appended, and the response has no
             // offset.
@@ -373,7 +380,13 @@ impl Appending<'_> {
     }
 
     /// Validates a batch without holding the partition's lock, and then appends it.
-    fn append(&mut self, topic: &ProducedTopic, partition: &Arc<Partition>, records: &mut [u8], result: &mut PartitionResult) {
+    fn append(
+        &mut self,
+        topic: &ProducedTopic,
+        partition: &Arc<Partition>,
+        records: &mut [u8],
+        result: &mut PartitionResult,
+    ) {
         let now_ms = clock::now_ms();
         let settings = partition.settings();
         let args = settings.validate_args(&partition.name, now_ms);
@@ -415,7 +428,7 @@ impl Appending<'_> {
         batch.has_producer_id()
             && batch.base_sequence != 0
             && log.producers().get(batch.producer_id).is_none()
-            && self.ctx.rejected_batches.is_overtaking(partition, batch, log.log_end_offset() == 0)
+            && self.ctx.replicas.rejected_batches.is_overtaking(partition, batch, log.log_end_offset() == 0)
     }
 
     fn append_validated(
@@ -572,7 +585,8 @@ impl PartitionResult {
     #[cold]
     fn reject_for_order(&mut self) {
         self.error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
-        self.message = Some("The producer's previous batch is not in the log. Send the batches again, in order.".into());
+        self.message =
+            Some("The producer's previous batch is not in the log. Send the batches again, in order.".into());
     }
 
     /// Records a validation error in this result. As in Kafka, the response has an error message only if

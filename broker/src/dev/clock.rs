@@ -52,7 +52,7 @@ impl ClusterClock {
         ctx.transactions.set_dev_clock(self.ages.clone(), self.survivors.clone());
         ctx.shares.age_locks(self.ages.advanced_ms());
         if self.was_reset.load(Ordering::Relaxed) {
-            ctx.rejected_batches.record_reset();
+            ctx.replicas.rejected_batches.record_reset();
         }
         self.nodes.lock().insert(ctx.config.node_id, Arc::downgrade(&ctx.replicas));
     }

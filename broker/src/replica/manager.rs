@@ -66,6 +66,7 @@ pub(crate) use crate::replica::dir_state::DirState;
 use crate::replica::dir_state::NameClash;
 use crate::replica::followed_leader::FollowRequest;
 use crate::replica::leader_contacts::LeaderContacts;
+use crate::replica::overtaking::RejectedBatches;
 use crate::replica::partition::{FoundLog, NodeShared, Partition, PartitionState, ReplicaSet};
 use crate::replica::reserve::Reserve;
 use crate::replica::stale_markers::MarkerConnections;
@@ -135,6 +136,7 @@ pub(crate) struct ReplicaManager {
     /// The traffic of replicas that have been removed, and of requests for partitions that are not on this
     /// node.
     pub(crate) elsewhere: Traffic,
+    pub(crate) rejected_batches: RejectedBatches,
     /// Whether the administrator has announced that the metadata is from a backup.
     pub(crate) is_metadata_restored: bool,
     announcement: Option<Announcement>,
@@ -217,6 +219,7 @@ impl ReplicaManager {
             changes: Mutex::default(),
             task_senders,
             elsewhere: Traffic::default(),
+            rejected_batches: RejectedBatches::default(),
             used_producer_ids: watch::Sender::default(),
             dir_failures: watch::Sender::new(0),
             is_shortage_logged: AtomicBool::new(false),

@@ -123,7 +123,8 @@ impl ConsumerGroup {
         let mut timer_updates = Vec::with_capacity(self.members.len());
         for (id, member) in &self.members {
             let timer_update = |timer, ms| TimerUpdate { member: id.clone(), timer, when: When::In(ms) };
-            timer_updates.push(timer_update(MemberTimer::Session, member.metadata.session_timeout_ms(settings)));
+            timer_updates
+                .push(timer_update(MemberTimer::Session, member.metadata.session_timeout_ms(settings)));
             if member.current.state == Reconciliation::Unrevoked {
                 timer_updates
                     .push(timer_update(MemberTimer::Rebalance, member.metadata.rebalance_timeout_ms));

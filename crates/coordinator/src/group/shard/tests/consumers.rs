@@ -426,8 +426,10 @@ impl World {
 
     /// Sends the SyncGroup that follows a JoinGroup response, and returns its error.
     fn sync_after(&mut self, joined: &JoinResponse) -> ErrorCode {
-        let request =
-            SyncRequest { protocol: joined.protocol.clone(), ..sync_of(&joined.member_id, joined.generation) };
+        let request = SyncRequest {
+            protocol: joined.protocol.clone(),
+            ..sync_of(&joined.member_id, joined.generation)
+        };
         let token = self.token();
         self.run(|shard, cx| shard.sync("g", request, token, cx));
         match self.responses.remove(&token) {
@@ -517,7 +519,8 @@ fn upgrade_takes_a_partition_from_its_second_owner() {
     world.send_join(JoinRequest { instance_id: Some("i".into()), ..offering("", "m", &["range"]) });
     world.send_join(offering("", "n", &["range"]));
     world.pass(6_000);
-    let assignments = HashMap::from([("m".into(), assignment(0, &[0])), ("n".into(), assignment(0, &[0, 1]))]);
+    let assignments =
+        HashMap::from([("m".into(), assignment(0, &[0])), ("n".into(), assignment(0, &[0, 1]))]);
     let token = world.token();
     world.run(|shard, cx| shard.sync("g", SyncRequest { assignments, ..sync_of("m", 1) }, token, cx));
 
