@@ -238,8 +238,8 @@ fn validate_batch(
     if keeps_codec && source == Codec::None {
         return validate_uncompressed(batch, header, args);
     }
-    if keeps_codec && let Some(outcome) = validate_compressed(batch, header, source, args)? {
-        return Ok(outcome);
+    if keeps_codec {
+        return validate_compressed(batch, header, source, args);
     }
 
     rewrite::rewrite(batch, header, source, (target, level), args)
@@ -287,8 +287,7 @@ fn check_header(header: &BatchHeader, args: &ValidateArgs<'_>) -> Result<(), Val
     Ok(())
 }
 
-/// Validates the records of an uncompressed batch in place. Allocates nothing unless a record is rejected. As
-/// in Kafka, offset deltas are not checked.
+/// Validates the records of an uncompressed batch in place. Allocates nothing unless a record is rejected.
 fn validate_uncompressed(
     batch: &mut [u8],
     header: &BatchHeader,
@@ -300,27 +299,24 @@ fn validate_uncompressed(
     check.finish().map(|max_timestamp| stamp(batch, header, max_timestamp, args))
 }
 
-/// Validates the records of a compressed batch while streaming through the decompressor. Returns `None` if
-/// the batch must be rewritten because its offset deltas do not count up from 0, as with some old clients.
+/// Validates the records of a compressed batch while streaming through the decompressor.
 fn validate_compressed(
     batch: &mut [u8],
     header: &BatchHeader,
     codec: Codec,
     args: &ValidateArgs<'_>,
-) -> Result<Option<ValidatedBatch>, ValidateError> {
+) -> Result<ValidatedBatch, ValidateError> {
     let mut check = RecordCheck::new(header, args);
-    let mut in_order = true;
     let mut opened_bytes = 0;
-    stream(batch, header, codec, args, |records, index| {
+    stream(batch, header, codec, args, |records, _| {
         let record = records.next_record()?;
-        in_order &= record.offset_delta == index;
         opened_bytes += check_decompressed(record.size, args)?;
         check.record(record.timestamp_delta, record.offset_delta, record.has_key);
         Ok(())
     })?;
 
     let max_timestamp = check.finish()?;
-    Ok(in_order.then(|| ValidatedBatch { opened_bytes, ..stamp(batch, header, max_timestamp, args) }))
+    Ok(ValidatedBatch { opened_bytes, ..stamp(batch, header, max_timestamp, args) })
 }
 
 /// Decompresses a batch piece by piece, and calls `read` with the index of each record, which `read` must
@@ -403,8 +399,11 @@ impl<'a> RecordCheck<'a> {
     /// Checks the next record.
     #[inline(always)]
     fn record(&mut self, timestamp_delta: i64, offset_delta: i32, has_key: bool) {
-        // Adjacent records usually have the same timestamp, so most of them can skip the checks.
-        if self.accepted != Some((timestamp_delta, has_key)) {
+        if offset_delta != self.index {
+            // Consumers and compaction rely on offsets that increase, and stay within their batch.
+            self.problems.push(self.index, RecordProblem::OffsetDelta(offset_delta));
+        } else if self.accepted != Some((timestamp_delta, has_key)) {
+            // Adjacent records usually have the same timestamp, so most of them skip these checks.
             let timestamp = self.header.timestamp_of_delta(timestamp_delta);
             self.max_timestamp = self.max_timestamp.max(timestamp);
             match self.problem(timestamp, offset_delta, has_key) {

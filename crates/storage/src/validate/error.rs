@@ -8,6 +8,8 @@ use crate::names::TopicPartition;
 
 /// The maximum number of records that an error message lists.
 const NAMED_RECORDS: usize = 3;
+/// The maximum number of records that a response lists. Each entry is many times larger than a small record.
+const LISTED_RECORDS: usize = 100;
 
 /// Why an append was rejected. None of its records are appended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -68,7 +70,7 @@ impl ValidateError {
         }
     }
 
-    /// The rejected records, with their indexes in the batch.
+    /// The first rejected records, with their indexes in the batch.
     pub fn record_errors(&self) -> &[RecordError] {
         match self {
             ValidateError::Records { errors, .. } => errors,
@@ -122,6 +124,8 @@ pub struct RecordError {
 pub enum RecordProblem {
     /// The record has no key, but the topic is compacted.
     NoKey,
+    /// The record has this offset delta, which is not its index in the batch.
+    OffsetDelta(i32),
     /// The timestamp is outside of the range that the topic allows (all in ms).
     Timestamp {
         /// Timestamp of the record.
@@ -147,6 +151,10 @@ impl RecordError {
             RecordProblem::NoKey => format!(
                 "Compacted topic cannot accept message without key in topic partition {topic_partition}"
             ),
+            RecordProblem::OffsetDelta(delta) => format!(
+                "The offset delta of a record for {topic_partition} is {delta}, but must be its index {}",
+                self.batch_index
+            ),
             RecordProblem::Timestamp { timestamp, offset, earliest, latest } => format!(
                 "Timestamp {timestamp} of message with offset {offset} is out of range. \
                  The timestamp should be within [{earliest}, {latest}]"
@@ -161,22 +169,31 @@ impl RecordError {
 
 /// Collects the rejected records of a batch.
 #[derive(Debug, Default)]
-pub(super) struct Problems(Vec<RecordError>);
+pub(super) struct Problems {
+    listed: Vec<RecordError>,
+    count: usize,
+    has_wrong_timestamp: bool,
+}
 
 impl Problems {
     #[cold]
     pub(super) fn push(&mut self, batch_index: i32, problem: RecordProblem) {
-        self.0.push(RecordError { batch_index, problem });
+        self.count += 1;
+        self.has_wrong_timestamp |=
+            matches!(problem, RecordProblem::Timestamp { .. } | RecordProblem::TimestampType { .. });
+        if self.listed.len() < LISTED_RECORDS {
+            self.listed.push(RecordError { batch_index, problem });
+        }
     }
 
     pub(super) fn into_result(self, topic_partition: &TopicPartition) -> Result<(), ValidateError> {
-        let Problems(errors) = self;
+        let Problems { listed: errors, count, has_wrong_timestamp } = self;
         if errors.is_empty() {
             return Ok(());
         }
 
         // A timestamp problem takes precedence, because it has its own error code.
-        if errors.iter().any(|error| error.problem != RecordProblem::NoKey) {
+        if has_wrong_timestamp {
             let message = "One or more records have been rejected due to invalid timestamp".into();
             return Err(ValidateError::Records { code: ErrorCode::INVALID_TIMESTAMP, message, errors });
         }
@@ -190,9 +207,8 @@ impl Problems {
             })
             .collect();
         let message = format!(
-            "One or more records have been rejected due to {} record errors in total, \
+            "One or more records have been rejected due to {count} record errors in total, \
              and only showing the first three errors at most: [{}]",
-            errors.len(),
             named.join(", ")
         );
         Err(ValidateError::Records { code: ErrorCode::INVALID_RECORD, message, errors })

@@ -1,4 +1,4 @@
-//! Rewrites a batch, to change its codec or because its offset deltas do not count up from 0.
+//! Rewrites a batch to change its codec.
 
 use protocol::batch::{BatchBuilder, BatchCopier, BatchHeader, CopyError, TimestampType};
 use protocol::compress::{Codec, DecompressError};

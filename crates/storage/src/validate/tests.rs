@@ -328,22 +328,34 @@ fn client_cannot_set_log_append_time() {
 }
 
 #[test]
-fn compressed_batch_with_nonconsecutive_offset_deltas_is_rewritten() {
+fn offset_deltas_must_count_up_from_zero() {
     for codec in Codec::ALL {
-        let mut builder = BatchBuilder::new(0).codec(codec, None);
-        for offset in [5, 9, 40] {
-            builder.push_at(offset, NOW, &RecordData::default());
+        for compression in [CompressionType::Producer, to(Codec::Snappy)] {
+            for (offsets, wrong) in [([0, 0, 0], [1, 2]), ([0, 2, 1], [1, 2]), ([5, 1, 40], [0, 2])] {
+                let mut builder = BatchBuilder::new(0).codec(codec, None);
+                for offset in offsets {
+                    builder.push_at(offset, NOW, &RecordData::default());
+                }
+
+                let mut batch = builder.last_offset(2).build();
+                let error = validate(&mut batch, &ValidateArgs { compression, ..args() }).unwrap_err();
+                let rejected: Vec<_> = error.record_errors().iter().map(|error| error.batch_index).collect();
+                assert_eq!((error.code(), rejected), (ErrorCode::INVALID_RECORD, wrong.into()), "{codec:?}");
+            }
         }
-        let mut batch = builder.last_offset(2).build();
-        let done = validate(&mut batch, &args()).unwrap();
-        if codec == Codec::None {
-            assert!(done.rewritten.is_none(), "Kafka does not look at these");
-            continue;
-        }
-        let rewritten = done.rewritten.unwrap();
-        assert_eq!(records(&rewritten).iter().map(|r| r.1).collect::<Vec<_>>(), [0, 1, 2]);
-        assert_eq!(BatchHeader::parse(&rewritten).unwrap().codec(), Some(codec));
     }
+}
+
+#[test]
+fn response_lists_only_the_first_hundred_invalid_records() {
+    let mut builder = BatchBuilder::new(0);
+    for _ in 0..500 {
+        builder.push_pair(NOW, None, None);
+    }
+
+    let error = validate(&mut builder.build(), &ValidateArgs { compacted: true, ..args() }).unwrap_err();
+    assert_eq!(error.record_errors().len(), 100);
+    assert!(error.to_string().contains("due to 500 record errors"), "{error}");
 }
 
 #[test]

@@ -170,7 +170,6 @@ fn check(bytes: &[u8], flags: u8, (kind, times): (u8, u8)) {
     };
     let mut copy = bytes.to_vec();
     let Ok(validated) = validate::validate(&mut copy, &args) else { return };
-    let was_rewritten = validated.rewritten.is_some();
     let accepted = validated.rewritten.unwrap_or_else(|| BytesMut::from(&copy[..validated.len]));
     let opened = args.origin == AppendOrigin::Client;
     let mut records = 0;
@@ -187,7 +186,7 @@ fn check(bytes: &[u8], flags: u8, (kind, times): (u8, u8)) {
         let mut count = 0;
         for record in listed {
             let record = record.expect("what was accepted are records");
-            assert!(!was_rewritten || record.offset_delta == count, "offsets count up");
+            assert!(record.offset_delta == count, "offsets count up");
             assert!(!args.compacted || record.key.is_some(), "a compacted topic has keys");
             count += 1;
         }

@@ -208,14 +208,25 @@ fn batches(session: &mut ParitySession) {
     let fine = keyed(&["a", "b", "c"]);
     let cases = wrong_batches();
     for (label, records) in &cases {
-        session.ask(9, &format!("batch {label}"), &to("p", records));
+        send_batch(session, 9, &format!("batch {label}"), records);
     }
     session.ask(8, "batch magic 1 in 8", &to("p", &cases[8].1));
     session.ask(6, "batch zstd in 6", &to("p", &with_codec(Codec::Zstd)));
     session.ask(3, "batch zstd in 3", &to("p", &with_codec(Codec::Zstd)));
     session.ask(3, "batch codec 5 in 3", &to("p", &patched(fine, 21, &[0, 5])));
     for (label, records) in cases.iter().skip(1) {
-        session.ask(3, &format!("batch {label} as 3"), &to("p", records));
+        send_batch(session, 3, &format!("batch {label} as 3"), records);
+    }
+}
+
+fn send_batch(session: &mut ParitySession, version: i16, label: &str, records: &[u8]) {
+    let response = session.ask(version, label, &to("p", records));
+
+    // Kafka 4.4.0 appends this batch. Append as many records, so that the later offsets can be compared.
+    let is_appended =
+        |response: &ProduceResponse| response.responses[0].partition_responses[0].error_code == 0;
+    if label.contains("offset deltas wrong") && !response.as_ref().is_some_and(is_appended) {
+        session.until(version, &to("p", &keyed(&["a", "b", "c"])), is_appended);
     }
 }
 
