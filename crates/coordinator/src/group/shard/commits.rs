@@ -166,15 +166,21 @@ impl Shard {
         let newest = self.cluster.rules.offset_version();
         let mut append =
             |version| self.append_offsets(group_id, &mut committed, version, request.transaction, cx);
-        match append(newest) {
+        let appended = match append(newest) {
             // An offset with a retention time is written as two records, one of which carries the topic id.
             // If that makes the batch too large, retry with the older format, which has no topic id and needs
             // only one record.
             Err(ErrorCode::MESSAGE_TOO_LARGE) if request.retention_ms.is_some() => {
-                append(newest.min(records::VERSION_WITH_TOPIC_ID - 1))?
+                append(newest.min(records::VERSION_WITH_TOPIC_ID - 1))
             }
-            appended => appended?,
-        }
+            appended => appended,
+        };
+        appended.map_err(|error| match error {
+            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
+                ErrorCode::INVALID_COMMIT_OFFSET_SIZE
+            }
+            error => error,
+        })?;
 
         // Apply the offsets now. Transactional ones stay pending until their marker is committed.
         let id = self.get_or_create_simple_group(group_id);

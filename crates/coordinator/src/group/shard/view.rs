@@ -52,7 +52,7 @@ pub struct DescribedMember {
     pub client_host: Arc<str>,
     /// The member's metadata for the selected protocol. Empty unless the group is Stable.
     pub metadata: Bytes,
-    /// The leader's latest assignment for this member.
+    /// The member's assignment. Empty unless the group is Stable, because the member may have revoked it.
     pub assignment: Bytes,
 }
 
@@ -111,7 +111,7 @@ impl Shard {
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
             metadata: if stable { member.metadata(group.protocol.as_ref()) } else { Bytes::new() },
-            assignment: member.assignment.clone(),
+            assignment: if stable { member.assignment.clone() } else { Bytes::new() },
         };
 
         Some(DescribedGroup {

@@ -568,3 +568,26 @@ fn classic_member_of_a_consumer_group_keeps_its_session_timeout_after_a_failover
     world.pass(1);
     assert_eq!(world.kind(), ("consumer", "Empty"));
 }
+
+#[test]
+fn rebalancing_classic_group_is_described_without_assignments() {
+    let mut world = world();
+    let described = |world: &World| world.shard.describe("g").unwrap().members[0].assignment.clone();
+    world.join("", &[]);
+    world.sync(1, &assignment(0, &[0, 1]));
+    assert_eq!(described(&world), assignment(0, &[0, 1]));
+
+    world.send_join(offering("", "n", &["range"]));
+    assert_eq!((world.kind().1, described(&world)), ("PreparingRebalance", Bytes::new()));
+    world.join("m", &[]);
+    assert_eq!((world.kind().1, described(&world)), ("CompletingRebalance", Bytes::new()));
+}
+
+#[test]
+fn commit_that_does_not_fit_into_a_batch_gets_invalid_commit_offset_size() {
+    let mut world = world();
+    for error in [ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::RECORD_LIST_TOO_LARGE] {
+        world.log.fail.replace(Some(error));
+        assert_eq!(world.commit("g", "t", 5), Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
+    }
+}
