@@ -290,6 +290,8 @@ impl ConsumerGroup {
     }
 
     fn remove_member(&mut self, member_id: &str) {
+        // Compaction can remove the target's tombstone before the member's.
+        self.targets.remove(member_id);
         let Some(member) = self.members.remove(member_id) else { return };
         self.release(member_id, &member.current);
         self.forget_metadata(member_id, &member.metadata);

@@ -170,6 +170,7 @@ impl runtime::Shard for Shard {
             OffsetsRecord::Group(key, Some(value)) => {
                 let mut group = ClassicGroup::from_stored(value);
                 group.loaded_end = record_offset + 1;
+                self.remove_other_types(&key.group, CLASSIC);
                 self.groups.insert(key.group.into(), group);
             }
             other => self.apply(other),
@@ -318,20 +319,34 @@ impl Shard {
         match record {
             OffsetsRecord::Group(key, None) => drop(self.groups.remove(key.group.as_str())),
             other => {
-                let created = if ShareGroup::id_in(&other).is_some() {
-                    self.shares.apply(other)
+                let (kind, created) = if ShareGroup::id_in(&other).is_some() {
+                    (SHARE, self.shares.apply(other))
                 } else if StreamsGroup::id_in(&other).is_some() {
-                    self.streams.apply(other)
+                    (STREAMS, self.streams.apply(other))
                 } else {
-                    self.consumers.apply(other)
+                    (CONSUMER, self.consumers.apply(other))
                 };
-
-                // If offsets were committed under this id before, a classic group without members was created
-                // to hold them. The new group replaces it.
                 if let Some(id) = created {
-                    self.groups.remove(&id);
+                    self.remove_other_types(&id, kind);
                 }
             }
+        }
+    }
+
+    /// Removes the group that a new one of this type replaces. That is a classic group which was created only
+    /// to hold offsets, or a deleted group whose tombstone was compacted away during the load.
+    fn remove_other_types(&mut self, id: &str, kind: &str) {
+        if kind != CLASSIC {
+            self.groups.remove(id);
+        }
+        if kind != CONSUMER {
+            self.consumers.remove(id);
+        }
+        if kind != SHARE {
+            self.shares.remove(id);
+        }
+        if kind != STREAMS {
+            self.streams.remove(id);
         }
     }
 

@@ -147,6 +147,7 @@ impl ModernGroup for ShareGroup {
                 self.topics.remove(&before.topics);
             }
             OffsetsRecord::ShareGroupMember(key, None) => {
+                self.targets.remove(&*key.member_id);
                 if let Some(member) = self.members.remove(&*key.member_id) {
                     self.topics.remove(&member.metadata.topics);
                 }

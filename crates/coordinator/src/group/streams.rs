@@ -198,7 +198,10 @@ impl ModernGroup for StreamsGroup {
             OffsetsRecord::StreamsGroupMember(key, Some(value)) => {
                 self.member_mut(&key.member_id).metadata = Arc::new(value);
             }
-            OffsetsRecord::StreamsGroupMember(key, None) => drop(self.members.remove(&*key.member_id)),
+            OffsetsRecord::StreamsGroupMember(key, None) => {
+                self.targets.remove(&*key.member_id);
+                self.members.remove(&*key.member_id);
+            }
             OffsetsRecord::StreamsGroupTarget(_, value) => {
                 self.assignment_epoch = value.map_or(0, |value| value.assignment_epoch);
             }

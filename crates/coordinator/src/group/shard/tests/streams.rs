@@ -65,3 +65,30 @@ fn empty_group_can_switch_between_the_classic_and_streams_types() {
     world.run(|shard, cx| shard.delete_group("g", token, cx)).unwrap();
     assert!(world.kinds().is_empty() && world.shard.offsets.is_empty());
 }
+
+#[test]
+fn group_replaces_one_of_another_type_whose_tombstones_are_gone() {
+    let mut world = World::new();
+    let kinds_without_tombstones = |world: &World| {
+        let mut loaded = World::new();
+        loaded
+            .log
+            .records
+            .borrow_mut()
+            .extend(world.log.records.borrow().iter().filter(|e| e.value.is_some()).cloned());
+        loaded.shard = loaded.replayed();
+        loaded.kinds().into_iter().map(|(kind, _)| kind).collect::<Vec<_>>()
+    };
+    world.beat(&consumers::heartbeat("c", 0)).unwrap();
+    world.beat(&consumers::heartbeat("c", -1)).unwrap();
+    let token = world.token();
+    world.run(|shard, cx| shard.delete_group("g", token, cx)).unwrap();
+
+    world.stream(&heartbeat("a", 0)).unwrap();
+    assert_eq!(kinds_without_tombstones(&world), ["streams"]);
+
+    world.pass(45_000);
+    let token = world.token();
+    world.run(|shard, cx| shard.join("g", join_of("", "m"), token, cx));
+    assert_eq!(kinds_without_tombstones(&world), ["classic"]);
+}
