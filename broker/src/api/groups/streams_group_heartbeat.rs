@@ -205,6 +205,8 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Rejected> {
         "Tasks must be empty when (re-)joining."
     } else if joins && request.topology.is_none() {
         "Topology must be non-null when (re-)joining."
+    } else if request.topology.as_ref().is_some_and(|topology| topology.epoch < 0) {
+        "The topology epoch must not be negative."
     } else if request.member_epoch == -2 && request.instance_id.is_none() {
         "InstanceId can't be null."
     } else if request.member_epoch < -2 {
@@ -245,4 +247,24 @@ fn check_topology(topology: &Topology) -> Result<(), Rejected> {
         return Ok(());
     };
     Err(Rejected { error: ErrorCode::STREAMS_INVALID_TOPOLOGY, message })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn negative_topology_epoch_is_rejected() {
+        let error = |epoch| {
+            let request = StreamsGroupHeartbeatRequest {
+                group_id: "g".into(),
+                member_id: "m".into(),
+                rebalance_timeout_ms: 1_000,
+                topology: Some(Topology { epoch, subtopologies: Vec::new() }),
+                ..Default::default()
+            };
+            check(&request).err().map(|rejected| rejected.error)
+        };
+        assert_eq!([error(0), error(-1)], [None, Some(ErrorCode::INVALID_REQUEST)]);
+    }
 }

@@ -173,7 +173,10 @@ fn updated_metadata<'a>(
     let same = |known: &Option<Arc<str>>, sent: &Option<StrBytes>| {
         sent.as_ref().is_none_or(|sent| known.as_deref() == Some(sent.as_str()))
     };
-    let is_same = same(&known.instance_id, &request.instance_id)
+    // A static member that restarts without a rack must not inherit its old one.
+    let loses_rack = request.member_epoch == 0 && request.rack_id.is_none() && known.rack_id.is_some();
+    let is_same = !loses_rack
+        && same(&known.instance_id, &request.instance_id)
         && same(&known.rack_id, &request.rack_id)
         && same(&known.assignor, &request.server_assignor)
         && request.subscribed_topic_regex.as_ref().is_none_or(|pattern| *known.pattern == **pattern)
@@ -189,7 +192,7 @@ fn updated_metadata<'a>(
     let new = |sent: &Option<StrBytes>| sent.as_ref().map(|sent| Arc::from(sent.as_str()));
     Cow::Owned(MemberMetadata {
         instance_id: new(&request.instance_id).or_else(|| known.instance_id.clone()),
-        rack_id: new(&request.rack_id).or_else(|| known.rack_id.clone()),
+        rack_id: new(&request.rack_id).or_else(|| known.rack_id.clone().filter(|_| !loses_rack)),
         client_id: client.client_id.into(),
         client_host: host.into(),
         topics: match &request.subscribed_topic_names {

@@ -206,6 +206,10 @@ impl StreamsGroup {
         match (&self.topology, sent) {
             (Some(known), None) => Ok(known.clone()),
             (Some(known), Some(sent)) if known.epoch > sent.epoch || **known == sent => Ok(known.clone()),
+            (Some(known), Some(sent)) if known.epoch == sent.epoch => {
+                let message = "The topology differs from the group's, although it has the same epoch.";
+                Err(Rejected::new(ErrorCode::STREAMS_INVALID_TOPOLOGY_EPOCH, message))
+            }
             (Some(_), Some(_)) => {
                 Err(Rejected::new(ErrorCode::INVALID_REQUEST, "Topology updates are not supported yet."))
             }

@@ -84,9 +84,9 @@ impl Member {
         new.client_id = client.client_id.to_owned();
         new.client_host = client_host;
         new.instance_id = request.instance_id.clone().or(new.instance_id);
-        new.rack_id = request.rack_id.clone().or(new.rack_id);
-        // A null endpoint keeps the previous one, except in a join. A member that joins without an endpoint
-        // must not inherit one from before its restart.
+        // A null rack or endpoint keeps the previous one, except in a join. A member that joins without one
+        // must not inherit it from before its restart.
+        new.rack_id = request.rack_id.clone().or(new.rack_id.filter(|_| request.member_epoch != 0));
         new.user_endpoint =
             request.user_endpoint.clone().or(new.user_endpoint.filter(|_| request.member_epoch != 0));
         if let Some(process_id) = &request.process_id {
@@ -111,6 +111,15 @@ impl Current {
     /// Whether the member owns this task, even if it is pending revocation.
     pub(super) fn holds(&self, role: Role, task: &TaskId) -> bool {
         self.assigned.of(role).contains(task) || self.revoking.of(role).contains(task)
+    }
+
+    /// The tasks that the member owns, including those pending revocation.
+    pub(super) fn held(&self) -> Tasks {
+        let mut held = self.assigned.clone();
+        for role in Role::ALL {
+            held.of_mut(role).extend(self.revoking.of(role).iter().cloned());
+        }
+        held
     }
 
     pub(super) fn from_record(value: &StreamsGroupCurrentMemberAssignmentValue) -> Self {

@@ -296,7 +296,8 @@ fn changed_or_invalid_topologies_are_rejected() {
             .err()
             .map(|e| e.error)
     };
-    assert_eq!(send(other), Some(ErrorCode::INVALID_REQUEST));
+    assert_eq!(send(Topology { epoch: 1, ..other.clone() }), Some(ErrorCode::INVALID_REQUEST));
+    assert_eq!(send(other), Some(ErrorCode::STREAMS_INVALID_TOPOLOGY_EPOCH));
     let mut endless = topology();
     endless.subtopologies[0].repartition_source_topics[0].name = "nobody-writes-this".into();
     let mut first = World::ready(1);
@@ -432,4 +433,45 @@ fn new_group_assigns_no_tasks_during_the_initial_rebalance_delay() {
     assert_eq!(tasks(&world, "a"), tasks(&world, "b"), "nobody had to give up a task");
     // A later member does not wait.
     assert!(codes(&world.beat("c", 0).unwrap()).is_empty());
+}
+
+#[test]
+fn order_within_copartition_groups_does_not_change_a_topology() {
+    let mut world = World::ready(1);
+    for (member, indexes) in [("a", [0, 1]), ("b", [1, 0])] {
+        let mut topology = topology();
+        let read = &mut topology.subtopologies[1];
+        read.source_topics.push("more-words".into());
+        read.copartition_groups.resize_with(1, Default::default);
+        read.copartition_groups[0].source_topics = indexes.into();
+
+        let request = StreamsGroupHeartbeatRequest { topology: Some(topology), ..Default::default() };
+        assert_eq!(world.send(member, request).err(), None);
+    }
+}
+
+#[test]
+fn member_that_joins_without_a_rack_loses_its_old_one() {
+    let mut world = World::ready(1);
+    world
+        .send("a", StreamsGroupHeartbeatRequest { rack_id: Some("r".into()), ..Default::default() })
+        .unwrap();
+    world.beat("a", 2).unwrap();
+    assert_eq!(world.group.members["a"].metadata.rack_id.as_deref(), Some("r"));
+
+    world.beat("a", 0).unwrap();
+    assert_eq!(world.group.members["a"].metadata.rack_id, None);
+}
+
+#[test]
+fn member_is_described_with_the_tasks_that_it_has_yet_to_revoke() {
+    let mut world = World::ready(2);
+    world.beat("a", 0).unwrap();
+    world.beat("b", 0).unwrap();
+    world.beat("a", 2).unwrap();
+    assert_eq!(world.count("a", Role::Active), 2);
+
+    let described = DESCRIBE;
+    let tasks = described.members[0].assignment.active_tasks.iter();
+    assert_eq!(tasks.map(|ids| ids.partitions.len()).sum::<usize>(), 4);
 }

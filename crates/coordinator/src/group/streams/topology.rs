@@ -61,10 +61,19 @@ const MISSING_SOURCE_TOPICS: i8 = 1;
 const INCORRECTLY_PARTITIONED_TOPICS: i8 = 2;
 pub(super) const MISSING_INTERNAL_TOPICS: i8 = 3;
 
-/// Sorts the subtopologies by id, so that two topologies can be compared. Clients, and the records of Apache
-/// Kafka, list them in any order.
+/// Sorts the subtopologies and their copartition groups, so that two topologies can be compared. Clients, and
+/// the records of Apache Kafka, list them in any order.
 pub(super) fn sorted(mut topology: StreamsGroupTopologyValue) -> StreamsGroupTopologyValue {
     topology.subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
+    for part in &mut topology.subtopologies {
+        for group in &mut part.copartition_groups {
+            group.source_topics.sort_unstable();
+            group.repartition_source_topics.sort_unstable();
+        }
+        part.copartition_groups.sort_by_cached_key(|group| {
+            (group.source_topics.clone(), group.repartition_source_topics.clone())
+        });
+    }
     topology
 }
 

@@ -152,7 +152,7 @@ impl Member {
             client_tags: metadata.client_tags.clone(),
             task_offsets: to_list(&self.offsets.restored),
             task_end_offsets: to_list(&self.offsets.end),
-            assignment: assignment(&self.current.assigned),
+            assignment: assignment(&self.current.held()),
             target_assignment: assignment(target),
             ..DescribedMember::default()
         }

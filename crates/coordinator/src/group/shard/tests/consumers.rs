@@ -591,3 +591,16 @@ fn commit_that_does_not_fit_into_a_batch_gets_invalid_commit_offset_size() {
         assert_eq!(world.commit("g", "t", 5), Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
     }
 }
+
+#[test]
+fn static_member_that_restarts_without_a_rack_loses_its_old_one() {
+    let mut world = world();
+    let rack = |world: &World| world.shard.describe_consumer("g").unwrap().members[0].rack_id.clone();
+    world.beat(&static_join().with_rack_id(Some("r".into()))).unwrap();
+    world.beat(&heartbeat("c", 2)).unwrap();
+    assert_eq!(rack(&world).as_deref(), Some("r"));
+
+    world.beat(&heartbeat("c", -2).with_instance_id(Some("i".into()))).unwrap();
+    world.beat(&static_join().with_member_id("d".into())).unwrap();
+    assert_eq!(rack(&world), None);
+}
