@@ -288,6 +288,22 @@ impl TransactionShard {
         let known = self.known(id);
         let producer = known.map_or(request.producer, |current| current.producer);
         let next = known.and_then(|current| current.end(request, cx.now.wall_ms));
+
+        // With transactions v2, partition leaders open the transaction. They may have done so at a successor
+        // that this coordinator has not heard of. The error is fatal, so send it only once a write of the
+        // unchanged state has been committed, which proves that there is no successor.
+        if next == Err(ErrorCode::INVALID_TXN_STATE)
+            && request.version >= TransactionVersion::V2
+            && request.outcome == Outcome::Commit
+            && let Ok(unchanged) = known.cloned()
+        {
+            return self.write(
+                id,
+                Box::new(unchanged),
+                Some((token, ErrorCode::INVALID_TXN_STATE.into())),
+                cx,
+            );
+        }
         self.write_or_respond(id, producer, next, token, cx);
     }
 

@@ -414,6 +414,9 @@ impl Transaction {
             (State::CompleteCommit, Outcome::Commit) | (State::CompleteAbort, Outcome::Abort) if is_retry => {
                 return Ok(Next::Done);
             }
+            // The coordinator has aborted the transaction at its timeout, and bumped the epoch. Kafka Streams
+            // recovers from this error, but not from INVALID_TXN_STATE.
+            (State::CompleteAbort, Outcome::Commit) if is_retry => return Err(ErrorCode::PRODUCER_FENCED),
             // Allow an abort although no transaction is open. The client cannot know whether any request of
             // its transaction has reached the coordinator.
             (State::Empty | State::CompleteCommit | State::CompleteAbort, Outcome::Abort) if !is_retry => {}

@@ -118,7 +118,7 @@ fn transactions_v2_distinguish_retries_from_new_requests() {
     const INVALID: Result<(), ErrorCode> = Err(ErrorCode::INVALID_TXN_STATE);
     let table = [
         (None, [FENCED, Ok(()), FENCED, INVALID]),
-        (Some(Abort), [Ok(()), Ok(()), INVALID, INVALID]),
+        (Some(Abort), [Ok(()), Ok(()), FENCED, INVALID]),
         (Some(Commit), [INVALID, Ok(()), Ok(()), INVALID]),
     ];
     for (before, results) in table {
@@ -252,7 +252,7 @@ fn timed_out_transaction_is_aborted() {
     world.sleep(10_000);
     assert_eq!(world.state("a"), State::PrepareAbort);
     world.write_markers();
-    assert_eq!(world.end("a", producer, 2, Commit), Err(ErrorCode::INVALID_TXN_STATE));
+    assert_eq!(world.end("a", producer, 2, Commit), Err(ErrorCode::PRODUCER_FENCED));
     assert_eq!(world.add("a", producer, 2, 1), Err(ErrorCode::PRODUCER_FENCED));
     assert_eq!(world.init("a", Some(producer)), Ok(Producer { epoch: 1, ..producer }));
 }
@@ -366,4 +366,16 @@ fn fenced_producer_on_v2_does_not_learn_the_epoch_of_a_successor_on_v1() {
     world.write_markers();
 
     assert_eq!(world.end("a", fenced, 2, Abort), Err(ErrorCode::PRODUCER_FENCED));
+}
+
+#[test]
+fn replaced_coordinator_gives_a_commit_no_fatal_error() {
+    let mut world = World::new(2);
+    let producer = world.init("a", None).unwrap();
+
+    // The followers have turned to the new coordinator, which has the open transaction.
+    world.commit_log(Some(world.log.end()));
+    let commit = world.begin_end("a", producer, 2, Commit);
+    world.sleep(60_000);
+    assert_eq!(world.answer(commit), Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
 }
