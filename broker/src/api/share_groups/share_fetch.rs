@@ -87,9 +87,9 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
     }
 
     // A member that renews its locks is still processing its records. A renewal must not fetch more, so all
-    // four limits must be 0.
+    // four limits must be 0. An unknown acquire mode is rejected too.
     let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
-    if request.is_renew_ack && limits != [0; 4] {
+    if (request.is_renew_ack && limits != [0; 4]) || !(0..=EXACT).contains(&request.share_acquire_mode) {
         encode_error(correlation_id, ErrorCode::INVALID_REQUEST, out);
         return RequestOutcome::Responded;
     }

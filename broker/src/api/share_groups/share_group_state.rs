@@ -124,9 +124,8 @@ pub(crate) fn write(
         write_share_group_state::WriteStateResult,
         write_share_group_state::PartitionResult,
         |partition| {
-            let is_range = |batch: &StateBatch| (0..=batch.last_offset).contains(&batch.first_offset);
             let has_epochs = partition.state_epoch >= 0 && partition.leader_epoch >= 0;
-            (has_epochs && partition.state_batches.iter().all(is_range)).then(|| StateRequest::Write {
+            (has_epochs && partition.state_batches.iter().all(is_valid)).then(|| StateRequest::Write {
                 epochs: (partition.state_epoch, partition.leader_epoch),
                 start_offset: partition.start_offset,
                 finished: partition.delivery_complete_count,
@@ -167,4 +166,25 @@ pub(crate) fn read_summary(
             (result.start_offset, result.delivery_complete_count) = (state.start_offset, state.finished);
         }
     )
+}
+
+/// Whether a batch has a range of offsets, a delivery count and one of the five delivery states.
+fn is_valid(batch: &StateBatch) -> bool {
+    (0..=batch.last_offset).contains(&batch.first_offset)
+        && batch.delivery_count >= 0
+        && (0..=4).contains(&batch.delivery_state)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn state_batch_needs_a_range_a_count_and_a_known_state() {
+        let valid = StateBatch { first_offset: 3, last_offset: 3, delivery_state: 4, delivery_count: 0 };
+        assert!(is_valid(&valid));
+        assert!(!is_valid(&StateBatch { last_offset: 2, ..valid }));
+        assert!(!is_valid(&StateBatch { delivery_count: -1, ..valid }));
+        assert!(!is_valid(&StateBatch { delivery_state: 5, ..valid }));
+    }
 }

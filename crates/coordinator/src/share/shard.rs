@@ -83,6 +83,8 @@ struct StateEntry {
     updates: i32,
     /// The offset of the last snapshot.
     snapshot_at: i64,
+    /// Whether a leader has written progress in this state epoch, as far as the loaded log shows.
+    has_progress: bool,
 }
 
 /// A response that waits until its record is committed.
@@ -236,10 +238,13 @@ impl StateShard {
                 if existing.is_some_and(|existing| existing.state.state_epoch > *state_epoch) {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
-                if existing.is_some() && *start_offset < 0 {
-                    // The state already exists, so this is a retry by the group coordinator or its successor.
-                    // Keep the state: resetting it would let the leader start again at the log end, which
-                    // skips records.
+
+                // Keep the state if this is a retry by the group coordinator or its successor. A reset would
+                // skip records, or deliver acknowledged ones again. The epoch alone does not prove a retry,
+                // because Apache Kafka 4.4 alters offsets repeatedly in one epoch.
+                let is_in_use =
+                    |entry: &StateEntry| entry.has_progress && entry.state.state_epoch == *state_epoch;
+                if existing.is_some_and(|existing| *start_offset < 0 || is_in_use(existing)) {
                     return Ok(PartitionState::default());
                 }
 
@@ -355,6 +360,9 @@ impl StateShard {
                 };
 
                 of_topic.insert(key.clone());
+                let has_progress = before.as_ref().is_some_and(|before| {
+                    before.has_progress && before.state.state_epoch == value.state_epoch
+                });
                 let highest = before.map_or(0, |before| before.highest_leader_epoch).max(value.leader_epoch);
                 let existing = StateEntry {
                     snapshot_epoch: value.snapshot_epoch,
@@ -362,6 +370,7 @@ impl StateShard {
                     highest_leader_epoch: highest,
                     updates: 0,
                     snapshot_at: offset,
+                    has_progress,
                     state: PartitionState {
                         state_epoch: value.state_epoch,
                         leader_epoch: value.leader_epoch,
@@ -384,6 +393,7 @@ impl StateShard {
                 let Some(existing) = self.entries.get_mut(&key) else { return };
                 existing.highest_leader_epoch = existing.highest_leader_epoch.max(value.leader_epoch);
                 existing.updates += 1;
+                existing.has_progress |= value.start_offset >= 0 || !value.state_batches.is_empty();
                 existing.state.take(&value);
             }
         }

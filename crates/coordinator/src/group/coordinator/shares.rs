@@ -38,8 +38,8 @@ impl GroupCoordinator {
         self.change_share_group(group_id, |group, view| Ok(group.initialized(partitions, is_done, view)))
     }
 
-    /// Records that the start offsets of an empty share group are about to be altered, and returns the group
-    /// epoch. As in Apache Kafka 4.2, the group is created if it does not exist.
+    /// Records that the start offsets of an empty share group are about to be altered, and returns the new
+    /// group epoch. As in Apache Kafka 4.2, the group is created if it does not exist.
     pub fn alter_share_offsets(
         &self,
         group_id: &str,

@@ -11,6 +11,7 @@ use protocol::internal_topics::offsets::{
 use uuid::Uuid;
 
 use super::{Change, Partitions, ShareGroup, SoftState, View};
+use crate::group::modern::ModernGroup;
 
 /// A group's partitions, by the status of their share state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -119,10 +120,12 @@ impl ShareGroup {
         self.with_states(&next, view, ())
     }
 
-    /// Records that the start offsets of these partitions are about to be altered, and returns the group
-    /// epoch. The group must be empty.
+    /// Records that the start offsets of these partitions are about to be altered, and returns the new group
+    /// epoch, which fences delayed requests for the old offsets. The group must be empty.
     pub(crate) fn alter_offsets(&self, partitions: &Partitions, view: &View<'_>) -> Change<i32> {
-        self.with_states(&self.states.begin(partitions, view), view, self.epoch)
+        let mut change = self.with_states(&self.states.begin(partitions, view), view, self.epoch + 1);
+        change.records.insert(0, self.next_epoch_record());
+        change
     }
 
     /// Records that the share state of `topics` is about to be deleted, or that of all topics if it is
