@@ -76,9 +76,8 @@ fn upsert(view: View<'_>, upsertion: &ScramCredentialUpsertion) -> Result<Record
         return unacceptable("Too many iterations");
     }
 
-    // Reject an empty salted password with the same error as Kafka, where Java's HMAC refuses an empty key.
-    if upsertion.salted_password.is_empty() {
-        return Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "Empty key"));
+    if let Err(reason) = mechanism.check_lengths(&upsertion.salt, &upsertion.salted_password) {
+        return unacceptable(&reason);
     }
 
     let credential = mechanism.credential(

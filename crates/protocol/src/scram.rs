@@ -12,6 +12,9 @@ use crate::records::{DelegationTokenRecord, UserScramCredentialRecord};
 /// The smallest and the largest number of iterations that Kafka accepts, for both mechanisms.
 pub const ITERATIONS: (i32, i32) = (4096, 16_384);
 
+/// The maximum size of a salt, which every login sends to a client that is not authenticated yet.
+const MAX_SALT_BYTES: usize = 1024;
+
 /// A delegation token, and the credential of its bearer.
 pub type TokenLogin = (Arc<DelegationTokenRecord>, Arc<UserScramCredentialRecord>);
 
@@ -81,6 +84,28 @@ impl ScramMechanism {
         match self {
             Self::Sha256 => pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(password, salt, rounds).to_vec(),
             Self::Sha512 => pbkdf2::pbkdf2_hmac_array::<Sha512, 64>(password, salt, rounds).to_vec(),
+        }
+    }
+
+    /// Checks a salt and a salted password that a client has computed.
+    ///
+    /// # Errors
+    ///
+    /// The salt is too long, or the salted password has a length with which nobody could log in.
+    pub fn check_lengths(self, salt: &[u8], salted_password: &[u8]) -> Result<(), String> {
+        if salt.len() > MAX_SALT_BYTES {
+            return Err(format!("The salt has {} bytes, and may have at most {MAX_SALT_BYTES}", salt.len()));
+        }
+
+        let expected = match self {
+            Self::Sha256 => 32,
+            Self::Sha512 => 64,
+        };
+        match salted_password.len() {
+            found if found == expected => Ok(()),
+            found => {
+                Err(format!("The salted password has {found} bytes, but {} needs {expected}", self.name()))
+            }
         }
     }
 

@@ -187,7 +187,9 @@ impl ServerExchange {
         let signed = format!("{},{unsigned}", self.signed);
         let signature = self.mechanism.hmac(&self.stored_key, signed.as_bytes());
         let client_key = xor(&proof, &signature);
-        if !bool::from(self.mechanism.hash(&client_key).ct_eq(&self.stored_key)) {
+        if proof.len() != signature.len()
+            || !bool::from(self.mechanism.hash(&client_key).ct_eq(&self.stored_key))
+        {
             return Err(AuthFailure::LogOnly("wrong password"));
         }
 
@@ -303,6 +305,22 @@ mod tests {
         assert!(client.respond("secret", b"r=nonce1,s=AAAA,i=2000000000").is_err());
         assert!(client.respond("secret", b"r=nonce1,s=AAAA,i=4096").unwrap().is_some());
         assert!(client.respond("secret", b"v=AAAA").is_err());
+    }
+
+    #[test]
+    fn proof_with_surplus_bytes_is_rejected() {
+        let mechanism = ScramMechanism::Sha256;
+        let salted = mechanism.salted_password(b"secret", &[1], ITERATIONS.0);
+        let credential = mechanism.credential("a".to_owned(), vec![1_u8].into(), &salted, ITERATIONS.0);
+        let found = Some((std::sync::Arc::new(credential), Proof::of("a")));
+        let (mut client, first) = ClientExchange::begin(mechanism, ("a", false), "x");
+        let (server, challenge) = ServerExchange::begin(mechanism, &first, "y", |_, _| found).unwrap();
+        let last = String::from_utf8(client.respond("secret", &challenge).unwrap().unwrap()).unwrap();
+        assert!(server.finish(last.as_bytes()).is_ok());
+
+        let (unsigned, proof) = last.rsplit_once(",p=").unwrap();
+        let longer = STANDARD.encode([STANDARD.decode(proof).unwrap(), vec![0]].concat());
+        assert!(server.finish(format!("{unsigned},p={longer}").as_bytes()).is_err());
     }
 
     #[test]

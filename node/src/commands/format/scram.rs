@@ -45,6 +45,9 @@ pub(crate) fn parse(text: &str, random_salt: &[u8]) -> Result<Record, String> {
         Secret::Salted(salted) => salted,
         Secret::Password(password) => known.salted_password(password.as_bytes(), &salt, iterations),
     };
+    if let Err(reason) = known.check_lengths(&salt, &salted) {
+        return reject(format!("{reason}."));
+    }
     Ok(Record::UserScramCredential(known.credential(parts.name, salt.into(), &salted, iterations)))
 }
 
@@ -140,6 +143,18 @@ mod tests {
             BASE64_STANDARD.encode(&record.server_key),
             "wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU="
         );
+    }
+
+    #[test]
+    fn salt_and_salted_password_must_have_usable_lengths() {
+        let is_accepted = |mechanism: &str, salt: usize, salted: usize| {
+            let [salt, salted] = [salt, salted].map(|bytes| BASE64_STANDARD.encode(vec![1; bytes]));
+            credential(&format!("SCRAM-SHA-{mechanism}=[name=a,salt={salt},saltedpassword={salted}]")).is_ok()
+        };
+        assert!(is_accepted("256", 1024, 32) && is_accepted("512", 16, 64));
+        assert!(!is_accepted("256", 1025, 32));
+        assert!(!is_accepted("256", 16, 64));
+        assert!(!is_accepted("512", 16, 32));
     }
 
     #[test]

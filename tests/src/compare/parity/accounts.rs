@@ -163,7 +163,7 @@ fn upsertion(name: &str, mechanism: i8, iterations: i32) -> ScramCredentialUpser
         .with_mechanism(mechanism)
         .with_iterations(iterations)
         .with_salt("salt".into())
-        .with_salted_password("salted".into())
+        .with_salted_password(vec![7; if mechanism == 1 { 32 } else { 64 }].into())
 }
 
 fn deletion(name: &str, mechanism: i8) -> ScramCredentialDeletion {
