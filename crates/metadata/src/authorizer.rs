@@ -1,7 +1,7 @@
 //! Authorization, with the rules of Kafka's `StandardAuthorizer`.
 //!
 //! 1. Super users may do everything.
-//! 2. An ACL applies if it matches the resource, the principal (or `User:*`) and the host (exactly, by `*`,
+//! 2. An ACL applies if it matches the resource, the principal (or `User:*`) and the host (by address, by `*`,
 //!    or by CIDR range).
 //! 3. If such an ACL denies the operation, access is denied. A denial never extends to other operations.
 //! 4. If such an ACL allows the operation, access is allowed. Read, Write, Delete and Alter imply Describe,
@@ -139,17 +139,20 @@ pub fn is_address_range(host: &str) -> bool {
 /// deny ACL would be ignored.
 fn parse_range(text: &str) -> Option<IpNet> {
     let (address, length) = text.split_once('/')?;
-    let address = if address.contains(':') {
-        let address = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(address);
-        let address: Ipv6Addr = address.split('%').next()?.parse().ok()?;
-        // Java treats an IPv4-mapped address as IPv4.
-        address.to_ipv4_mapped().is_none().then_some(IpAddr::V6(address))?
-    } else {
-        // Parse each octet separately, because Rust's address parser rejects leading zeros.
-        let octets: Vec<u8> = address.split('.').map(|octet| octet.parse().ok()).collect::<Option<_>>()?;
-        IpAddr::from(<[u8; 4]>::try_from(octets).ok()?)
-    };
+    // Java treats an IPv4-mapped address as IPv4.
+    let address = parse_address(address).filter(|address| *address == address.to_canonical())?;
     IpNet::new(address, length.parse().ok()?).ok()
+}
+
+fn parse_address(text: &str) -> Option<IpAddr> {
+    if text.contains(':') {
+        let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+        return text.split('%').next()?.parse::<Ipv6Addr>().ok().map(IpAddr::V6);
+    }
+
+    // Parse each octet separately, because Rust's address parser rejects leading zeros.
+    let octets: Vec<u8> = text.split('.').map(|octet| octet.parse().ok()).collect::<Option<_>>()?;
+    <[u8; 4]>::try_from(octets).ok().map(IpAddr::from)
 }
 
 /// The client addresses that an ACL applies to.
@@ -161,8 +164,8 @@ enum Host {
 }
 
 impl Host {
-    /// Parses the host field of an ACL, or returns `None` if no client can match it. Kafka compares single
-    /// addresses as strings, so an address matches only if it is written in Java's notation.
+    /// Parses the host field of an ACL, or returns `None` if no client can match it. An address may be in any
+    /// notation, or an ACL that denies `::1` would be ignored.
     fn parse(text: &str) -> Option<Self> {
         if text == WILDCARD {
             return Some(Self::Any);
@@ -170,8 +173,7 @@ impl Host {
         if text.contains('/') {
             return parse_range(text).map(Self::Range);
         }
-        let address: IpAddr = text.parse().ok()?;
-        (java_address(address) == text).then_some(Self::Address(address))
+        parse_address(text).map(|address| Self::Address(address.to_canonical()))
     }
 
     fn has(&self, host: IpAddr) -> bool {

@@ -7,12 +7,19 @@ use protocol::messages::*;
 use super::TOPIC;
 use crate::api::fill::fill;
 
-/// Requires Describe on each topic.
+/// Requires Describe on each topic. Only a client with ClusterAction may ask as a replica, which also sees
+/// uncommitted records. Any other is treated as a consumer.
 pub(crate) fn list_offsets(
     access: &Access,
     _version: i16,
     request: &mut ListOffsetsRequest,
 ) -> Checked<ListOffsetsResponse> {
+    const CONSUMER: BrokerId = BrokerId(-1);
+    if request.replica_id != CONSUMER && access.may_also(Operation::ClusterAction, Resource::CLUSTER) {
+        return Checked::Allowed;
+    }
+    request.replica_id = CONSUMER;
+
     let denied = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Describe, Resource::topic(&topic.name), topic.partitions.len())
     });
@@ -85,4 +92,28 @@ pub(crate) fn describe_configs(
     request: &mut DescribeConfigsRequest,
 ) -> Checked<DescribeConfigsResponse> {
     access.describe_configs(request)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use metadata::authorizer::{Authorizer, Requester};
+
+    use super::*;
+
+    #[test]
+    fn list_offsets_as_a_replica_needs_cluster_action() {
+        let replica_id = |access: Access| {
+            let mut request = ListOffsetsRequest::default().with_replica_id(BrokerId(2));
+            list_offsets(&access, 1, &mut request).respond_with(ListOffsetsResponse::default);
+            request.replica_id.0
+        };
+        let no_acls = Arc::new(Authorizer::new(Arc::default(), []));
+        assert_eq!(
+            replica_id(Access::new(Some(no_acls), Requester::anonymous([127, 0, 0, 1].into()), 2)),
+            -1
+        );
+        assert_eq!(replica_id(Access::unlimited(2)), 2);
+    }
 }

@@ -196,3 +196,17 @@ fn cidr_ranges_are_parsed_as_in_apache_kafka() {
         assert_eq!(super::parse_range(text), range.map(|range| range.parse().unwrap()), "{text}");
     }
 }
+
+#[test]
+fn host_of_an_acl_matches_in_any_notation() {
+    for (text, client) in [
+        ("::1", "::1"),
+        ("[::1]", "::1"),
+        ("0:0:0:0:0:0:0:1", "::1"),
+        ("2001:DB8::0A", "2001:db8::a"),
+        ("::ffff:10.0.0.1", "10.0.0.1"),
+    ] {
+        assert_eq!(Host::parse(text), Some(Host::Address(client.parse().unwrap())), "{text}");
+    }
+    assert_eq!(Host::parse("localhost"), None);
+}
