@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use protocol::batch::{self, BatchBuilder};
 use protocol::compress::Codec;
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use protocol::messages::{ApiVersionsRequest, ProduceRequest, TransactionalId};
+use protocol::messages::{ApiVersionsRequest, ProduceRequest, ProduceResponse, TransactionalId};
 use uuid::Uuid;
 
 use super::session::{ParitySession, s};

@@ -169,3 +169,12 @@ fn replaying_the_log_restores_the_group() {
     let last = tombstones.into_iter().map(|record| world.group.apply(record)).last();
     assert_eq!(last, Some(Applied::IsGone));
 }
+
+#[test]
+fn each_alteration_of_offsets_has_a_new_epoch() {
+    let mut world = World::new(1);
+    let partitions = Partitions::from_iter([(TOPIC, 0)]);
+    let epochs =
+        [(); 2].map(|()| world.event(|group, view| Ok(group.alter_offsets(&partitions, view))).unwrap().0);
+    assert_eq!((epochs, world.group.epoch), ([2, 3], 3));
+}

@@ -471,7 +471,7 @@ fn member_is_described_with_the_tasks_that_it_has_yet_to_revoke() {
     world.beat("a", 2).unwrap();
     assert_eq!(world.count("a", Role::Active), 2);
 
-    let described = DESCRIBE;
+    let described = world.group.describe();
     let tasks = described.members[0].assignment.active_tasks.iter();
     assert_eq!(tasks.map(|ids| ids.partitions.len()).sum::<usize>(), 4);
 }

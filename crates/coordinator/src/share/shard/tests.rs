@@ -311,3 +311,22 @@ fn topic_deletion_does_not_scan_the_share_states_of_other_topics() {
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
     assert!(world.shard.entries.keys().eq([&other]));
 }
+
+#[test]
+fn delayed_initialization_does_not_undo_the_progress_of_its_epoch() {
+    let (mut world, key) = (World::new(), key(0));
+    let begin = |state_epoch, start_offset| StateRequest::Initialize { state_epoch, start_offset };
+    let mut start_after = |requests: &[StateRequest]| {
+        for request in requests {
+            world.send(&key, request).unwrap().unwrap();
+        }
+        world.fail_over();
+        world.state(&key).start_offset
+    };
+
+    assert_eq!(start_after(&[begin(1, 0), begin(1, 2)]), 2, "Kafka 4.4 alters offsets twice in one epoch");
+    for offset in 3..10 {
+        assert_eq!(start_after(&[write(0, offset, &[]), begin(1, 2)]), offset);
+    }
+    assert_eq!(start_after(&[begin(2, 1), begin(2, 0)]), 0);
+}
