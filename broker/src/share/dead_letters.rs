@@ -63,8 +63,16 @@ impl From<ErrorCode> for Failure {
     }
 }
 
-/// The offset, the key and the value of a record.
-type Original = (i64, Option<Vec<u8>>, Option<Vec<u8>>);
+/// The key and the value of a header.
+type Header = (Vec<u8>, Option<Vec<u8>>);
+
+/// The parts of a record that are copied.
+struct Original {
+    offset: i64,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    headers: Vec<Header>,
+}
 
 impl DeadLetterQueues {
     pub(crate) fn new(
@@ -269,8 +277,8 @@ fn succeeded(code: ErrorCode) -> Result<(), ErrorCode> {
 }
 
 /// Extracts the records at offsets `first..=last` from the batches in `bytes`, stopping early once the
-/// extracted records total [`ROUND_BYTES`]. Also returns the offset up to which the result is complete. A key
-/// or value above `max_bytes` is left out, because the dead-letter topic would not take it.
+/// extracted records total [`ROUND_BYTES`]. Also returns the offset up to which the result is complete. A key,
+/// value or list of headers above `max_bytes` is left out, because the dead-letter topic would not take it.
 fn originals(
     bytes: &[u8],
     first: i64,
@@ -291,9 +299,22 @@ fn originals(
             if (first..=last).contains(&offset) {
                 let [key, value] =
                     [record.key, record.value].map(|part| part.filter(|part| part.len() <= max_bytes));
-                size += record.size;
-                let copy = || (offset, key.map(<[u8]>::to_vec), value.map(<[u8]>::to_vec));
-                found.push(claim.allocate(size.min(ROUND_BYTES + 2 * max_bytes), copy)?);
+                let header_bytes = record.headers.clone().map(|header| {
+                    size_of::<Header>() + header.key.len() + header.value.map_or(0, <[u8]>::len)
+                });
+                let header_bytes = Some(header_bytes.sum::<usize>()).filter(|bytes| *bytes <= max_bytes);
+                let headers = header_bytes.map(|_| record.headers).into_iter().flatten();
+
+                size += record.size + header_bytes.unwrap_or(0);
+                let copy = || Original {
+                    offset,
+                    key: key.map(<[u8]>::to_vec),
+                    value: value.map(<[u8]>::to_vec),
+                    headers: headers
+                        .map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec)))
+                        .collect(),
+                };
+                found.push(claim.allocate(size.min(ROUND_BYTES + 3 * max_bytes), copy)?);
                 if size >= ROUND_BYTES {
                     return Ok((found, offset));
                 }
@@ -311,8 +332,8 @@ fn originals(
 
 /// Builds a batch of dead-letter records, and returns it with the last source offset that it covers. Stops
 /// early if the batch has reached [`ROUND_BYTES`], or if the next record would take it over `max_bytes`
-/// bytes. A record that is too large on its own is written without its value, and if necessary without its
-/// key.
+/// bytes. A record that is too large on its own is written without its value and headers, and if necessary
+/// without its key.
 fn batch_of(
     key: &ShareKey,
     topic: &str,
@@ -341,14 +362,18 @@ fn batch_of(
         let headers = headers.map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
         let bare = RecordData { key: None, value: None, headers: &headers };
 
-        // Look up the original record, to copy its key and value. If copying is disabled or the record is no
-        // longer in the log, the dead-letter record has only headers.
-        let original =
-            originals.binary_search_by_key(&offset, |(offset, ..)| *offset).ok().map(|at| &originals[at]);
-        let whole = original.map_or(bare, |(_, key, value)| RecordData {
+        // Look up the original record, to copy its key, value and headers. If copying is disabled or the
+        // record is no longer in the log, the dead-letter record has only the headers above.
+        let at = originals.binary_search_by_key(&offset, |original| original.offset);
+        let original = at.ok().map(|at| &originals[at]);
+        let copied = original.into_iter().flat_map(|original| &original.headers);
+        let copied = copied.map(|(key, value)| (&key[..], value.as_deref()));
+        let all: Vec<_> =
+            copied.filter(|(key, _)| headers.iter().all(|(own, _)| own != key)).chain(headers).collect();
+        let whole = original.map_or(bare, |Original { key, value, .. }| RecordData {
             key: key.as_deref(),
             value: value.as_deref(),
-            ..bare
+            headers: &all,
         });
 
         let fits = builder.size() + record_size(builder.count(), 0, &whole) <= max_bytes;
@@ -357,8 +382,8 @@ fn batch_of(
         }
 
         // A record that does not fit gets here only as the first of the batch. Write it anyway, so that every
-        // call makes progress, but drop its value and, if necessary, its key.
-        let keyed = RecordData { value: None, ..whole };
+        // call makes progress, but drop its value, its headers and, if necessary, its key.
+        let keyed = RecordData { key: whole.key, ..bare };
         let is_key_small = builder.size() + record_size(builder.count(), 0, &keyed) <= max_bytes;
         builder.push(
             now_ms,
@@ -373,4 +398,26 @@ fn batch_of(
         last = offset;
     }
     (builder.build(), last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copy_keeps_the_headers_that_do_not_clash_with_those_of_the_queue() {
+        let headers = [(&b"trace"[..], Some(&b"7"[..])), (&b"__dlq.errors.group"[..], Some(&b"old"[..]))];
+        let mut source = BatchBuilder::new(0);
+        source.push(0, &RecordData { key: None, value: Some(b"v"), headers: &headers });
+        let (originals, _) = originals(&source.build(), 0, 0, 1_000).unwrap();
+
+        let key = ShareKey { group: "g".into(), topic: uuid::Uuid::nil(), partition: 0 };
+        let letters = DeadLetters { first: 0, last: 0, deliveries: 1, is_rejected: true };
+        let (letter, _) = batch_of(&key, "t", letters, &originals, 1_000);
+
+        let batch = batch::batches(&letter).next().unwrap().unwrap();
+        let record = batch.records().unwrap().next().unwrap().unwrap();
+        let values = record.headers.map(|header| String::from_utf8_lossy(header.value.unwrap()));
+        assert_eq!(values.collect::<Vec<_>>().join("|"), "7|t|0|0|g|1|Offset rejected by client.");
+    }
 }

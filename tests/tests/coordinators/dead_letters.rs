@@ -166,3 +166,13 @@ fn a_dead_letter_topic_cannot_be_configured_while_the_feature_is_off() {
     );
     assert_eq!(wire.set_config(GROUP, "streams.num.warmup.replicas", Some("1")), ErrorCode::NONE);
 }
+
+#[test]
+fn dead_letter_topic_needs_a_valid_name() {
+    let node = Node::started(&[]);
+    let set = |name| node.wire().set_config(GROUP, "errors.deadletterqueue.topic.name", Some(name));
+    assert_eq!(
+        [set("dlq.a b"), set(QUEUE), set("")],
+        [ErrorCode::INVALID_CONFIG, ErrorCode::NONE, ErrorCode::NONE]
+    );
+}

@@ -403,11 +403,11 @@ fn validate_group(all: &BTreeMap<String, String>, layers: &Layers<'_>) -> Result
         }
     }
 
-    let reason = if all
-        .get("errors.deadletterqueue.topic.name")
-        .is_some_and(|name| name.trim().starts_with("__"))
-    {
+    let queue = all.get("errors.deadletterqueue.topic.name").map_or("", |name| name.trim());
+    let reason = if queue.starts_with("__") {
         "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'".to_owned()
+    } else if !queue.is_empty() && validate_topic_name(queue).is_err() {
+        format!("errors.deadletterqueue.topic.name: '{queue}' is not a valid topic name")
     } else if let Some(name) = all.get("streams.assignor.name").filter(|name| name.trim() != STREAMS_ASSIGNOR)
     {
         format!(
