@@ -299,7 +299,7 @@ fn originals(
             if (first..=last).contains(&offset) {
                 let [key, value] =
                     [record.key, record.value].map(|part| part.filter(|part| part.len() <= max_bytes));
-                let header_bytes = record.headers.clone().map(|header| {
+                let header_bytes = record.headers.map(|header| {
                     size_of::<Header>() + header.key.len() + header.value.map_or(0, <[u8]>::len)
                 });
                 let header_bytes = Some(header_bytes.sum::<usize>()).filter(|bytes| *bytes <= max_bytes);

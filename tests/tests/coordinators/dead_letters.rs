@@ -169,8 +169,11 @@ fn a_dead_letter_topic_cannot_be_configured_while_the_feature_is_off() {
 
 #[test]
 fn dead_letter_topic_needs_a_valid_name() {
-    let node = Node::started(&[]);
-    let set = |name| node.wire().set_config(GROUP, "errors.deadletterqueue.topic.name", Some(name));
+    let node = Node::prepared(Target::Ours, &[]);
+    node.format_as(&["--release-version", "4.4"]);
+    let node = node.started();
+    let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
+    let mut set = |name| wire.set_config(GROUP, "errors.deadletterqueue.topic.name", Some(name));
     assert_eq!(
         [set("dlq.a b"), set(QUEUE), set("")],
         [ErrorCode::INVALID_CONFIG, ErrorCode::NONE, ErrorCode::NONE]
