@@ -9,7 +9,7 @@ use protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use protocol::records::Record;
 
-use super::{View, placement, topics};
+use super::{View, placement, topic_names, topics};
 use crate::api_error::{ApiError, code_and_message};
 use crate::entropy::Entropy;
 use crate::event::Decision;
@@ -92,6 +92,9 @@ fn grow(
             "The topic {name} currently has {current} partition(s); {} would not be an increase.",
             request.count
         ));
+    }
+    if !topic_names::fits_directory(name, requested) {
+        return reject(format!("With {requested} partitions, the topic's name is too long for a directory."));
     }
 
     if COORDINATOR_TOPICS.contains(&name) {

@@ -13,6 +13,12 @@ pub(super) fn in_any_case(topics: &TopicsImage, name: &str) -> Option<String> {
     find_spelling(topics, name, |letter| [letter.to_ascii_lowercase(), letter.to_ascii_uppercase()])
 }
 
+/// Whether the last of `count` partitions has a directory name that file systems accept.
+pub(super) fn fits_directory(name: &str, count: usize) -> bool {
+    const MAX_FILE_NAME: usize = 255;
+    format!("{name}-{}", count.saturating_sub(1)).len() <= MAX_FILE_NAME
+}
+
 /// Finds an existing topic whose name is a variant of `name`. `forms` returns the two characters that may
 /// appear in a variant in place of each character of `name`.
 fn find_spelling(topics: &TopicsImage, name: &str, forms: impl Fn(char) -> [char; 2]) -> Option<String> {
@@ -41,6 +47,12 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+
+    #[test]
+    fn longest_topic_name_leaves_room_for_five_digits() {
+        let name = "t".repeat(249);
+        assert!(fits_directory(&name, 100_000) && !fits_directory(&name, 100_001));
+    }
 
     #[test]
     fn topic_names_that_differ_only_in_case_or_in_dots_and_underscores_collide() {

@@ -419,3 +419,19 @@ fn deleted_records_do_not_count_as_lag() {
     assert_eq!(join_and_fetch(&mut wire, "member", topic_id, 0), []);
     within(WAIT_TIMEOUT).until_value("no lag", || progress(&addresses), |done| *done == Some((10, 0)));
 }
+
+#[test]
+fn share_fetch_with_an_unknown_acquire_mode_is_rejected() {
+    let node = Node::fresh(Target::Ours, &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    let mut error = |share_acquire_mode| {
+        let request = ShareFetchRequest {
+            group_id: Some(GROUP.to_owned()),
+            member_id: Some("m".to_owned()),
+            share_acquire_mode,
+            ..ShareFetchRequest::default()
+        };
+        ErrorCode(wire.call(2, &request).expect("an answer").error_code)
+    };
+    assert_eq!([error(1), error(2)], [ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
+}
