@@ -60,6 +60,8 @@ use crate::wire::{Leaders, begin_response, put_node_endpoints};
 const BATCHES: i16 = 3;
 /// The first version with compact fields and tagged fields.
 const FLEXIBLE: i16 = 9;
+/// The first version whose transactional batches use transactions v2.
+const TRANSACTIONS_V2: i16 = 12;
 /// The client id of Kafka's own tools. They may write to internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
@@ -425,8 +427,11 @@ impl Appending<'_> {
 
     /// Whether appending this batch could leave an earlier batch of its producer behind for good.
     fn is_overtaking(&self, partition: (&ProducedTopic, i32), batch: &BatchHeader, log: &Log) -> bool {
+        // With transactions v2, the log itself requires sequence 0 of an unknown producer.
+        let is_v2 = || batch.is_transactional() && self.header.api_version >= TRANSACTIONS_V2;
         batch.has_producer_id()
             && batch.base_sequence != 0
+            && !is_v2()
             && log.producers().get(batch.producer_id).is_none()
             && self.ctx.replicas.rejected_batches.is_overtaking(partition, batch, log.log_end_offset() == 0)
     }
