@@ -53,6 +53,7 @@ use crate::metrics::{Flow, error_codes};
 use crate::replica::acks::PendingAck;
 use crate::replica::own_append::writable;
 use crate::replica::partition::Partition;
+use crate::verification::Protocol;
 use crate::verification::permits::{Permit, Permits};
 use crate::wire::{Leaders, begin_response, put_node_endpoints};
 
@@ -60,8 +61,6 @@ use crate::wire::{Leaders, begin_response, put_node_endpoints};
 const BATCHES: i16 = 3;
 /// The first version with compact fields and tagged fields.
 const FLEXIBLE: i16 = 9;
-/// The first version whose transactional batches use transactions v2.
-const TRANSACTIONS_V2: i16 = 12;
 /// The client id of Kafka's own tools. They may write to internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
@@ -428,7 +427,9 @@ impl Appending<'_> {
     /// Whether appending this batch could leave an earlier batch of its producer behind for good.
     fn is_overtaking(&self, partition: (&ProducedTopic, i32), batch: &BatchHeader, log: &Log) -> bool {
         // With transactions v2, the log itself requires sequence 0 of an unknown producer.
-        let is_v2 = || batch.is_transactional() && self.header.api_version >= TRANSACTIONS_V2;
+        let is_v2 = || {
+            batch.is_transactional() && Protocol::of_produce(self.header.api_version) == Protocol::Implicit
+        };
         batch.has_producer_id()
             && batch.base_sequence != 0
             && !is_v2()
