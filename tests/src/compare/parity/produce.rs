@@ -221,12 +221,17 @@ fn batches(session: &mut ParitySession) {
 
 fn send_batch(session: &mut ParitySession, version: i16, label: &str, records: &[u8]) {
     let response = session.ask(version, label, &to("p", records));
+    if label.contains("offset deltas wrong") {
+        make_up_for(session, response.as_ref(), &to("p", &keyed(&["a", "b", "c"])));
+    }
+}
 
-    // Kafka 4.4.0 appends this batch. Append as many records, so that the later offsets can be compared.
+/// Appends `substitute` if a batch that Kafka 4.4.0 accepts was rejected, so that later offsets can be compared.
+fn make_up_for(session: &mut ParitySession, response: Option<&ProduceResponse>, substitute: &ProduceRequest) {
     let is_appended =
         |response: &ProduceResponse| response.responses[0].partition_responses[0].error_code == 0;
-    if label.contains("offset deltas wrong") && !response.as_ref().is_some_and(is_appended) {
-        session.until(version, &to("p", &keyed(&["a", "b", "c"])), is_appended);
+    if !response.is_some_and(is_appended) {
+        session.until(9, substitute, is_appended);
     }
 }
 
@@ -290,7 +295,6 @@ fn idempotent(session: &mut ParitySession) {
     builder.push_pair(TIME, None, Some(b"v"));
     let transactional = builder.build();
     let steps: Vec<(&str, Vec<u8>)> = vec![
-        ("first at 5", batch(499, 0, 5, &["a"]).to_vec()),
         ("first", batch(500, 0, 0, &["a", "b"]).to_vec()),
         ("first again", batch(500, 0, 0, &["a", "b"]).to_vec()),
         ("first again, shorter", batch(500, 0, 0, &["a"]).to_vec()),
@@ -307,6 +311,10 @@ fn idempotent(session: &mut ParitySession) {
         ("epoch 2", batch(500, 2, 0, &["a"]).to_vec()),
         ("transactional", transactional.to_vec()),
     ];
+
+    let late_start = to("p-idem", &batch(499, 0, 5, &["a"]));
+    let response = session.ask(9, "idempotent first at 5", &late_start);
+    make_up_for(session, response.as_ref(), &late_start);
     for (label, records) in steps {
         session.ask(9, &format!("idempotent {label}"), &to("p-idem", &records));
     }
