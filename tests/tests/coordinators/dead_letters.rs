@@ -170,7 +170,7 @@ fn a_dead_letter_topic_cannot_be_configured_while_the_feature_is_off() {
 #[test]
 fn dead_letter_topic_needs_a_valid_name() {
     let node = Node::prepared(Target::Ours, &[]);
-    node.format_as(&["--release-version", "4.4"]);
+    node.format_as(&["--standalone", "--release-version", "4.4"]);
     let node = node.started();
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     let mut set = |name| wire.set_config(GROUP, "errors.deadletterqueue.topic.name", Some(name));
