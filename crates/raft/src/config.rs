@@ -17,7 +17,7 @@ pub struct Config {
     /// `controller.quorum.voters`; empty with a dynamic quorum. Ignored once the log or a snapshot has a
     /// voter set.
     pub static_voters: VoterSet,
-    /// `controller.quorum.bootstrap.servers`. If it is empty, the node asks the static voters for the leader.
+    /// `controller.quorum.bootstrap.servers`. The node asks these and the known voters for the leader.
     pub bootstrap_servers: Vec<Address>,
     /// The advertised controller listeners of this node. Empty if the node is only a broker.
     pub listeners: Vec<Endpoint>,

@@ -263,3 +263,20 @@ fn a_controller_joins_the_quorum_automatically() {
     let codes = [unregister(), unregister()].map(|answer| ErrorCode(answer.error_code));
     assert_eq!(codes, [ErrorCode::NONE, ErrorCode::CONTROLLER_ID_NOT_REGISTERED]);
 }
+
+/// The broker's file names only the controller that stops, as in a cluster that has grown from one controller.
+#[test]
+fn a_broker_finds_the_leader_while_its_only_bootstrap_server_is_down() {
+    Need::Minikafka.require();
+    let mut cluster = Cluster::start(Target::Ours, &QUORUM, Quorum::Dynamic(3), &[]);
+    let first = cluster.quorum(4).leader;
+    let only = format!("{LOOPBACK}:{}", cluster.node(first).controller_port());
+    cluster.node(4).set("controller.quorum.bootstrap.servers", Some(&only));
+    cluster.node_mut(4).restart();
+
+    cluster.node_mut(first).stop();
+    create(&cluster, "while-it-runs");
+
+    cluster.node_mut(4).restart();
+    create(&cluster, "after-its-restart");
+}

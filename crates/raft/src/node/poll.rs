@@ -6,7 +6,7 @@ use super::connections::Sent;
 use crate::effect::{Effect, Fault, Peer};
 use crate::log::Log;
 use crate::message::{FetchRequest, FetchSnapshotRequest, Request};
-use crate::replica::{Address, ReplicaKey};
+use crate::replica::{Address, Endpoint, ReplicaKey};
 
 impl<L: Log> Node<L> {
     /// Does everything that is due at `now_ms`.
@@ -209,7 +209,7 @@ impl<L: Log> Node<L> {
         self.send(peer, Sent::Fetch { offset: request.fetch_offset }, Request::Fetch(request));
     }
 
-    /// Fetches from a random bootstrap server, whose response says who the leader is.
+    /// Fetches from a random bootstrap server or voter, whose response says who the leader is.
     fn fetch_from_any(&mut self) {
         if self.connections.is_fetching() {
             return;
@@ -263,21 +263,26 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// The addresses to ask for the leader: the configured bootstrap servers, or else the voters. Excludes
-    /// this node.
+    /// The addresses to ask for the leader: the configured bootstrap servers, and the voters that this node
+    /// knows. The configuration alone is not enough, because the quorum may have changed since it was written.
+    /// Excludes this node.
     fn bootstrap_addresses(&self) -> Vec<Address> {
-        let own = self.config.listeners.iter().find(|endpoint| endpoint.name == self.config.listener_name);
-        let own = own.map(|endpoint| endpoint.address());
-        let others = |address: &Address| Some(address) != own.as_ref();
+        let address_in = |endpoints: &[Endpoint]| {
+            endpoints
+                .iter()
+                .find(|endpoint| endpoint.name == self.config.listener_name)
+                .map(Endpoint::address)
+        };
+        let own = address_in(&self.config.listeners);
+        let voters = self.voters().iter().filter_map(|voter| address_in(&voter.endpoints));
 
-        if !self.config.bootstrap_servers.is_empty() {
-            return self.config.bootstrap_servers.iter().filter(|address| others(address)).cloned().collect();
+        let mut addresses = Vec::new();
+        for address in self.config.bootstrap_servers.iter().cloned().chain(voters) {
+            if Some(&address) != own.as_ref() && !addresses.contains(&address) {
+                addresses.push(address);
+            }
         }
-
-        let endpoints = self.voters().iter().filter_map(|voter| {
-            voter.endpoints.iter().find(|endpoint| endpoint.name == self.config.listener_name)
-        });
-        endpoints.map(|endpoint| endpoint.address()).filter(others).collect()
+        addresses
     }
 
     pub(super) fn shut_down(&mut self) {

@@ -3,11 +3,9 @@
 use super::{Driver, config, unattached};
 use crate::{Input, QuorumState, RoleName, SendError};
 
-/// A follower of node 2, with a Fetch in flight. It asks no other node who leads.
+/// A follower of node 2, with a Fetch in flight. There is no other node to ask who leads.
 fn follower() -> Driver {
-    let bootstrap_servers = vec![super::endpoint(1).address()];
-    let config = crate::Config { bootstrap_servers, ..config() };
-    let driver = Driver::start(3, config, QuorumState { leader_id: Some(2), ..unattached() });
+    let driver = Driver::start(2, config(), QuorumState { leader_id: Some(2), ..unattached() });
     assert_eq!(driver.node.role(), RoleName::Follower);
     driver
 }
