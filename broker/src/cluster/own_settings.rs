@@ -2,9 +2,8 @@
 //!
 //! A dedicated controller often has a file without any setting for topics. Apache Kafka then creates topics
 //! with one replica and allows their deletion, whatever the brokers' files say. With eligible leader
-//! replicas, it also stores its own `min.insync.replicas` as the cluster's default.
-
-use std::path::Path;
+//! replicas, it also stores its own `min.insync.replicas` as the cluster's default. Our controller leaves that to
+//! the first broker whose file has a value.
 
 use metadata::MetadataImage;
 use metadata::config::StaticConfig;
@@ -20,8 +19,6 @@ use super::controller_channel::{ControllerChannel, Origin, send};
 use crate::config::BrokerSettings;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
-/// The file in a log directory with the last `min.insync.replicas` that [`raise_minimum_isr`] has applied.
-const APPLIED_FILE: &str = "applied-min-insync-replicas";
 /// In a new topic's number of partitions or replicas, this selects the default.
 pub(crate) const DEFAULT: i16 = -1;
 
@@ -41,35 +38,33 @@ pub(crate) fn complete_topic(topic: &mut CreatableTopic, settings: &BrokerSettin
     }
 }
 
-/// Raises the cluster's default to the file's `min.insync.replicas`. It does so once for each value in the
-/// file, so that what an operator sets afterwards survives a restart.
-pub(crate) async fn raise_minimum_isr(
+/// Stores the file's `min.insync.replicas` as the cluster's default if there is none, so that the controller
+/// tracks eligible leader replicas with it. A stored value is never replaced, because an operator may have set it.
+pub(crate) async fn store_minimum_isr(
     controller: &dyn ControllerChannel,
     file: &StaticConfig,
     image: &MetadataImage,
-    log_dir: &Path,
 ) -> Result<(), String> {
     let number = |text: &str| text.trim().parse::<i32>().ok();
     let own = file.original(MIN_INSYNC_REPLICAS).and_then(number);
     let Some(own) = own.filter(|own| *own > 1 && image.features.level(ELR_VERSION) > 0) else {
         return Ok(());
     };
-    let applied = log_dir.join(APPLIED_FILE);
-    if std::fs::read_to_string(&applied).is_ok_and(|text| number(&text) == Some(own)) {
-        return Ok(());
-    }
 
-    let stored =
-        image.configs.value(&ConfigResource::cluster_default(), MIN_INSYNC_REPLICAS).and_then(number);
-    if stored.is_some_and(|stored| stored < own) {
+    let Some(stored) = image.configs.value(&ConfigResource::cluster_default(), MIN_INSYNC_REPLICAS) else {
         set_default(controller, own).await?;
-        tracing::info!(
-            "Raised the cluster's default for {MIN_INSYNC_REPLICAS} to {own}, as in this broker's file"
+        tracing::info!("Stored this broker's {MIN_INSYNC_REPLICAS}={own} as the cluster's default");
+        return Ok(());
+    };
+
+    if number(stored).is_some_and(|stored| stored < own) {
+        tracing::warn!(
+            "The cluster's default {MIN_INSYNC_REPLICAS}={stored} overrides the {own} in this broker's file. To \
+             raise it, run: kafka-configs --alter --entity-type brokers --entity-default --add-config \
+             {MIN_INSYNC_REPLICAS}={own}"
         );
     }
-
-    net::tasks::run_blocking(|| storage::durable::replace(&applied, own.to_string().as_bytes()))
-        .map_err(|error| error.to_string())
+    Ok(())
 }
 
 async fn set_default(controller: &dyn ControllerChannel, minimum: i32) -> Result<(), String> {

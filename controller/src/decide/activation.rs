@@ -24,7 +24,7 @@ pub(super) fn activate(view: View<'_>, bootstrap: &[Record], in_transaction: boo
     }
 
     // If the bootstrap records have no metadata version, add the default one. If they enable eligible leader
-    // replicas (ELR), add the cluster-wide `min.insync.replicas` that ELR requires.
+    // replicas (ELR), add the cluster-wide `min.insync.replicas` that ELR uses.
     let mut records = bootstrap.to_vec();
     let level = |name: &str| {
         bootstrap.iter().find_map(|record| match record {

@@ -53,9 +53,16 @@ pub(super) fn elr_enabled(view: View<'_>) -> bool {
 }
 
 /// This node's static `min.insync.replicas`, which becomes the cluster default when ELR is enabled.
-pub(super) fn default_min_insync_replicas(view: View<'_>) -> String {
-    let value = view.rules.fixed.value(MIN_INSYNC_REPLICAS);
-    value.map_or_else(|| "1".to_owned(), |value| value.to_string())
+///
+/// A dedicated controller whose file lacks the key has none. A stored 1 would override the brokers' files, and
+/// could not be told from an operator's choice.
+pub(super) fn default_min_insync_replicas(view: View<'_>) -> Option<String> {
+    let file = &view.rules.fixed;
+    let is_dedicated = file.original("process.roles").is_some_and(|roles| !roles.contains("broker"));
+    if is_dedicated && file.original(MIN_INSYNC_REPLICAS).is_none() {
+        return None;
+    }
+    file.value(MIN_INSYNC_REPLICAS).map(|value| value.to_string())
 }
 
 pub(super) fn alter_incrementally(view: View<'_>, request: &IncrementalAlterConfigsRequest) -> Decision {

@@ -287,7 +287,7 @@ fn feature_records(view: View<'_>, update: &FeatureUpdateKey) -> Vec<Record> {
 }
 
 /// Returns a record that sets the cluster-wide `min.insync.replicas` to this controller's static value, or
-/// `None` if a cluster-wide value already exists. Eligible leader replicas (ELR) require one.
+/// `None` if it has none or a cluster-wide value already exists. Eligible leader replicas (ELR) use that value.
 pub(super) fn elr_min_isr_record(view: View<'_>) -> Option<Record> {
     let default = metadata::image::ConfigResource::cluster_default();
     if view.image.configs.value(&default, configs::MIN_INSYNC_REPLICAS).is_some() {
@@ -298,6 +298,6 @@ pub(super) fn elr_min_isr_record(view: View<'_>) -> Option<Record> {
         resource_type: resource_type::BROKER,
         resource_name: String::new(),
         name: configs::MIN_INSYNC_REPLICAS.to_owned(),
-        value: Some(configs::default_min_insync_replicas(view)),
+        value: Some(configs::default_min_insync_replicas(view)?),
     }))
 }

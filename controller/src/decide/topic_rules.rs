@@ -84,9 +84,14 @@ fn resolve(view: View<'_>, overrides: &dyn Overrides) -> Values {
     let may_be_unclean =
         overrides.get(UNCLEAN_ELECTION).is_none_or(|text| text.trim().eq_ignore_ascii_case("true"));
 
+    // Eligible leader replicas are safe only if no leader has a lower minimum than this controller. Without a
+    // stored value, each leader uses its own file, so this controller's file must not count.
+    let default = view.image.configs.value(&ConfigResource::cluster_default(), MIN_INSYNC_REPLICAS);
+    let is_minimum_shared = !elr_enabled(view) || default.or(overrides.get(MIN_INSYNC_REPLICAS)).is_some();
+
     with_layers(view, |layers| Values {
         min_insync_replicas: match value(layers, MIN_INSYNC_REPLICAS) {
-            Some(Value::Integer(value)) => usize::try_from(value).unwrap_or(1),
+            Some(Value::Integer(value)) if is_minimum_shared => usize::try_from(value).unwrap_or(1),
             _ => 1,
         },
         is_unclean_allowed: may_be_unclean

@@ -6,7 +6,9 @@
 mod script;
 
 use std::path::Path;
+use std::sync::Arc;
 
+use metadata::config::StaticConfig;
 use minikafka_controller::decide::Rules;
 use minikafka_controller::event::Event;
 use protocol::features::MetadataVersion;
@@ -444,4 +446,34 @@ fn difference(expected: &str, actual: &str) -> String {
     }
     lines.truncate(40);
     lines.join("\n")
+}
+
+/// A leader whose file lacks the minimum commits alone, so a replica that has left its ISR may lack records.
+#[test]
+fn controllers_own_minimum_isr_makes_no_replica_eligible_unless_it_is_stored() {
+    let file = [
+        ("process.roles", "controller"),
+        ("node.id", "9"),
+        ("controller.quorum.voters", "9@h:9093"),
+        ("controller.listener.names", "CONTROLLER"),
+        ("listeners", "CONTROLLER://h:9093"),
+        ("min.insync.replicas", "2"),
+    ];
+    let file = file.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let fixed = Arc::new(StaticConfig::new(file.into()).unwrap());
+
+    for (stored, expected) in [(None, "isr=[1] elr=[] "), (Some("2"), "isr=[1] elr=[2] ")] {
+        let mut world = World::new();
+        world.rules.fixed = Arc::clone(&fixed);
+        world.replay(&[Record::Config(ConfigRecord {
+            resource_type: 4,
+            resource_name: String::new(),
+            name: "min.insync.replicas".to_owned(),
+            value: stored.map(str::to_owned),
+        })]);
+
+        let commands =
+            ["broker 1 unfence", "broker 2 unfence", "create-topic t replicas=1,2", "heartbeat 2 want-fence"];
+        assert_after(&mut world, &commands, expected);
+    }
 }

@@ -122,8 +122,20 @@ fn a_brokers_file_holds_for_the_requests_that_it_forwards_to_a_dedicated_control
     assert_eq!(create(explicit.with_configs(vec![minimum])), (1, 1, Some("1".into())));
 
     assert_eq!(wire.delete_topic("orders").expect("a response"), ErrorCode::TOPIC_DELETION_DISABLED);
+}
 
-    // What an operator sets afterwards survives a restart.
+/// The operator sets the value that the controller would use without any setting.
+#[test]
+fn an_operators_minimum_isr_stays_when_a_broker_with_a_higher_one_restarts_or_is_added() {
+    let roles = [Role::Controller, Role::Broker, Role::Broker];
+    let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::KRAFT, &[]);
+    for id in [2, 3] {
+        cluster.node(id).set("min.insync.replicas", Some("2"));
+    }
+    cluster.format();
+    cluster.node_mut(1).start();
+    cluster.node_mut(2).start();
+
     let bootstrap = cluster.node(2).bootstrap();
     let configs = |words: &str| {
         let line = format!(
@@ -133,9 +145,14 @@ fn a_brokers_file_holds_for_the_requests_that_it_forwards_to_a_dedicated_control
             std::process::Command::new(minikafka_tests::setup::minikafka()).args(line.split(' ')).output();
         String::from_utf8(output.expect("the tool runs").stdout).expect("text")
     };
+    assert!(configs("--describe").contains(" min.insync.replicas=2 "));
     configs("--alter --add-config min.insync.replicas=1");
+
+    cluster.node_mut(3).start();
     cluster.node_mut(2).restart();
+
     assert!(configs("--describe").contains(" min.insync.replicas=1 "));
+    wait_for_line(cluster.node(3), 0, "min.insync.replicas=1 overrides the 2 in this broker's file");
 }
 
 /// Tutorials edit the voters of a sample file, and leave its `advertised.listeners`.

@@ -34,7 +34,7 @@ const SESSION_MS: i64 = 9_000;
 pub(crate) struct World {
     image: MetadataImage,
     liveness: Liveness,
-    rules: Rules,
+    pub(crate) rules: Rules,
     entropy: Entropy,
     now_ms: i64,
     incarnations: u64,
