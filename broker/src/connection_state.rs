@@ -56,6 +56,8 @@ pub struct ConnectionState {
     pub(crate) connected: Option<Arc<Connected>>,
     /// Under `dev` with racks, learns what the fetches of this connection are served.
     pub(crate) fetch_observer: Option<Arc<dyn FetchObserver>>,
+    /// Whether the connection can be a lifeline.
+    pub(crate) handshake: net::tcp::Handshake,
     /// In ZooKeeper mode, set if the end of this connection shows the end of another broker's process.
     pub(crate) lifeline: Option<Box<Lifeline>>,
     /// The client id of the latest request that was counted, and its counters.
@@ -111,6 +113,7 @@ impl ConnectionState {
             release: None,
             connected: None,
             fetch_observer: None,
+            handshake: info.handshake,
             lifeline: None,
             counted: None,
             _open: Some(open),
@@ -155,6 +158,7 @@ impl ConnectionState {
             release: None,
             connected: None,
             fetch_observer: None,
+            handshake: self.handshake,
             lifeline: None,
             counted: None,
             _open: None,

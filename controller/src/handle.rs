@@ -15,6 +15,7 @@ use metadata::config::{BrokerConfig, StaticConfig};
 use metadata::tokens::TokenLogins;
 use net::client::ClientLimits;
 use net::reach::lifeline::{EndedProcesses, Lifeline};
+use net::tcp::Handshake;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use protocol::acl::Operation;
@@ -199,12 +200,13 @@ impl ControllerHandle {
         header: &RequestHeader,
         body: &[u8],
         ends: [SocketAddr; 2],
+        handshake: Handshake,
         requester: &Requester,
     ) -> Option<Lifeline> {
         let request = protocol::guard::decode(header.api_version, body).ok()?;
         let access = || self.access(requester.clone(), header.api_key);
         self.ended_processes()
-            .accept(&request, ends, || access().may(Operation::ClusterAction, Resource::CLUSTER))
+            .accept(&request, ends, handshake, || access().may(Operation::ClusterAction, Resource::CLUSTER))
     }
 
     /// The processes of other nodes that are known to have ended.

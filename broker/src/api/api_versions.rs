@@ -43,8 +43,8 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
     if let Some(ended) = ctx.controller.ended_processes() {
         let is_node =
             || ctx.access(connection, header.api_key).may(Operation::ClusterAction, Resource::CLUSTER);
-        connection.lifeline =
-            ended.accept(&request, [connection.peer, connection.local], is_node).map(Box::new);
+        let ends = [connection.peer, connection.local];
+        connection.lifeline = ended.accept(&request, ends, connection.handshake, is_node).map(Box::new);
         if connection.lifeline.is_some() {
             return RequestOutcome::NoResponse;
         }

@@ -98,7 +98,9 @@ impl BrokerService {
         // The handlers need a connection, so create a local one that serves only this request.
         let localhost = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let principal = Arc::new(Principal::anonymous());
-        let info = ConnectionInfo { listener: "".into(), peer: localhost, local: localhost, principal };
+        let handshake = net::tcp::Handshake::Plain;
+        let info =
+            ConnectionInfo { listener: "".into(), peer: localhost, local: localhost, handshake, principal };
         let mut connection = ConnectionState::new(&info, None, OpenConnection::default());
 
         // `RequestOutcome::Early` means that the request cannot be handled yet. Wait, and dispatch it again.

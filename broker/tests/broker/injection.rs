@@ -30,7 +30,8 @@ struct Dev {
 impl Dev {
     fn of(broker: Arc<BrokerService>) -> Self {
         let (peer, principal) = (([127, 0, 0, 1], 1).into(), Arc::new(Principal::user("test")));
-        let info = ConnectionInfo { listener: "PLAINTEXT".into(), peer, local: peer, principal };
+        let handshake = net::tcp::Handshake::Plain;
+        let info = ConnectionInfo { listener: "PLAINTEXT".into(), peer, local: peer, handshake, principal };
         Self { connection: broker.open(&info), broker }
     }
 

@@ -20,6 +20,7 @@ use crate::platform;
 use crate::quotas::{Admission, Rejection};
 use crate::service::{ConnectionInfo, ConnectionSetup};
 use crate::tasks::{Tasks, contained};
+use crate::transport::tcp::Handshake;
 
 /// The length of the kernel's accept queue. With the usual 128, clients waited a second when many connected
 /// at once. The OS may apply a lower limit: macOS allows 128 unless `kern.ipc.somaxconn` is raised.
@@ -260,7 +261,14 @@ impl Listener {
             };
 
             let started = links::local_address(&stream.0).map(unmapped).and_then(|local| {
-                let info = ConnectionInfo { listener: name.clone(), peer, local, principal: nobody.clone() };
+                let handshake = Handshake::of(&stream.0);
+                let info = ConnectionInfo {
+                    listener: name.clone(),
+                    peer,
+                    local,
+                    handshake,
+                    principal: nobody.clone(),
+                };
                 start(stream, info, admission, &context, &tasks)
             });
             if let Err(e) = started {

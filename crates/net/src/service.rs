@@ -11,6 +11,7 @@ use security::sasl::server::Credentials;
 use tokio::time::Instant;
 
 use crate::outbox::Outbox;
+use crate::transport::tcp::Handshake;
 
 /// A response that is not ready yet. It resolves to one complete frame, or to `None` to close the connection.
 pub type PendingResponse = Pin<Box<dyn Future<Output = Option<Outbox>> + Send>>;
@@ -149,6 +150,8 @@ pub struct ConnectionInfo {
     pub peer: SocketAddr,
     /// The address of this machine that the client has connected to.
     pub local: SocketAddr,
+    /// Whether the TCP handshake had the mark of a lifeline.
+    pub handshake: Handshake,
     /// The client's principal. It is anonymous until a certificate or SASL authenticates the client.
     pub principal: Arc<Principal>,
 }

@@ -18,6 +18,7 @@ use metadata::image::ConfigResource;
 use net::dev::Leniency;
 use net::reach::lifeline::Lifeline;
 use net::tasks::Tasks;
+use net::tcp::Handshake;
 use net::{ConnectionInfo, ConnectionSetup, Outbox, RequestOutcome, RetainedMemory, Service};
 use protocol::old_versions::{Translation, is_old};
 use protocol::records::UserScramCredentialRecord;
@@ -40,6 +41,7 @@ pub(crate) struct ControllerConnectionState {
     broker: Option<BrokerConnection>,
     /// The addresses of the peer and of the listener.
     ends: [SocketAddr; 2],
+    handshake: Handshake,
     lifeline: Option<Lifeline>,
     /// The principal and host of the peer.
     requester: Requester,
@@ -54,6 +56,7 @@ impl ConnectionSetup for ControllerService {
             listener: info.listener.clone(),
             broker: None,
             ends: [info.peer, info.local],
+            handshake: info.handshake,
             lifeline: None,
             requester,
             retained_bytes: 0,
@@ -129,7 +132,8 @@ impl Service for ControllerService {
         // Track the connections that show whether another node is alive.
         state.broker = self.handle.record_heartbeat(&header, body, state.broker.take());
         if header.api_key == ApiKey::API_VERSIONS {
-            state.lifeline = self.handle.accept_lifeline(&header, body, state.ends, &state.requester);
+            state.lifeline =
+                self.handle.accept_lifeline(&header, body, state.ends, state.handshake, &state.requester);
             if state.lifeline.is_some() {
                 return RequestOutcome::NoResponse;
             }

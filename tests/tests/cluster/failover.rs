@@ -1,16 +1,23 @@
 //! Tests what a client notices when nodes die and return. `cargo xtask failover` measures the times. This test checks
 //! only what does not depend on the speed of the machine.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use bytes::BytesMut;
 use minikafka_tests::chaos::COMBINED;
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::failover::scene::{Fault, Rolled, Scene, Settings, StoodStill};
 use minikafka_tests::faults::relay::Relay;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{LOOPBACK, Target, WAIT_TIMEOUT};
-use minikafka_tests::wire::{Wire, batch, produce_request};
+use minikafka_tests::wire::{batch, produce_request};
+use net::tcp::Handshake;
+use protocol::Encodable;
 use protocol::messages::ApiVersionsRequest;
+use protocol::request::RequestHeader;
+use protocol::versions::ApiKey;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// A session timeout that never ends within a test.
 const SESSION: &str = "60000";
@@ -19,7 +26,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 
 minikafka_tests::in_both_modes!(
     a_killed_broker_fails_over_before_its_session_expires,
-    an_accepted_lifeline_gets_no_response,
+    a_lifeline_is_accepted_silently_and_only_with_the_nodes_own_handshake,
     a_frozen_broker_fails_over_when_its_session_expires,
     a_broker_behind_a_proxy_fails_over_only_when_its_session_expires,
     #[ignore = "needs Python"]
@@ -41,23 +48,45 @@ fn a_killed_broker_fails_over_before_its_session_expires(mode: Mode) {
     }
 }
 
+/// Sends the claim of a lifeline with the connection's true addresses, and then another request. Returns whether the
+/// first response is that to the other request.
+#[tokio::main(flavor = "current_thread")]
+async fn is_claim_accepted(address: SocketAddr, handshake: Handshake) -> bool {
+    let mut stream = net::tcp::connect_with(address, handshake).await.unwrap();
+    let plain = ApiVersionsRequest::default()
+        .with_client_software_name("test".into())
+        .with_client_software_version("1".into());
+    let claim = format!("2 7 {} {address}", stream.local_addr().unwrap());
+
+    for (correlation_id, request) in
+        [(1, plain.clone().with_unknown_tagged_field(20_000, claim.into())), (2, plain)]
+    {
+        let mut frame = BytesMut::new();
+        RequestHeader::put(ApiKey::API_VERSIONS, 3, correlation_id, None, &mut frame);
+        request.encode(&mut frame, 3).unwrap();
+        stream.write_u32(frame.len() as u32).await.unwrap();
+        stream.write_all(&frame).await.unwrap();
+    }
+
+    let _size = stream.read_i32().await.unwrap();
+    stream.read_i32().await.unwrap() == 2
+}
+
 /// If a node were killed before it has read a response, its kernel would reset the lifeline, which proves nothing.
-fn an_accepted_lifeline_gets_no_response(mode: Mode) {
+fn a_lifeline_is_accepted_silently_and_only_with_the_nodes_own_handshake(mode: Mode) {
     let cluster = Cluster::start(Target::Ours, &[Role::Combined], mode, &[]);
     let address = match mode {
         Mode::KRaft(_) => format!("{LOOPBACK}:{}", cluster.node(1).controller_port()),
         Mode::ZooKeeper(_) => cluster.node(1).bootstrap(),
     };
-    let mut wire = Wire::connect(&address).unwrap();
-    let plain = ApiVersionsRequest::default()
-        .with_client_software_name("test".into())
-        .with_client_software_version("1".into());
-    let claim = format!("2 7 {} {address}", wire.local_address().unwrap());
+    let address = address.parse().unwrap();
 
-    wire.send(3, &plain.clone().with_unknown_tagged_field(20_000, claim.into())).unwrap();
+    assert!(is_claim_accepted(address, Handshake::Marked));
 
-    // The call fails if the next response belongs to the claim.
-    assert_eq!(wire.call(3, &plain).unwrap().error_code, 0);
+    // This is what arrives from a transparent proxy that keeps the source port. Only Linux can have one on loopback.
+    if cfg!(target_os = "linux") {
+        assert!(!is_claim_accepted(address, Handshake::Plain));
+    }
 }
 
 /// Silence does not show that a process has ended. The controller and the broker both log why it was fenced.

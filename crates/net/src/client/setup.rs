@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use super::login::{self, within};
 use super::{ClientError, ClientLimits, Connection, Link};
 use crate::dns;
-use crate::transport::tcp;
+use crate::transport::tcp::{self, Handshake};
 
 impl Connection {
     /// Opens a connection, and requests the peer's API versions. The connection's task is spawned on the
@@ -51,8 +51,11 @@ impl Connection {
         let mut first_error = None;
 
         loop {
-            let connected =
-                async { connect(host, port, addresses.clone(), &unserved).await.map_err(failed(host, port)) };
+            let connected = async {
+                connect(host, port, addresses.clone(), &unserved, Handshake::Plain)
+                    .await
+                    .map_err(failed(host, port))
+            };
             let (stream, address) = match within(limits.connect_timeout, connected).await {
                 Ok(connected) => connected,
                 Err(error) => return Err(first_error.unwrap_or(error)),
@@ -95,7 +98,8 @@ pub(crate) struct OpenTransport {
     _link: Option<Link>,
 }
 
-/// Connects and authenticates. Like [`Connection::open`], it tries Java's form of the password too.
+/// Connects with a marked handshake, and authenticates. Like [`Connection::open`], it tries Java's form of the
+/// password too.
 #[cfg(feature = "server")]
 pub(crate) async fn open_transport(
     host: &str,
@@ -104,7 +108,9 @@ pub(crate) async fn open_transport(
 ) -> Result<OpenTransport, ClientError> {
     let open = async |limits: &ClientLimits| {
         let addresses = dns::resolve(host, port).await.map_err(failed(host, port))?;
-        let connected = async { connect(host, port, addresses, &[]).await.map_err(failed(host, port)) };
+        let connected = async {
+            connect(host, port, addresses, &[], Handshake::Marked).await.map_err(failed(host, port))
+        };
         let (socket, _) = within(limits.connect_timeout, connected).await?;
 
         let link = Link::of(&socket);
@@ -130,6 +136,7 @@ async fn connect(
     port: u16,
     addresses: Vec<SocketAddr>,
     unserved: &[SocketAddr],
+    handshake: Handshake,
 ) -> io::Result<(TcpStream, SocketAddr)> {
     let resolve_again = || async {
         let mut addresses = dns::resolve(host, port).await?;
@@ -139,7 +146,7 @@ async fn connect(
 
     #[cfg(feature = "server")]
     crate::dev::links::may_connect(port).await?;
-    tcp::connect_to_any(addresses, resolve_again).await
+    tcp::connect_to_any(addresses, handshake, resolve_again).await
 }
 
 #[cfg(test)]

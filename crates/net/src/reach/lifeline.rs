@@ -9,8 +9,9 @@
 //! does, because of two invariants:
 //!
 //! - A running node never closes a lifeline in order. It waits for the peer to close it, and then resets it.
-//! - A lifeline counts only if both sides see the same pair of addresses. Otherwise a proxy may be between
-//!   them, and its restart would look like the end of the process.
+//! - A lifeline counts only if no proxy is between its ends, whose restart would look like the end of the
+//!   process. Both sides must see the same pair of addresses. A transparent proxy can keep those, so the TCP
+//!   handshake must also have the node's [mark](Handshake::Marked).
 //!
 //! Without this proof, the timeouts apply. The claim is a tagged field of ApiVersions, which Apache Kafka
 //! ignores. An accepted claim gets no response, because a kernel resets a socket that is closed with unread
@@ -34,6 +35,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::client::{Backoff, ClientError, ClientLimits, open_transport};
 use crate::transport::Transport;
+use crate::transport::tcp::Handshake;
 
 /// Kafka numbers its own tags from 0.
 const CLAIM_TAG: i32 = 20_000;
@@ -86,12 +88,14 @@ impl EndedProcesses {
         &self,
         request: &ApiVersionsRequest,
         ends: [SocketAddr; 2],
+        handshake: Handshake,
         is_authorized: impl FnOnce() -> bool,
     ) -> Option<Lifeline> {
         let claim = std::str::from_utf8(request.unknown_tagged_fields.get(&CLAIM_TAG)?).ok()?;
         let mut words = claim.split(' ');
         let process = Incarnation { node_id: words.next()?.parse().ok()?, id: words.next()?.parse().ok()? };
-        if claim != encode_claim(process, ends) || !is_authorized() {
+        let is_direct = handshake == Handshake::Marked && claim == encode_claim(process, ends);
+        if !is_direct || !is_authorized() {
             return None;
         }
 
@@ -233,7 +237,7 @@ mod tests {
 
     fn accept(ended: &EndedProcesses, seen: [SocketAddr; 2], is_authorized: bool) -> Option<Lifeline> {
         let request = claim_request(encode_claim(PROCESS, ends("10.0.0.3:40000", "10.0.0.1:9093")));
-        ended.accept(&request, seen, || is_authorized)
+        ended.accept(&request, seen, Handshake::Marked, || is_authorized)
     }
 
     #[test]
@@ -245,6 +249,14 @@ mod tests {
         assert!(!counts("10.0.0.3:40000", "10.0.0.1:9093", false));
         assert!(!counts("10.0.0.3:40001", "10.0.0.1:9093", true), "a proxy beside the sender");
         assert!(!counts("10.0.0.3:40000", "10.0.0.1:19093", true), "a proxy beside the listener");
+    }
+
+    #[test]
+    fn lifeline_does_not_count_behind_a_proxy_that_keeps_both_addresses() {
+        let seen = ends("10.0.0.3:40000", "10.0.0.1:9093");
+        let request = claim_request(encode_claim(PROCESS, seen));
+
+        assert!(EndedProcesses::default().accept(&request, seen, Handshake::Plain, || true).is_none());
     }
 
     #[test]

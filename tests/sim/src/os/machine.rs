@@ -64,7 +64,7 @@ impl Kernel {
                 self.network.listeners.remove(&(self.processes[descriptor.process].machine, port));
                 backlog.into_iter().for_each(|end| self.abort_stream(end));
             }
-            Object::File(_) | Object::Socket(_) | Object::Poll(_) | Object::Waker | Object::Signals => {}
+            Object::File(_) | Object::Socket(..) | Object::Poll(_) | Object::Waker | Object::Signals => {}
         }
         Ok(())
     }

@@ -225,8 +225,8 @@ pub(super) struct Descriptor {
 
 pub(super) enum Object {
     File(OpenFile),
-    /// A socket that is neither listening nor connected, with the port that it is bound to.
-    Socket(u16),
+    /// A socket that is neither listening nor connected, with the port that it is bound to and its `TCP_MAXSEG`.
+    Socket(u16, Option<i32>),
     Listener(u16, VecDeque<EndId>),
     Stream(EndId),
     Poll(usize),
@@ -301,6 +301,8 @@ pub(super) struct End {
     pub(super) is_full: bool,
     /// Whether closing resets the connection (`SO_LINGER` of 0).
     pub(super) resets_on_close: bool,
+    /// The maximum segment size of the handshake.
+    pub(super) segment_size: i32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

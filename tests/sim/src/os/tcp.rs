@@ -26,10 +26,11 @@ const FULL_BUFFER_ODDS: u64 = 50;
 const FETCH: i16 = 1;
 const ZOOKEEPER_PORT: u16 = 2181;
 const FIRST_EPHEMERAL_PORT: usize = 20_000;
+const ETHERNET_SEGMENT_SIZE: i32 = 1460;
 
 impl Call {
     pub(super) fn listen(&mut self, fd: Fd) -> Result<(), Errno> {
-        let Object::Socket(port) = *self.object(fd)? else { return Err(Errno::INVAL) };
+        let Object::Socket(port, _) = *self.object(fd)? else { return Err(Errno::INVAL) };
         let machine = self.machine();
         if self.network.listeners.contains_key(&(machine, port)) {
             return Err(Errno::ADDRINUSE);
@@ -48,7 +49,10 @@ impl Call {
         let (client, id) = (self.machine(), self.network.ends.len());
         let port = u16::try_from(FIRST_EPHEMERAL_PORT + id / 2 % 40_000).unwrap();
         let from = SocketAddrV4::new(self.machines[client].address, port);
-        self.network.ends.extend([new_end(client, from, Some(fd)), new_end(server, to, None)]);
+        let Object::Socket(_, segment_size) = *self.object(fd)? else { return Err(Errno::INVAL) };
+        let segment_size = segment_size.unwrap_or(ETHERNET_SEGMENT_SIZE);
+        let ends = [new_end(client, from, Some(fd)), new_end(server, to, None)];
+        self.network.ends.extend(ends.map(|end| End { segment_size, ..end }));
 
         *self.object(fd)? = Object::Stream(id);
         self.transmit(id, Packet::Connect);
@@ -67,7 +71,7 @@ impl Call {
     pub(super) fn local_address(&mut self, fd: Fd) -> Result<SocketAddrV4, Errno> {
         let own = self.machines[self.machine()].address;
         match *self.object(fd)? {
-            Object::Socket(port) | Object::Listener(port, _) => Ok(SocketAddrV4::new(own, port)),
+            Object::Socket(port, _) | Object::Listener(port, _) => Ok(SocketAddrV4::new(own, port)),
             Object::Stream(end) => Ok(self.network.ends[end].address),
             _ => Err(Errno::NOTSOCK),
         }
@@ -144,6 +148,7 @@ fn new_end(machine: MachineId, address: SocketAddrV4, fd: Option<Fd>) -> End {
         has_peer_closed: false,
         is_full: false,
         resets_on_close: false,
+        segment_size: ETHERNET_SEGMENT_SIZE,
     }
 }
 

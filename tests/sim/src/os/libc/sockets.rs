@@ -11,7 +11,7 @@ use crate::os::state::{EndState, Object};
 
 intercept! {
     fn socket(family: c_int, _kind: c_int, _protocol: c_int) -> c_int => |call| {
-        if family == libc::AF_INET { Ok(call.add_descriptor(Object::Socket(0))) } else { Err(Errno::AFNOSUPPORT) }
+        if family == libc::AF_INET { Ok(call.add_descriptor(Object::Socket(0, None))) } else { Err(Errno::AFNOSUPPORT) }
     };
 
     fn socketpair(_family: c_int, _kind: c_int, _protocol: c_int, fds: *mut [c_int; 2]) -> c_int => |call| {
@@ -20,7 +20,7 @@ intercept! {
     };
 
     fn bind(fd: c_int, address: *const sockaddr_in, _length: socklen_t) -> c_int, if is_simulated(fd) => |call| {
-        *call.object(fd)? = Object::Socket(from_c(&*address).port());
+        *call.object(fd)? = Object::Socket(from_c(&*address).port(), None);
         Ok(0)
     };
 
@@ -48,20 +48,26 @@ intercept! {
         Ok(0)
     };
 
-    fn setsockopt(fd: c_int, level: c_int, name: c_int, _value: *const c_void, _length: socklen_t) -> c_int,
+    fn setsockopt(fd: c_int, level: c_int, name: c_int, value: *const c_int, _length: socklen_t) -> c_int,
         if is_simulated(fd) => |call| {
-        if let (libc::SOL_SOCKET, libc::SO_LINGER, &mut Object::Stream(end)) = (level, name, call.object(fd)?) {
-            call.network.ends[end].resets_on_close = true;
+        match (level, name, call.object(fd)?) {
+            (libc::SOL_SOCKET, libc::SO_LINGER, &mut Object::Stream(end)) => call.network.ends[end].resets_on_close = true,
+            (libc::IPPROTO_TCP, libc::TCP_MAXSEG, Object::Socket(_, segment_size)) => *segment_size = Some(value.read()),
+            _ => {}
         }
         Ok(0)
     };
 
     fn getsockopt(fd: c_int, level: c_int, name: c_int, value: *mut c_int, _length: *mut socklen_t) -> c_int,
         if is_simulated(fd) => |call| {
-        let (libc::SOL_SOCKET, libc::SO_ERROR, &mut Object::Stream(end)) = (level, name, call.object(fd)?) else {
-            panic!("socket option {name} of level {level} is not simulated");
-        };
-        value.write(if let EndState::Failed(errno) = call.network.ends[end].state { errno.raw_os_error() } else { 0 });
+        let Object::Stream(end) = *call.object(fd)? else { panic!("only a stream's options are simulated") };
+        let end = &call.network.ends[end];
+        value.write(match (level, name, end.state) {
+            (libc::SOL_SOCKET, libc::SO_ERROR, EndState::Failed(errno)) => errno.raw_os_error(),
+            (libc::SOL_SOCKET, libc::SO_ERROR, _) => 0,
+            (libc::IPPROTO_TCP, libc::TCP_MAXSEG, _) => end.segment_size,
+            _ => panic!("socket option {name} of level {level} is not simulated"),
+        });
         Ok(0)
     };
 
