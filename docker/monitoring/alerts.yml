@@ -7,6 +7,16 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} cannot be scraped" }
+      # The other rules need a running node. This one remembers a cluster for a day, and beyond that while it has targets.
+      - alert: KafkaClusterDown
+        expr: |
+          (
+            group by (job) (last_over_time(minikafka_build_info[1d]))
+            or group by (job) (ALERTS{alertname="KafkaClusterDown"} and on (job) up)
+          ) unless on (job) minikafka_build_info
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "No node of {{ $labels.job }} can be scraped" }
       - alert: KafkaNoActiveController
         expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount) != 1
         for: 1m

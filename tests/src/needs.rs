@@ -51,6 +51,8 @@ needs! {
     Curl = "curl",
     /// The command `openssl`.
     Openssl = "openssl",
+    /// `promtool`, which is a part of Prometheus.
+    Promtool = "promtool",
     /// Chromium and its driver.
     Chromium = "Chromium",
     /// Apache ZooKeeper.

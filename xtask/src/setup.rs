@@ -21,6 +21,7 @@ fn programs_of(need: Need) -> &'static [(&'static str, &'static str)] {
         Need::Kcat => &[("kcat", "kcat")],
         Need::Curl => &[("curl", "curl")],
         Need::Openssl => &[("openssl", "openssl")],
+        Need::Promtool => &[("promtool", "prometheus")],
         Need::Chromium => &[("chromedriver", "chromium-driver")],
         Need::ZooKeeper => {
             &[("java", "default-jdk-headless"), ("/usr/share/java/zookeeper.jar", "zookeeper")]
@@ -183,6 +184,7 @@ pub(crate) fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
         | Need::Curl
         | Need::Kcat
         | Need::Openssl
+        | Need::Promtool
         | Need::Chromium
         | Need::ZooKeeper
         | Need::ApacheNode

@@ -1,4 +1,4 @@
-//! The metrics that the panels of Grafana dashboards need.
+//! The metrics that the panels of Grafana dashboards need, and the alert rules.
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::kafka_tools::run_ours;
@@ -67,4 +67,16 @@ fn raft_metrics_tell_the_leader_from_its_followers() {
         }
         assert!((0.0..=1.0).contains(&value("kafkarequesthandlerpool_requesthandleravgidle_percent")));
     }
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn alert_rules_pass_their_tests() {
+    Need::Promtool.require();
+    let tests = minikafka_tests::setup::root().join("docker/monitoring/alerts.test.yml");
+
+    let output = std::process::Command::new("promtool").args(["test", "rules"]).arg(tests).output().unwrap();
+
+    let printed = [output.stdout, output.stderr].concat();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&printed));
 }
