@@ -60,6 +60,9 @@ pub enum Command {
         /// The new replication factor of those topics
         #[arg(long, value_name = "N", requires = "topic", value_parser = value_parser!(u16).range(1..))]
         replicas: Option<u16>,
+        /// Raise every smaller replication factor to this one, also those of the internal topics
+        #[arg(long, value_name = "N", conflicts_with = "replicas", value_parser = value_parser!(u16).range(1..))]
+        min_replicas: Option<u16>,
         /// Put cordoned brokers back into use, for example after a drain
         #[arg(long)]
         uncordon: bool,
@@ -135,11 +138,15 @@ impl Command {
             (Ok(admin), Self::Health { without, wait }) => {
                 check_health(&admin, &without.into_iter().collect(), wait.unwrap_or_default(), is_json).await
             }
-            (Ok(admin), Self::Balance { topic, replicas, uncordon, options }) => {
-                let (topics, replicas) = (topic.into_iter().collect(), replicas.map(usize::from));
-                options
-                    .run(&admin, Goal { topics, replicas, uncordons: uncordon, ..Goal::default() }, output)
-                    .await
+            (Ok(admin), Self::Balance { topic, replicas, min_replicas, uncordon, options }) => {
+                let goal = Goal {
+                    topics: topic.into_iter().collect(),
+                    replicas: replicas.map(usize::from),
+                    min_replicas: min_replicas.map_or_default(usize::from),
+                    uncordons: uncordon,
+                    ..Goal::default()
+                };
+                options.run(&admin, goal, output).await
             }
             (Ok(admin), Self::Drain { brokers, allow_rack_loss, options }) => {
                 let drained = brokers.into_iter().collect();

@@ -26,6 +26,8 @@ pub struct Goal {
     pub topics: BTreeSet<String>,
     /// Their new replication factor.
     pub replicas: Option<usize>,
+    /// Without `replicas`, the replication factor to which smaller ones are raised.
+    pub min_replicas: usize,
     /// Whether to plan as if no broker had a rack.
     pub ignores_racks: bool,
     /// Whether a drain may leave a partition in fewer racks.
@@ -294,7 +296,7 @@ fn assign(
 ) -> Result<(), Rejection> {
     let brokers = racks.concat();
     let placement = |Move { topic, from, .. }: &Move| {
-        let factor = goal.replicas.unwrap_or(from.len());
+        let factor = goal.replicas.unwrap_or(from.len().max(goal.min_replicas));
         let min_isr = snapshot.topics[topic].min_isr;
         if factor > brokers.len() {
             return Err(Rejection::TooFewBrokers { topic: topic.clone(), factor, brokers: brokers.len() });

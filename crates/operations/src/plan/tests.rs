@@ -171,6 +171,16 @@ fn running_reassignment_does_not_raise_the_replication_factor() {
 }
 
 #[test]
+fn minimum_of_replicas_raises_smaller_factors_and_keeps_larger_ones() {
+    let snapshot = Snapshot::with_racks("---").with_topic("small", &[[1]]).with_topic("large", &[[1, 2, 3]]);
+
+    let moves = plan(&snapshot, &Goal { min_replicas: 2, ..Goal::default() }).unwrap().moves;
+
+    let resized = moves.iter().filter(|step| step.to.len() != step.from.len());
+    assert_eq!(Vec::from_iter(resized.map(|step| (step.topic.as_str(), step.to.len()))), [("small", 2)]);
+}
+
+#[test]
 fn only_the_named_topics_move() {
     let snapshot = Snapshot::with_racks("---").with_topic("t", &[[1]]).with_topic("u", &[[2]; 6]);
     let goal = Goal { topics: ["t".into()].into(), replicas: Some(2), ..Goal::default() };
