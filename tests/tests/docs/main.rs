@@ -4,6 +4,7 @@
 //! [`the_examples_of_all_other_documentation_pages_succeed`] runs the remaining pages.
 
 mod dev_host;
+mod growing;
 mod links;
 mod markdown;
 mod operations;
@@ -93,7 +94,8 @@ parts! {
 /// Covers the pages that have no test of their own.
 #[test]
 fn the_examples_of_all_other_documentation_pages_succeed() {
-    for page in markdown::pages().iter().filter(|page| !PARTS.contains(&(page.path.as_str(), TOP))) {
+    let has_test = |path: &str| path == growing::PAGE || PARTS.contains(&(path, TOP));
+    for page in markdown::pages().iter().filter(|page| !has_test(&page.path)) {
         let blocks = blocks_of(page, TOP);
         if !blocks.is_empty() {
             run(&mut Terminal::open(), page, &blocks);
@@ -150,6 +152,16 @@ fn the_secured_cluster_serves_the_renewed_certificate_and_keeps_strangers_out() 
 
     let renewed = terminal.output_of("openssl x509 -in node-1/node.pem -noout -serial");
     assert!(terminal.printed().contains(&renewed), "{}", terminal.printed());
+
+    // Python's default context verifies this strictly.
+    terminal.run("openssl verify -x509_strict -CAfile ca.pem node-{1,2,3}/node.pem", "strict verification");
+
+    // The unit must list the exit code of a clean stop, or systemd reports a failure.
+    let text = std::fs::read_to_string(minikafka_tests::setup::root().join(&page.path)).unwrap();
+    let successes = text.lines().find_map(|line| line.strip_prefix("SuccessExitStatus=")).unwrap();
+    terminal.run("kill $!; code=0; wait $! || code=$?", "a clean stop");
+    let code = terminal.output_of("echo $code");
+    assert!(successes.split(' ').any(|success| success == code), "{code} is not among {successes}");
 
     assert!(!terminal.paste("echo secret | run_as alice kafka-console-producer --topic payments"));
     assert!(terminal.printed().contains("TopicAuthorizationException"), "{}", terminal.printed());
