@@ -724,9 +724,16 @@ async fn catch_up(
 
 /// Makes the `min.insync.replicas` of this broker's file hold. After a failure, the next start tries again.
 async fn apply_minimum_isr(ctx: &Context) {
+    let Some(online) = ctx.replicas.dirs().iter().find(|dir| !dir.is_offline()) else { return };
     let image = ctx.metadata.image();
-    if let Err(why) = own_settings::store_minimum_isr(&*ctx.controller, &ctx.config.properties, &image).await
-    {
+    let stored = own_settings::store_minimum_isr(
+        &*ctx.controller,
+        &ctx.config.properties,
+        &image,
+        online.dir.path(),
+        ctx.replicas.has_run_before,
+    );
+    if let Err(why) = stored.await {
         tracing::warn!(
             "Cannot make this broker's min.insync.replicas the cluster's default: {why}. Set it with kafka-configs"
         );

@@ -5,6 +5,8 @@
 //! replicas, it also stores its own `min.insync.replicas` as the cluster's default. Our controller leaves that to
 //! the first broker whose file has a value.
 
+use std::path::Path;
+
 use metadata::MetadataImage;
 use metadata::config::StaticConfig;
 use metadata::image::{ConfigResource, resource_type};
@@ -19,6 +21,8 @@ use super::controller_channel::{ControllerChannel, Origin, send};
 use crate::config::BrokerSettings;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+/// The file in a log directory with the `min.insync.replicas` that this broker has last started with.
+const APPLIED_FILE: &str = "applied-min-insync-replicas";
 /// In a new topic's number of partitions or replicas, this selects the default.
 pub(crate) const DEFAULT: i16 = -1;
 
@@ -38,12 +42,15 @@ pub(crate) fn complete_topic(topic: &mut CreatableTopic, settings: &BrokerSettin
     }
 }
 
-/// Stores the file's `min.insync.replicas` as the cluster's default if there is none, so that the controller
-/// tracks eligible leader replicas with it. A stored value is never replaced, because an operator may have set it.
+/// Makes the file's `min.insync.replicas` the cluster's default if there is none, or if the operator has raised
+/// it in the file of a broker that has run before. An unchanged file, or that of a new broker, never replaces a
+/// stored value, which may be the operator's later choice.
 pub(crate) async fn store_minimum_isr(
     controller: &dyn ControllerChannel,
     file: &StaticConfig,
     image: &MetadataImage,
+    log_dir: &Path,
+    has_run_before: bool,
 ) -> Result<(), String> {
     let number = |text: &str| text.trim().parse::<i32>().ok();
     let own = file.original(MIN_INSYNC_REPLICAS).and_then(number);
@@ -51,20 +58,27 @@ pub(crate) async fn store_minimum_isr(
         return Ok(());
     };
 
-    let Some(stored) = image.configs.value(&ConfigResource::cluster_default(), MIN_INSYNC_REPLICAS) else {
-        set_default(controller, own).await?;
-        tracing::info!("Stored this broker's {MIN_INSYNC_REPLICAS}={own} as the cluster's default");
-        return Ok(());
-    };
-
-    if number(stored).is_some_and(|stored| stored < own) {
-        tracing::warn!(
+    let applied = log_dir.join(APPLIED_FILE);
+    let is_unchanged = std::fs::read_to_string(&applied).is_ok_and(|text| number(&text) == Some(own));
+    let is_edited = has_run_before && !is_unchanged;
+    match image.configs.value(&ConfigResource::cluster_default(), MIN_INSYNC_REPLICAS).and_then(number) {
+        Some(stored) if stored >= own => {}
+        Some(stored) if !is_edited => tracing::warn!(
             "The cluster's default {MIN_INSYNC_REPLICAS}={stored} overrides the {own} in this broker's file. To \
              raise it, run: kafka-configs --alter --entity-type brokers --entity-default --add-config \
              {MIN_INSYNC_REPLICAS}={own}"
-        );
+        ),
+        _ => {
+            set_default(controller, own).await?;
+            tracing::info!("Stored this broker's {MIN_INSYNC_REPLICAS}={own} as the cluster's default");
+        }
     }
-    Ok(())
+
+    if is_unchanged {
+        return Ok(());
+    }
+    net::tasks::run_blocking(|| storage::durable::replace(&applied, own.to_string().as_bytes()))
+        .map_err(|error| error.to_string())
 }
 
 async fn set_default(controller: &dyn ControllerChannel, minimum: i32) -> Result<(), String> {

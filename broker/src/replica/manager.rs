@@ -103,6 +103,8 @@ pub(crate) struct ReplicaManager {
     pub(super) unclaimed_logs: Mutex<HashMap<TopicPartition, Vec<FoundLog>>>,
     /// Whether any log, when it was opened at startup, had lost records that had already been synced to disk.
     pub(crate) has_lost_records: bool,
+    /// Whether the log directories had a log or the marker of a clean shutdown at startup.
+    pub(crate) has_run_before: bool,
     unopened: Unopened,
     strays: Mutex<Strays>,
     /// The directories of deleted replicas that the last run has left, until their removal is scheduled.
@@ -195,6 +197,7 @@ impl ReplicaManager {
             unreadable_dirs: Vec::new(),
             by_name: DashMap::default(),
             by_id: DashMap::default(),
+            has_run_before: loaded.clean_epoch.is_some() || !loaded.logs.is_empty(),
             unclaimed_logs: Mutex::new(loaded.logs),
             has_lost_records: loaded.has_lost,
             future_logs: Mutex::new(loaded.copies),

@@ -126,7 +126,7 @@ fn a_brokers_file_holds_for_the_requests_that_it_forwards_to_a_dedicated_control
 
 /// The operator sets the value that the controller would use without any setting.
 #[test]
-fn an_operators_minimum_isr_stays_when_a_broker_with_a_higher_one_restarts_or_is_added() {
+fn an_operators_minimum_isr_stays_until_the_operator_edits_a_brokers_file() {
     let roles = [Role::Controller, Role::Broker, Role::Broker];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::KRAFT, &[]);
     for id in [2, 3] {
@@ -153,6 +153,10 @@ fn an_operators_minimum_isr_stays_when_a_broker_with_a_higher_one_restarts_or_is
 
     assert!(configs("--describe").contains(" min.insync.replicas=1 "));
     wait_for_line(cluster.node(3), 0, "min.insync.replicas=1 overrides the 2 in this broker's file");
+
+    cluster.node(2).set("min.insync.replicas", Some("3"));
+    cluster.node_mut(2).restart();
+    assert!(configs("--describe").contains(" min.insync.replicas=3 "));
 }
 
 /// Tutorials edit the voters of a sample file, and leave its `advertised.listeners`.

@@ -49,7 +49,7 @@ pub(crate) struct Loaded {
     /// The directories of deleted replicas.
     pub(super) deleted: Vec<PathBuf>,
     /// The broker epoch at the last stop, if it was clean in every directory.
-    clean_epoch: Option<i64>,
+    pub(super) clean_epoch: Option<i64>,
     /// Whether any log has lost records that had already been synced to disk.
     pub(super) has_lost: bool,
     /// The error message for a log that has a valid batch in a format that this release cannot read. If this
