@@ -32,11 +32,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use protocol::memory::{self, Claim, Retry, SMALL_BYTES};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
-use self::large_request::within_memory;
+use self::large_request::{Unclaimed, within_memory};
 use self::timeouts::{Held, Missing, Timeouts};
 use self::totals::Totals;
 use crate::budget::in_use::CountedSocket;
@@ -72,6 +73,8 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The reason for closing a connection when the service produces no response.
 const CANNOT_RESPOND: &str = "cannot respond to the request";
+/// The reason for closing a connection whose peer has left a large request behind.
+const LEFT_WHILE_WAITING: &str = "the peer disconnected while its request was waiting for memory";
 
 /// The connection limits that all listeners of a broker or controller share.
 pub struct Bounds {
@@ -239,6 +242,7 @@ async fn serve<S: Service, R>(
         frames,
         granted: 0,
         short_since: None,
+        retry: None,
         _socket: CountedSocket::new(),
         retained,
         is_admitted: false,
@@ -300,6 +304,8 @@ struct Connection<S: Service> {
     granted: usize,
     /// Since when the process has had too little free memory for the first frame.
     short_since: Option<Instant>,
+    /// The failed attempts to claim the memory for handling the first frame.
+    retry: Option<Box<Retry>>,
     _socket: CountedSocket,
     /// The memory of parked requests and unsent responses.
     retained: Account,
@@ -422,7 +428,13 @@ impl<S: Service> Connection<S> {
     /// Checks the timeouts. Returns the time of the next check, or `None` if the connection is idle and
     /// should be closed.
     fn check(&mut self, now: Instant) -> Result<Option<Instant>, End> {
-        self.check_memory(now, 1.0)?;
+        self.check_memory(now, 1.0, Pressure::None)?;
+
+        // Only records are worth their memory if nobody waits for the response.
+        let is_large_wait = self.read.memory() > SMALL_BYTES && self.missing() == Missing::Memory;
+        if is_large_wait && !self.read.starts_with_produce() && self.is_abandoned() {
+            return Err(End::Rejected(LEFT_WHILE_WAITING.to_owned()));
+        }
 
         let deadline = self.deadline();
         // Close an abandoned connection only after the idle timeout, because a producer with `acks=0` may
@@ -438,14 +450,15 @@ impl<S: Service> Connection<S> {
 
     /// Checks the timeouts for slow peers, and releases memory that other connections need. An error closes
     /// the connection. `sent` is the fraction of the outbox that has been sent, or 1 if no send is in
-    /// progress.
-    fn check_memory(&mut self, now: Instant, sent: f64) -> Result<(), End> {
+    /// progress. `on_outbox` is the pressure from claimants of the process's memory.
+    fn check_memory(&mut self, now: Instant, sent: f64, on_outbox: Pressure) -> Result<(), End> {
         let held = |account: &Account, done| {
             account.is_counted().then(|| Held { pressure: account.pressure(), done })
         };
         let received =
             self.read.len() as f64 / self.read.first_frame_bytes().max(self.read.len()).max(1) as f64;
         let (frame, retained) = (held(&self.frames, received), held(&self.retained, sent));
+        let retained = retained.map(|held| Held { pressure: held.pressure.max(on_outbox), ..held });
 
         // If this node is delaying the frame, the peer is not at fault, and closing could lose records. The
         // timeout still applies to the one connection that may exceed the memory limit, because other
@@ -601,13 +614,13 @@ impl<S: Service> Connection<S> {
             } else if !self.service.may_overtake(frame) {
                 // This wait is parked behind the pending requests, so the frame is retried after they
                 // complete.
-                RequestOutcome::Early(Box::pin(std::future::ready(())))
+                Ok(RequestOutcome::Early(Box::pin(std::future::ready(()))))
             } else {
                 // Use a separate outbox, because the responses of the parked requests must be sent first.
                 let mut out = Outbox::new();
                 let outcome =
                     within_memory(frame, |frame| self.service.call(&mut self.session, frame, &mut out));
-                if matches!(outcome, RequestOutcome::Responded) {
+                if matches!(outcome, Ok(RequestOutcome::Responded)) {
                     self.parked_bytes += out.memory();
                     self.parked.push_back(Parked::Responded(out));
                 }
@@ -616,15 +629,17 @@ impl<S: Service> Connection<S> {
             self.granted = 0;
             self.timeouts.frame_moved_on();
 
+            self.read.set_waiting(outcome.is_err());
+            let outcome = match outcome {
+                Ok(outcome) => outcome,
+                Err(unclaimed) => return self.wait_for_memory(size, &unclaimed),
+            };
+            self.retry = None;
+
             match outcome {
                 RequestOutcome::Responded | RequestOutcome::NoResponse => {}
                 RequestOutcome::Early(wait) => {
-                    self.read.put_back(size);
-                    self.hold(wait);
-                    if let Some(Parked::Pending(_, resources)) = self.parked.back_mut() {
-                        // Keep the service's wait handle, so that a disconnect can be reported through it.
-                        resources.wait = self.service.retained(&mut self.session).wait;
-                    }
+                    self.postpone(size, wait);
                     return Ok(false);
                 }
                 RequestOutcome::Pending(response) => self.park(response),
@@ -647,6 +662,38 @@ impl<S: Service> Connection<S> {
         }
 
         Ok(!matches!(self.read.front(self.bounds.limits.request_bytes), Front::Partial))
+    }
+
+    /// Puts back the frame that was just taken, until the service's `wait` completes.
+    fn postpone(&mut self, size: usize, wait: impl Future<Output = ()> + Send + 'static) {
+        self.read.put_back(size);
+        self.hold(wait);
+        if let Some(Parked::Pending(_, resources)) = self.parked.back_mut() {
+            // Keep the service's wait handle, so that a disconnect can be reported through it.
+            resources.wait = self.service.retained(&mut self.session).wait;
+        }
+    }
+
+    /// Puts back the frame that was just taken for another attempt, or closes the connection if waiting is useless.
+    #[cold]
+    fn wait_for_memory(&mut self, size: usize, unclaimed: &Unclaimed) -> Result<bool, End> {
+        let pause = match self.is_abandoned() {
+            true => Err(LEFT_WHILE_WAITING.to_owned()),
+            false => unclaimed.next_pause(self.retry.get_or_insert_default(), size),
+        };
+
+        match pause {
+            Ok(pause) => {
+                self.read.put_back(size);
+                self.hold(tokio::time::sleep(pause));
+                Ok(false)
+            }
+            Err(reason) => {
+                // The buffer is about to be freed, so others should wait for it.
+                self.read.set_waiting(false);
+                self.reject(reason)
+            }
+        }
     }
 
     /// Parks the request that was just handled.
@@ -713,9 +760,15 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Sends the rest of the outbox, which counts against the memory budget until it has been sent.
+    /// Sends the rest of the outbox, which counts against the memory budget until it has been sent. A large
+    /// outbox also has a claim, so that other work waits for it. While work does, the peer must read steadily.
     async fn flush_slowly(&mut self, mut sent: Sent, cancelled: &mut Cancellation) -> Result<(), End> {
         let (all, mut next_check) = (self.out.unsent(), Instant::now() + self.timeouts.short_period());
+        let mut claim = Claim::new();
+        claim.record(self.out.buffer().len());
+        let is_large = self.out.buffer().len() > SMALL_BYTES;
+        let mut shortages = memory::shortages();
+
         while !matches!(sent, Sent::All) {
             let unsent = self.out.unsent();
             if matches!(sent, Sent::Blocked) {
@@ -737,7 +790,9 @@ impl<S: Service> Connection<S> {
             let now = Instant::now();
             if now >= next_check {
                 next_check = now + self.timeouts.short_period();
-                self.check_memory(now, all.saturating_sub(unsent) as f64 / all.max(1) as f64)?;
+                let is_needed = std::mem::replace(&mut shortages, memory::shortages()) != shortages;
+                let pressure = if is_large && is_needed { Pressure::Much } else { Pressure::None };
+                self.check_memory(now, all.saturating_sub(unsent) as f64 / all.max(1) as f64, pressure)?;
                 if now >= self.deadline() {
                     return Err(End::Rejected("the peer is not reading its responses".to_owned()));
                 }

@@ -11,6 +11,7 @@ use std::io;
 
 use protocol::frame::{BadSize, RecordCutter, frame_size};
 use protocol::memory::Claim;
+use protocol::versions::ApiKey;
 
 use crate::budget::OWN_BYTES;
 use crate::pool::{self, BUFFER_BYTES};
@@ -63,6 +64,16 @@ impl ReadBuffer {
 
     pub(crate) fn memory(&self) -> usize {
         self.data.len()
+    }
+
+    /// Tells other claimants whether the first frame waits for memory, so that they do not wait for this buffer.
+    pub(crate) fn set_waiting(&mut self, is_waiting: bool) {
+        self.claim.set_waiting(is_waiting);
+    }
+
+    /// Returns whether the first frame is a Produce request.
+    pub(crate) fn starts_with_produce(&self) -> bool {
+        self.data[self.start..self.end].get(4..6) == Some(&ApiKey::PRODUCE.to_be_bytes())
     }
 
     /// Returns the declared size of the first frame, including its size field, or 0 if that field is

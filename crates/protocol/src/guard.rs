@@ -22,6 +22,7 @@ use bytes::{Buf, Bytes};
 use kafka_protocol::protocol::buf::ByteBuf;
 use kafka_protocol::protocol::{Decodable, Request as KafkaRequest};
 
+use crate::memory::Shortage;
 use crate::schema::field::{Field, Shape};
 use crate::schema::requests;
 use crate::versions::{self, Api, ApiKey};
@@ -71,6 +72,18 @@ pub struct Checked {
     pub decoded_bytes: usize,
 }
 
+impl Checked {
+    /// Estimates the memory for handling the request, and for a response that has one entry for each of its entries.
+    pub fn handling_bytes(&self) -> usize {
+        // A request's strings and bytes are copied for decoding, into the node's state, and into the response.
+        const COPIES: usize = 3;
+        // A handler's state and response for an entry, such as a partition, are this many times the decoded entry.
+        const ENTRY_FACTOR: usize = 7;
+
+        COPIES * self.body_len + ENTRY_FACTOR * self.decoded_bytes
+    }
+}
+
 /// Why a request must not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GuardError {
@@ -97,6 +110,9 @@ pub enum GuardError {
         /// What decoding would allocate, in bytes.
         decoded_bytes: usize,
     },
+    /// The memory for the translation of an old version is not free.
+    #[error(transparent)]
+    Shortage(#[from] Shortage),
 }
 
 /// Checks the body of a request before it is decoded in `version`. The body is everything after the header.

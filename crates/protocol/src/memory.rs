@@ -1,14 +1,17 @@
 //! The one budget for large memory, which the whole process shares.
 //!
-//! Everything that can hold a whole batch has a [`Claim`], and asks it before each allocation: the buffer of a
-//! request or response, a read from a segment, the decompressors, and the copiers and converters of batches.
+//! Everything that can hold a whole batch or a long response has a [`Claim`], and asks it before each allocation: the
+//! buffer of a request or response, a read from a segment, the decompressors, and the copiers and converters of batches.
 //! Their callers need not do anything but handle the [`Shortage`], usually by trying again later.
 //!
 //! What is in use is measured, so work is refused only if it really does not fit. A measurement cannot see
 //! memory that is about to be allocated, so a claim also counts until its owner has written to the memory.
 //!
 //! Invariants: two claims never count on the same bytes. Up to [`SMALL_BYTES`], a claim is free and cannot fail.
-//! Without [`set_limit`], as in a client, no claim fails.
+//! Without [`set_limit`], as in a client, no claim fails. Nobody waits for a claim whose owner waits for memory
+//! ([`Retry`]).
+
+mod retry;
 
 use std::cell::Cell;
 use std::io;
@@ -16,6 +19,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+
+pub use self::retry::Retry;
 
 /// Buffers of up to this size come out of the margin. Other limits bound how many there are.
 pub const SMALL_BYTES: usize = 2 << 20;
@@ -32,6 +37,8 @@ const REPLICATION_MARGIN_PART: usize = 32;
 static LEDGER: Mutex<Ledger> = Mutex::new(Ledger::UNLIMITED);
 /// A copy of the ledger's limit, which responses read without waiting for a measurement.
 static LIMIT_BYTES: AtomicUsize = AtomicUsize::new(usize::MAX);
+/// See [`shortages`].
+static SHORTAGES: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     /// See [`essential`].
@@ -70,6 +77,8 @@ struct Ledger {
     limit: Limit,
     /// The number of claims above [`SMALL_BYTES`].
     claims: usize,
+    /// The part of `claims` whose owners wait for more memory.
+    waiting_claims: usize,
     claimed_bytes: usize,
     /// The part of `claimed_bytes` that may not have been written to yet.
     promised_bytes: usize,
@@ -79,6 +88,7 @@ impl Ledger {
     const UNLIMITED: Self = Self {
         limit: Limit { bytes: usize::MAX, in_use: || None, trim: || () },
         claims: 0,
+        waiting_claims: 0,
         claimed_bytes: 0,
         promised_bytes: 0,
     };
@@ -107,7 +117,18 @@ impl Ledger {
         self.promised_bytes -= std::mem::take(&mut claim.promised_bytes);
     }
 
+    fn set_waiting(&mut self, claim: &mut Claim, is_waiting: bool) {
+        self.waiting_claims -= usize::from(claim.is_waiting);
+        claim.is_waiting = is_waiting && claim.bytes > 0;
+        self.waiting_claims += usize::from(claim.is_waiting);
+    }
+
+    fn working_claims(&self) -> usize {
+        self.claims - self.waiting_claims
+    }
+
     fn release(&mut self, claim: &mut Claim) {
+        self.set_waiting(claim, false);
         self.end_promise(claim);
         self.claims -= usize::from(claim.bytes > 0);
         self.claimed_bytes -= std::mem::take(&mut claim.bytes);
@@ -144,6 +165,16 @@ pub fn claims() -> usize {
     ledger().claims
 }
 
+/// The number of large claims whose owners do not wait for memory. Only these are worth waiting for.
+pub fn working_claims() -> usize {
+    ledger().working_claims()
+}
+
+/// How many claims have failed so far. A change shows that some work needs memory.
+pub fn shortages() -> usize {
+    SHORTAGES.load(Ordering::Relaxed)
+}
+
 /// Runs work that a node cannot do without, such as loading its own state. Its claims count, but never fail.
 pub fn essential<T>(work: impl FnOnce() -> T) -> T {
     let before = IS_ESSENTIAL.replace(true);
@@ -167,6 +198,7 @@ pub struct Claim {
     bytes: usize,
     promised_bytes: usize,
     is_for_replication: bool,
+    is_waiting: bool,
 }
 
 impl Claim {
@@ -177,7 +209,7 @@ impl Claim {
 
     /// An empty claim that may use most of the margin.
     pub fn for_replication() -> Self {
-        Self { bytes: 0, promised_bytes: 0, is_for_replication: true }
+        Self { bytes: 0, promised_bytes: 0, is_for_replication: true, is_waiting: false }
     }
 
     /// Raises the claim to `total` bytes, for memory that is allocated gradually. The owner must write to them
@@ -198,6 +230,24 @@ impl Claim {
         Ok(allocated)
     }
 
+    /// Raises the claim to `total` bytes that the owner has already written to, whether or not they were free.
+    #[inline]
+    pub fn record(&mut self, total: usize) {
+        if total > self.bytes.max(SMALL_BYTES) {
+            let mut ledger = ledger();
+            ledger.grant(self, total - self.bytes);
+            ledger.end_promise(self);
+        }
+    }
+
+    /// Tells other claimants whether the owner waits for more memory, and keeps this claim until then.
+    #[inline]
+    pub fn set_waiting(&mut self, is_waiting: bool) {
+        if self.bytes > 0 && self.is_waiting != is_waiting {
+            ledger().set_waiting(self, is_waiting);
+        }
+    }
+
     /// Ties the claim to its buffer, so that they end together.
     pub fn attach(self, buffer: Vec<u8>) -> Bytes {
         if self.bytes == 0 { buffer.into() } else { Bytes::from_owner(Claimed { buffer, _claim: self }) }
@@ -215,6 +265,7 @@ impl Claim {
 
             let free_bytes = ledger.free_bytes(margin_part);
             if more > free_bytes && !IS_ESSENTIAL.get() {
+                SHORTAGES.fetch_add(1, Ordering::Relaxed);
                 return Err(Shortage { free_bytes });
             }
         }
@@ -283,6 +334,21 @@ mod tests {
 
         ledger.release(&mut claim);
         assert_eq!(ledger.free_bytes(MARGIN_PART) / MIB, 112);
+    }
+
+    #[test]
+    fn claim_whose_owner_waits_is_not_worth_waiting_for() {
+        let mut ledger = ledger_of_128_mib(|| None);
+        let mut claims = [Claim::new(), Claim::new()];
+        claims.iter_mut().for_each(|claim| ledger.grant(claim, 10 * MIB));
+
+        ledger.set_waiting(&mut claims[0], true);
+        assert_eq!(ledger.working_claims(), 1);
+        ledger.set_waiting(&mut claims[1], true);
+        assert_eq!(ledger.working_claims(), 0);
+
+        claims.iter_mut().for_each(|claim| ledger.release(claim));
+        assert_eq!((ledger.claims, ledger.waiting_claims), (0, 0));
     }
 
     #[test]

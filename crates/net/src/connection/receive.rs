@@ -93,12 +93,19 @@ impl<S: Service> Connection<S> {
         let rest_fits = Claim::new().cover(frame.saturating_sub(self.read.memory())).is_ok();
         if rest_fits && self.read.grow(frame).is_ok() {
             self.short_since = None;
+            self.read.set_waiting(false);
             return Ok(true);
         }
 
+        // If all who hold large memory wait for more, one of them must give way.
+        self.read.set_waiting(true);
+        let own_claims = usize::from(self.read.memory() > SMALL_BYTES);
+        let has_other_claims = memory::claims() > own_claims;
+        let blocks_others = own_claims > 0 && has_other_claims && memory::working_claims() == 0;
+
         let now = Instant::now();
         let waited = now - *self.short_since.get_or_insert(now);
-        if frame <= memory::usable_bytes() && waited < self.timeouts.memory_wait() {
+        if frame <= memory::usable_bytes() && waited < self.timeouts.memory_wait() && !blocks_others {
             // Give up the turn, so that requests that fit do not wait behind this one.
             self.granted = 0;
             return Ok(false);
@@ -117,11 +124,11 @@ impl<S: Service> Connection<S> {
         }
 
         self.short_since = None;
+        self.read.set_waiting(false);
         self.timeouts.frame_moved_on();
 
         // While other work holds large memory, the producer should try again.
-        let own_claims = usize::from(self.read.memory() > SMALL_BYTES);
-        let later_bytes = if memory::claims() > own_claims { memory::usable_bytes() } else { 0 };
+        let later_bytes = if has_other_claims { memory::usable_bytes() } else { 0 };
 
         // Some memory stays for the rest of the request, and for other connections.
         if self.read.discard_records(free_bytes / 8 * 7, later_bytes) {
