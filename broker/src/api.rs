@@ -54,6 +54,7 @@ use protocol::versions::{self, ApiKey};
 use self::admin::alter_requests::ConfigChanges;
 use self::admin::delegation_tokens::TokenChanges;
 use self::call::Call;
+use self::call::long::{self, Attempt};
 pub(crate) use self::call::{Client, Request};
 use self::old_versions::zookeeper_offsets::Store;
 use crate::connection_state::ConnectionState;
@@ -102,6 +103,9 @@ enum Handler {
     Raw(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
     /// Takes a decoded request, and returns a response to encode.
     Decoded(fn(Call, &mut Outbox) -> RequestOutcome),
+    /// Like [`Handler::Decoded`], for a response that can be far larger than its request. The handler is called
+    /// again if the memory for the response is not free.
+    Long(fn(Call, &mut Outbox) -> Attempt),
 }
 
 /// Builds a table of APIs. Each row has these columns:
@@ -121,6 +125,8 @@ enum Handler {
 ///    - `immediate` and `deferred` pass the broker, the client and the request to a synchronous or asynchronous handler.
 ///    - `guarded` is `deferred`, after a function that may close the connection instead.
 ///    - `group` passes the group coordinator, the client and the request.
+///    - `long`, `long_deferred` and `long_group` replace these if the size of the response depends on the broker's
+///      state. They claim the memory of the response ([`long`]).
 ///    - `controller` forwards the frame unchanged, and takes the type of the response.
 ///    - `screened` forwards too, but its function may change the request first, or respond instead.
 ///    - `control` (ZooKeeper mode) passes the components that apply control requests.
@@ -184,8 +190,11 @@ macro_rules! apis {
     (@checked $call:ident [$check:expr $(, $inject:expr)?]) => {
         $call.check($check)$(.without($inject))?
     };
+    (@kind long) => { Handler::Long };
+    (@kind long_deferred) => { Handler::Long };
+    (@kind $how:ident) => { Handler::Decoded };
     (@$how:ident [$($needs:tt)+] ($handler:expr) $(logs($log:path))?, |$response:ident| $codes:expr) => {
-        Handler::Decoded(|call, out| {
+        apis!(@kind $how)(|call, out| {
             apis!(@checked call [$($needs)+])
                 $(.logged($log))?
                 .$how($handler, |$response, found| $codes.for_each(found), out)
@@ -202,7 +211,7 @@ apis! {
         deferred(|b, client, request| list_offsets::handle(b.replicas.clone(), client.version, request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     METADATA, BySize, [handler, injected_errors::metadata_topics],
-        deferred(|b, client, request| {
+        long_deferred(|b, client, request| {
             metadata::handle(b.metadata.clone(), b.auto_topics.clone(), client, request)
         }),
         |a| a.topics.iter().flat_map(|t| once(t.error_code).chain(t.partitions.iter().map(|p| p.error_code)));
@@ -210,21 +219,25 @@ apis! {
         group(groups::offset_commit::handle) logs(change_log::groups::offset_commit),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     OFFSET_FETCH, BySize, [by_name: authorize::offsets::offset_fetch],
-        group(groups::offset_fetch::handle), |a| groups::offset_fetch::error_codes(a);
+        long_deferred(|b, client, request| groups::offset_fetch::handle(&b.groups, client.version, request)),
+        |a| groups::offset_fetch::error_codes(a);
     FIND_COORDINATOR, BySize, [authorize::groups::find_coordinator],
         deferred(|b, client, request| {
             find_coordinator::handle(b.metadata.clone(), b.auto_topics.clone(), client, request)
         }),
         |a| find_coordinator::error_codes(a);
-    JOIN_GROUP, BySize, [authorize::groups::join_group], group(groups::join_group::handle), |a| once(a.error_code);
+    JOIN_GROUP, BySize, [authorize::groups::join_group], long_group(groups::join_group::handle), |a| once(a.error_code);
     HEARTBEAT, BySize, [authorize::groups::heartbeat], group(groups::heartbeat::handle), |a| once(a.error_code);
     LEAVE_GROUP, BySize, [authorize::groups::leave_group],
         group(groups::leave_group::handle) logs(change_log::groups::leave_group),
         |a| once(a.error_code).chain(a.members.iter().map(|m| m.error_code));
     SYNC_GROUP, BySize, [authorize::groups::sync_group], group(groups::sync_group::handle), |a| once(a.error_code);
     DESCRIBE_GROUPS, Heavy, [authorize::groups::describe_groups],
-        group(groups::describe_groups::handle), |a| a.groups.iter().map(|g| g.error_code);
-    LIST_GROUPS, Heavy, [authorize::groups::list_groups], group(groups::list_groups::handle), |a| once(a.error_code);
+        long(|b, client, request| groups::describe_groups::handle(&b.groups, client.version, request)),
+        |a| a.groups.iter().map(|g| g.error_code);
+    LIST_GROUPS, Heavy, [authorize::groups::list_groups],
+        long(|b, client, request| groups::list_groups::handle(&b.groups, client.version, &request)),
+        |a| once(a.error_code);
     SASL_HANDSHAKE, BySize, [nothing], raw(sasl::illegal_state);
     API_VERSIONS, BySize, [nothing], raw(api_versions::handle_request);
     CREATE_TOPICS, BySize, [controller],
@@ -269,13 +282,13 @@ apis! {
         }),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_ACLS, BySize, [authorize::cluster::describe_acls],
-        immediate(|b, _, request| admin::describe_acls::handle(b, &request)), |a| once(a.error_code);
+        long(|b, _, request| admin::describe_acls::handle(b, &request)), |a| once(a.error_code);
     CREATE_ACLS, BySize, [controller], controller(CreateAclsResponse),
         |a| a.results.iter().map(|r| r.error_code);
     DELETE_ACLS, BySize, [controller], controller(DeleteAclsResponse),
         |a| a.filter_results.iter().map(|r| r.error_code);
     DESCRIBE_CONFIGS, Heavy, [authorize::topics::describe_configs],
-        deferred(|b, _, request| {
+        long_deferred(|b, _, request| {
             admin::describe_configs::handle(
                 b.zk_metadata.clone(),
                 b.metadata.clone(),
@@ -292,7 +305,7 @@ apis! {
         logs(change_log::partitions::alter_replica_log_dirs),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_LOG_DIRS, Heavy, [authorize::cluster::describe_log_dirs],
-        deferred(|b, client, request| admin::describe_log_dirs::handle(b, client.version, request)),
+        long_deferred(|b, client, request| admin::describe_log_dirs::handle(b, client.version, request)),
         |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
     SASL_AUTHENTICATE, BySize, [nothing], raw(sasl::illegal_state);
     CREATE_PARTITIONS, BySize, [controller], controller(CreatePartitionsResponse),
@@ -313,7 +326,7 @@ apis! {
         }),
         |a| once(a.error_code);
     DESCRIBE_DELEGATION_TOKEN, Heavy, [handler],
-        immediate(|b, client, request| admin::delegation_tokens::describe(b, client, &request)), |a| once(a.error_code);
+        long(|b, client, request| Ok(admin::delegation_tokens::describe(b, client, &request))), |a| once(a.error_code);
     DELETE_GROUPS, BySize, [authorize::groups::delete_groups],
         deferred(|b, _, request| {
             let (groups, shares) = (b.groups.clone(), b.shares.clone());
@@ -337,12 +350,12 @@ apis! {
         group(groups::offset_delete::handle) logs(change_log::groups::offset_delete),
         |a| once(a.error_code).chain(a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
     DESCRIBE_CLIENT_QUOTAS, BySize, [authorize::cluster::describe_client_quotas],
-        immediate(|b, _, request| admin::describe_client_quotas::handle(&b.metadata.image(), &request)),
+        long(|b, _, request| admin::describe_client_quotas::handle(&b.metadata.image(), &request)),
         |a| once(a.error_code);
     ALTER_CLIENT_QUOTAS, BySize, [controller], controller(AlterClientQuotasResponse),
         |a| a.entries.iter().map(|e| e.error_code);
     DESCRIBE_USER_SCRAM_CREDENTIALS, BySize, [authorize::cluster::describe_user_scram_credentials],
-        immediate(|b, _, request| admin::describe_user_scram_credentials::handle(&b.metadata.image(), &request)),
+        long(|b, _, request| admin::describe_user_scram_credentials::handle(&b.metadata.image(), &request)),
         |a| a.results.iter().map(|r| r.error_code);
     ALTER_USER_SCRAM_CREDENTIALS, BySize, [controller], controller(AlterUserScramCredentialsResponse),
         |a| a.results.iter().map(|r| r.error_code);
@@ -354,35 +367,35 @@ apis! {
         immediate(|b, client, request| admin::describe_cluster::handle(&b.metadata, client, &request)),
         |a| once(a.error_code);
     DESCRIBE_PRODUCERS, Heavy, [authorize::topics::describe_producers],
-        immediate(|b, _, request| transactions::describe_producers::handle(&b.replicas, &b.metadata.image(), &request)),
+        long(|b, _, request| transactions::describe_producers::handle(&b.replicas, &b.metadata.image(), &request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_TRANSACTIONS, Heavy, [authorize::transactions::describe_transactions],
-        immediate(|b, _, request| transactions::describe_transactions::handle(&b.transactions, &request)),
+        long(|b, _, request| transactions::describe_transactions::handle(&b.transactions, &request)),
         |a| a.transaction_states.iter().map(|t| t.error_code);
     LIST_TRANSACTIONS, Heavy, [authorize::transactions::list_transactions],
-        immediate(|b, _, request| transactions::list_transactions::handle(&b.transactions, &request)),
+        long(|b, _, request| transactions::list_transactions::handle(&b.transactions, &request)),
         |a| once(a.error_code);
     UNREGISTER_BROKER, BySize, [controller], controller(UnregisterBrokerResponse), |a| once(a.error_code);
     CONSUMER_GROUP_HEARTBEAT, BySize, [authorize::groups::consumer_group_heartbeat],
         deferred(|b, client, request| groups::consumer_group_heartbeat::handle(b, &client, request)),
         |a| once(a.error_code);
     CONSUMER_GROUP_DESCRIBE, Heavy, [authorize::groups::consumer_group_describe],
-        immediate(|b, client, request| groups::consumer_group_describe::handle(b, client.version, request)),
+        long(|b, client, request| groups::consumer_group_describe::handle(b, client.version, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     LIST_CONFIG_RESOURCES, BySize, [authorize::cluster::list_config_resources],
-        immediate(|b, client, request| admin::list_config_resources::handle(&b.metadata.image(), client, &request)),
+        long(|b, client, request| admin::list_config_resources::handle(&b.metadata.image(), client, &request)),
         |a| once(a.error_code);
     DESCRIBE_TOPIC_PARTITIONS, BySize, [handler],
-        immediate(|b, client, request| {
+        long(|b, client, request| {
             let max_partitions = b.settings().max_request_partition_size_limit;
-            admin::describe_topic_partitions::handle(&b.metadata.image(), max_partitions, &client.access, &request)
+            Ok(admin::describe_topic_partitions::handle(&b.metadata.image(), max_partitions, &client.access, &request))
         }),
         |a| a.topics.iter().flat_map(|t| once(t.error_code).chain(t.partitions.iter().map(|p| p.error_code)));
     SHARE_GROUP_HEARTBEAT, BySize, [authorize::shares::share_group_heartbeat],
         deferred(share_groups::share_group_heartbeat::handle),
         |a| once(a.error_code);
     SHARE_GROUP_DESCRIBE, Heavy, [authorize::shares::share_group_describe],
-        immediate(|b, _, request| share_groups::share_group_describe::handle(b, request)),
+        long(|b, _, request| share_groups::share_group_describe::handle(b, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     SHARE_FETCH, BySize, [handler], raw(share_groups::share_fetch::handle_request);
     SHARE_ACKNOWLEDGE, BySize, [authorize::shares::share_acknowledge],
@@ -404,7 +417,7 @@ apis! {
         deferred(|b, _, request| share_groups::share_group_state::read_summary(&b.share_states, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_SHARE_GROUP_OFFSETS, Heavy, [authorize::shares::describe_share_group_offsets],
-        deferred(|b, client, request| share_groups::describe_share_group_offsets::handle(b, &client, request)),
+        long_deferred(|b, client, request| share_groups::describe_share_group_offsets::handle(b, &client, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     ALTER_SHARE_GROUP_OFFSETS, BySize, [authorize::shares::alter_share_group_offsets],
         deferred(|b, client, request| share_groups::alter_share_group_offsets::handle(b, client.author(), request)),
@@ -417,7 +430,7 @@ apis! {
         deferred(groups::streams_group_heartbeat::handle),
         |a| once(a.error_code);
     STREAMS_GROUP_DESCRIBE, Heavy, [authorize::streams::streams_group_describe],
-        immediate(|b, _, request| groups::streams_group_describe::handle(b, request)),
+        long(|b, _, request| groups::streams_group_describe::handle(b, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, BySize, [authorize::streams::streams_group_topology_description_update],
         immediate(|_, _, _| groups::streams_group_topology_description_update::handle()), |a| once(a.error_code);
@@ -552,11 +565,11 @@ impl Api {
         // Validate the bytes before decoding them, and estimate how much memory the request needs while it
         // waits.
         let checked = match self.handler {
-            Handler::InPlace(_) => Ok(0),
+            Handler::InPlace(_) => Ok((0, 0)),
             _ => guard::check(key, version, &frame[header.body_start..])
-                .map(|checked| checked.decoded_bytes.saturating_add(frame.len())),
+                .map(|checked| (checked.decoded_bytes.saturating_add(frame.len()), checked.handling_bytes())),
         };
-        let retained_bytes = match checked {
+        let (retained_bytes, handling_bytes) = match checked {
             Ok(bytes) => bytes,
             Err(e) => return old_versions::malformed(header, e),
         };
@@ -572,7 +585,7 @@ impl Api {
         let request = Request { ctx, connection, header, frame };
         if let Some(injected_error) = &request.connection.injected_error
             && injected_error.only.is_none()
-            && let (Handler::Raw(_) | Handler::Decoded(_), Some(inject_error)) =
+            && let (Handler::Raw(_) | Handler::Decoded(_) | Handler::Long(_), Some(inject_error)) =
                 (&self.handler, self.inject_error)
         {
             let code = injected_error.code;
@@ -582,6 +595,7 @@ impl Api {
         match self.handler {
             Handler::Raw(handler) | Handler::InPlace(handler) => handler(request, out),
             Handler::Decoded(handler) => handler(request.into_call(), out),
+            Handler::Long(handler) => long::serve(request, handler, handling_bytes, out),
         }
     }
 }

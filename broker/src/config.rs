@@ -13,13 +13,14 @@ use coordinator::share::ShareStateConfig;
 use coordinator::transaction::TransactionConfig;
 pub(crate) use metadata::config::BrokerConfig as BrokerSettings;
 use metadata::config::authorizer::AuthorizerSettings;
-use metadata::config::response::build;
+use metadata::config::response::{build, results};
 use metadata::config::{ConfigError, Layers, NoOverrides, Overrides, StaticConfig, TopicConfig};
 use metadata::image::{ConfigResource, MetadataImage};
 use net::client::ClientSecurity;
 use net::{MemoryBudget, Protection};
 use protocol::batch::TimestampType;
 use protocol::compress::Codec;
+use protocol::messages::describe_configs_response::DescribeConfigsResult;
 use protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use storage::validate::{CompressionType, DEFAULT_MAX_DECOMPRESSED_BYTES, ValidateArgs};
 use storage::{AppendOrigin, LogConfig, TopicPartition};
@@ -227,6 +228,15 @@ impl SettingsSource {
         request: &DescribeConfigsRequest,
     ) -> DescribeConfigsResponse {
         build(image, self.node_id, &self.properties, net::logging::levels::describe, request)
+    }
+
+    /// The results of [`Self::describe`], one at a time.
+    pub(crate) fn describe_each(
+        &self,
+        image: &MetadataImage,
+        request: &DescribeConfigsRequest,
+    ) -> impl ExactSizeIterator<Item = DescribeConfigsResult> {
+        results(image, self.node_id, &self.properties, net::logging::levels::describe, request)
     }
 
     /// The settings of a topic without overrides. They come from the static properties only.

@@ -11,9 +11,10 @@
 //! | Request memory | `queued.max.request.bytes` | `net::budget` |
 //! | Request size | `socket.request.max.bytes` | `net::connection` |
 //! | Buffers above 2 MiB, and the handling of large requests | The free memory of the process | `protocol::memory`, `shortage` |
+//! | Responses whose size depends on the node's state | The free memory of the process, after a wait of up to 20 s | `protocol::long_response`, `api::call::long` |
 //! | Decoded request | 4 times its size plus 8 MiB, or 64 times its size if it is small | `protocol::guard` |
 //! | Incomplete request | 30 s for the rest and its memory, renewed whenever 4 KiB arrive | `net::connection::timeouts` |
-//! | Unread responses | `connections.max.idle.ms` | `net::connection::timeouts` |
+//! | Unread responses | `connections.max.idle.ms`, or 20 s while others need their memory | `net::connection::timeouts` |
 //! | Decompressed batch | 64 times its compressed size, at least 16 MiB and at most 256 MiB | `protocol::compress` |
 //! | Decompression | A connection yields after 128 KiB, and above 1 MiB it uses other threads, up to 8 at a time; gzip, zstd, recompression and errors count for more | `decompression` |
 //! | Requests of 128 KiB or more (except Produce), or with large responses | One at a time, on another thread | `heavy_requests` |

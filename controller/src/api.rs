@@ -21,6 +21,7 @@ pub(crate) mod forwarded;
 #[cfg(test)]
 mod golden;
 mod loggers;
+mod long_response;
 mod quorum_epoch;
 pub(crate) mod raft;
 pub(crate) mod raft_voters;
@@ -224,7 +225,7 @@ apis! {
     API_VERSIONS, direct, nothing(), handler(api_versions::handle(controller, header, &body));
     CREATE_TOPICS, enveloped, each(authorize::create_topics), decided(CreateTopicsRequest);
     DELETE_TOPICS, enveloped, each(authorize::delete_topics), decided(DeleteTopicsRequest);
-    DESCRIBE_ACLS, direct, itself(), handler(acls::handle(controller, access, header, body));
+    DESCRIBE_ACLS, direct, itself(), handler(acls::handle(controller, access, header, body).await);
     CREATE_ACLS, enveloped, cluster(Alter), decided(CreateAclsRequest);
     DELETE_ACLS, enveloped, cluster(Alter), decided(DeleteAclsRequest);
     CREATE_DELEGATION_TOKEN, enveloped, itself(), tokens(CreateDelegationTokenRequest);
@@ -232,7 +233,8 @@ apis! {
     EXPIRE_DELEGATION_TOKEN, enveloped, itself(), tokens(ExpireDelegationTokenRequest);
     DESCRIBE_DELEGATION_TOKEN, direct, itself(),
         handler(delegation_tokens::describe(controller, access, header, body));
-    DESCRIBE_CONFIGS, direct, itself(), handler(describe_configs::handle(controller, access, header, body));
+    DESCRIBE_CONFIGS, direct, itself(),
+        handler(describe_configs::handle(controller, access, header, body).await);
     ALTER_CONFIGS, enveloped, each(authorize::alter_configs), decided(AlterConfigsRequest);
     CREATE_PARTITIONS, enveloped, each(authorize::create_partitions), decided(CreatePartitionsRequest);
     ELECT_LEADERS, enveloped, cluster(Alter), decided(ElectLeadersRequest);
@@ -379,9 +381,15 @@ where
     Q::Response: TryFrom<Response>,
 {
     let response = reject(header.api_version, &event(decode(header, body)?), error);
-    let response = Q::Response::try_from(response)
-        .map_err(|_| invalid(header, "the response belongs to a different API"))?;
-    encode(header, &response)
+    encode(header, &response_of::<Q>(header, response)?)
+}
+
+fn response_of<Q>(header: &RequestHeader, response: Response) -> Result<Q::Response, InvalidRequest>
+where
+    Q: protocol::Request,
+    Q::Response: TryFrom<Response>,
+{
+    Q::Response::try_from(response).map_err(|_| invalid(header, "the response belongs to a different API"))
 }
 
 /// Authorizes a request, and removes the resources that its sender may not access.
@@ -426,7 +434,18 @@ where
         Checked::Rejected(response) => return encode(header, &response),
     };
 
-    let mut request = request.into();
+    let mut request: Request = request.into();
+    let _claim = match long_response::claim(controller, &request).await {
+        Ok(claim) => claim,
+        Err(error) => {
+            let mut response = response_of::<Q>(header, reject(version, &request, &error))?;
+            if let Some(complete) = complete {
+                complete(&mut response);
+            }
+            return encode(header, &response);
+        }
+    };
+
     let charged = access.requester().and_then(|client| {
         let client = (&*client.principal.name, client_id(header));
         let now_ms = u64::try_from(monotonic_ms()).unwrap_or(0);
@@ -441,8 +460,7 @@ where
         controller.shared().mutations.refund_and_throttle(charged, &mut response);
     }
 
-    let mut response = Q::Response::try_from(response)
-        .map_err(|_| invalid(header, "the response belongs to a different API"))?;
+    let mut response = response_of::<Q>(header, response)?;
     if let Some(complete) = complete {
         complete(&mut response);
     }

@@ -1,5 +1,7 @@
 //! Decodes and authorizes a request, calls its handler, and encodes the response.
 
+pub(super) mod long;
+
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -15,7 +17,7 @@ use metadata::image::BrokerRegistration;
 use net::{Outbox, RequestOutcome};
 use protocol::acl::Operation;
 use protocol::request::{HeaderView, parse_response_header};
-use protocol::{Decodable, Encodable, ErrorCode, guard, versions};
+use protocol::{Decodable, Encodable, ErrorCode, guard, long_response, versions};
 
 use crate::api::authorize;
 use crate::api::control_requests::ControlContext;
@@ -27,10 +29,6 @@ use crate::context::Context;
 use crate::dev_hooks::results;
 use crate::metrics::error_codes::{self, CodesOf};
 use crate::wire::begin_response;
-
-/// The maximum size of a response body (1 GiB). The protocol's own limit is 2 GiB, because a frame's size
-/// field is an `i32`.
-const MAX_RESPONSE_BYTES: usize = 1 << 30;
 
 /// The sender of a request, and the version of the request.
 #[derive(Clone, Debug)]
@@ -137,6 +135,7 @@ impl Request<'_> {
 }
 
 /// A request that owns a copy of its frame, and is ready to be decoded, rejected or forwarded.
+#[derive(Clone)]
 pub(super) struct Call {
     ctx: Arc<Context>,
     responder: Responder,
@@ -536,7 +535,7 @@ impl Responder {
         let encoded = response.encode(out.buffer(), version);
 
         let reason = match encoded {
-            Ok(()) if out.buffer().len() - start <= MAX_RESPONSE_BYTES => {
+            Ok(()) if out.buffer().len() - start <= long_response::MAX_BYTES => {
                 results::report_body(key, version, &out.buffer()[start..]);
                 out.end_frame(mark);
                 return Ok(());

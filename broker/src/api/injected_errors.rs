@@ -42,25 +42,27 @@ pub(super) const FETCH: ErrorResponder = None;
 /// The Metadata response with an injected error. Every topic gets the error, but the brokers are still
 /// listed. No topic is auto-created.
 pub(super) const METADATA: ErrorResponder = Some(|call, code, out| {
-    call.check(|_, _, _| Checked::Allowed).deferred(
-        |b, client, request: MetadataRequest| {
-            let has_code = client.version >= 13;
-            let request = request.with_allow_auto_topic_creation(false);
-            let response = metadata::handle(b.metadata.clone(), b.auto_topics.clone(), client, request);
-            async move {
-                let mut response = response.await;
-                for topic in &mut response.topics {
-                    (topic.error_code, topic.partitions) = (code.code(), Vec::new());
+    call.check(|_, _, _| Checked::Allowed)
+        .long_deferred(
+            |b, client, request: MetadataRequest| {
+                let has_code = client.version >= 13;
+                let request = request.with_allow_auto_topic_creation(false);
+                let response = metadata::handle(b.metadata.clone(), b.auto_topics.clone(), client, request);
+                async move {
+                    let mut response = response.await?;
+                    for topic in &mut response.topics {
+                        (topic.error_code, topic.partitions) = (code.code(), Vec::new());
+                    }
+                    if has_code && (response.topics.is_empty() || code == ErrorCode::REBOOTSTRAP_REQUIRED) {
+                        response.error_code = code.code();
+                    }
+                    Ok(response)
                 }
-                if has_code && (response.topics.is_empty() || code == ErrorCode::REBOOTSTRAP_REQUIRED) {
-                    response.error_code = code.code();
-                }
-                response
-            }
-        },
-        |a, found| a.topics.iter().map(|t| t.error_code).chain([a.error_code]).for_each(found),
-        out,
-    )
+            },
+            |a, found| a.topics.iter().map(|t| t.error_code).chain([a.error_code]).for_each(found),
+            out,
+        )
+        .without_retry()
 });
 
 pub(super) const API_VERSIONS: ErrorResponder = Some(|call, code, out| {

@@ -24,6 +24,8 @@ use metadata::authorizer::{Access, Resource, split_off};
 use metadata::image::{MetadataImage, TopicImage};
 use metadata::partition::PartitionRegistration;
 use protocol::acl::Operation;
+use protocol::long_response::List;
+use protocol::memory::Shortage;
 use protocol::messages::metadata_request::MetadataRequestTopic;
 use protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -38,6 +40,8 @@ use crate::metadata_cache::{MetadataCache, is_internal};
 
 /// The value of an authorized operations field if the client did not request it.
 pub(crate) const NO_AUTHORIZED_OPERATIONS: i32 = i32::MIN;
+/// The memory of the lists of replicas in a partition's entry.
+const REPLICA_LISTS_BYTES: usize = 64;
 
 /// Describes the brokers and the requested topics.
 pub(crate) async fn handle(
@@ -45,12 +49,12 @@ pub(crate) async fn handle(
     auto_topics: Arc<AutoTopics>,
     client: Client,
     request: MetadataRequest,
-) -> MetadataResponse {
+) -> Result<MetadataResponse, Shortage> {
     if let 10 | 11 = client.version
         && let Some(topics) = &request.topics
         && topics.iter().any(|topic| topic.name.is_none() || !topic.topic_id.is_nil())
     {
-        return lookup_by_id_error(topics);
+        return Ok(lookup_by_id_error(topics));
     }
 
     let mut requested = Requested::of(&request, client.version);
@@ -103,9 +107,9 @@ pub(crate) async fn handle(
             let may_describe = |topic: &&Arc<TopicImage>| {
                 client.access.may_also(Operation::Describe, Resource::topic(&topic.name))
             };
-            image.topics.iter().filter(may_describe).map(|topic| describe.topic(topic)).collect()
+            collect(image.topics.iter().filter(may_describe).map(|topic| describe.topic(topic)))?
         }
-        Requested::Topics(topics) => topics.iter().map(|topic| describe.requested(topic)).collect(),
+        Requested::Topics(topics) => collect(topics.iter().map(|topic| describe.requested(topic)))?,
     };
     response.topics.extend(forbidden.into_iter().map(|topic| {
         MetadataResponseTopic::default()
@@ -113,7 +117,19 @@ pub(crate) async fn handle(
             .with_name(topic.name.map(TopicName))
             .with_topic_id(topic.id)
     }));
-    response
+    Ok(response)
+}
+
+fn collect(
+    topics: impl Iterator<Item = Result<MetadataResponseTopic, Shortage>>,
+) -> Result<Vec<MetadataResponseTopic>, Shortage> {
+    let mut list = List::with_capacity(topics.size_hint().0);
+    for topic in topics {
+        let topic = topic?;
+        let bytes = topic.partitions.len() * (size_of::<MetadataResponsePartition>() + REPLICA_LISTS_BYTES);
+        list.push(topic, bytes)?;
+    }
+    Ok(list.into_vec())
 }
 
 /// Whether the client may describe this topic. An unknown topic id passes, so the client gets
@@ -209,7 +225,7 @@ struct Describe<'a> {
 }
 
 impl Describe<'_> {
-    fn requested(&self, requested: &RequestedTopic) -> MetadataResponseTopic {
+    fn requested(&self, requested: &RequestedTopic) -> Result<MetadataResponseTopic, Shortage> {
         let found = match &requested.name {
             Some(name) => self.image.topics.by_name(name),
             None => self.image.topics.by_id(requested.id),
@@ -222,9 +238,9 @@ impl Describe<'_> {
                 } else {
                     ErrorCode::INVALID_TOPIC_EXCEPTION
                 };
-                self.missing(error, requested)
+                Ok(self.missing(error, requested))
             }
-            (None, None) => self.missing(ErrorCode::UNKNOWN_TOPIC_ID, requested),
+            (None, None) => Ok(self.missing(ErrorCode::UNKNOWN_TOPIC_ID, requested)),
         }
     }
 
@@ -246,13 +262,18 @@ impl Describe<'_> {
         topic.map_or(NO_AUTHORIZED_OPERATIONS, |name| self.client.access.operations(Resource::topic(name)))
     }
 
-    fn topic(&self, topic: &TopicImage) -> MetadataResponseTopic {
-        MetadataResponseTopic::default()
+    fn topic(&self, topic: &TopicImage) -> Result<MetadataResponseTopic, Shortage> {
+        let mut partitions = List::with_capacity(topic.partitions.len());
+        for (id, partition) in topic.partitions.iter() {
+            partitions.push(self.partition(*id, partition), REPLICA_LISTS_BYTES)?;
+        }
+
+        Ok(MetadataResponseTopic::default()
             .with_name(Some(TopicName(topic.name.clone())))
             .with_topic_id(topic.id)
             .with_is_internal(is_internal(&topic.name))
-            .with_partitions(topic.partitions.iter().map(|(id, p)| self.partition(*id, p)).collect())
-            .with_topic_authorized_operations(self.operations(Some(&topic.name)))
+            .with_partitions(partitions.into_vec())
+            .with_topic_authorized_operations(self.operations(Some(&topic.name))))
     }
 
     fn partition(&self, id: i32, p: &PartitionRegistration) -> MetadataResponsePartition {

@@ -5,22 +5,29 @@ use bytes::Bytes;
 use metadata::acls;
 use metadata::authorizer::{Access, Resource};
 use protocol::acl::Operation;
+use protocol::memory::Claim;
 use protocol::request::RequestHeader;
 
-use super::{decode, encode};
+use super::{decode, encode, long_response};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-pub(super) fn handle(
+pub(super) async fn handle(
     controller: &ControllerHandle,
     access: &Access,
     header: &RequestHeader,
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
     let request = decode(header, body)?;
-    let response = match controller.shared().authorizer {
-        None => acls::cannot_describe(),
-        Some(_) if !access.may(Operation::Describe, Resource::CLUSTER) => acls::may_not_describe(),
-        Some(_) => acls::describe(&controller.image(), &request),
+    if controller.shared().authorizer.is_none() {
+        return encode(header, &acls::cannot_describe());
+    }
+    if !access.may(Operation::Describe, Resource::CLUSTER) {
+        return encode(header, &acls::may_not_describe());
+    }
+
+    let write = |out: &mut Vec<u8>| {
+        let response = acls::describe(&controller.image(), &request)?;
+        protocol::long_response::encode(&response, header.api_version, out, &mut Claim::new())
     };
-    encode(header, &response)
+    long_response::encode(header, write).await
 }

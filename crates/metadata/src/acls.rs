@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use protocol::acl::{ANY, MATCH, Operation, PatternType, Permission, ResourceType, WILDCARD};
+use protocol::memory::Shortage;
 use protocol::messages::create_acls_response::AclCreationResult;
 use protocol::messages::delete_acls_response::DeleteAclsFilterResult;
 use protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
@@ -14,7 +15,7 @@ use protocol::messages::{
     DescribeAclsResponse,
 };
 use protocol::records::AccessControlEntryRecord;
-use protocol::{ErrorCode, StrBytes};
+use protocol::{ErrorCode, StrBytes, long_response};
 
 use crate::MetadataImage;
 
@@ -91,7 +92,10 @@ impl AclFilter<'_> {
 }
 
 /// The response to DescribeAcls: the matching ACLs, grouped by resource.
-pub fn describe(image: &MetadataImage, request: &DescribeAclsRequest) -> DescribeAclsResponse {
+pub fn describe(
+    image: &MetadataImage,
+    request: &DescribeAclsRequest,
+) -> Result<DescribeAclsResponse, Shortage> {
     let filter = AclFilter {
         resource_type: request.resource_type_filter,
         resource_name: request.resource_name_filter.as_deref(),
@@ -102,33 +106,35 @@ pub fn describe(image: &MetadataImage, request: &DescribeAclsRequest) -> Describ
         permission_type: request.permission_type,
     };
     if let Err(message) = filter.check() {
-        return DescribeAclsResponse::default()
+        return Ok(DescribeAclsResponse::default()
             .with_error_code(ErrorCode::INVALID_REQUEST.code())
-            .with_error_message(Some(StrBytes::from_static_str(message)));
+            .with_error_message(Some(StrBytes::from_static_str(message))));
+    }
+
+    let mut resources: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for acl in image.acls.values().filter(|acl| filter.matches(acl)) {
+        let resource = (acl.resource_type, &*acl.resource_name, acl.pattern_type);
+        resources.entry(resource).or_default().push(acl);
     }
 
     let text = |text: &str| StrBytes::from_string(text.to_owned());
-    let mut resources: BTreeMap<_, Vec<AclDescription>> = BTreeMap::new();
-    for acl in image.acls.values().filter(|acl| filter.matches(acl)) {
-        let description = AclDescription::default()
-            .with_principal(text(&acl.principal))
-            .with_host(text(&acl.host))
-            .with_operation(acl.operation)
-            .with_permission_type(acl.permission_type);
-        let resource = (acl.resource_type, &*acl.resource_name, acl.pattern_type);
-        resources.entry(resource).or_default().push(description);
-    }
-
     let resources = resources.into_iter().map(|((kind, name, pattern), acls)| {
+        let acls = acls.into_iter().map(|acl| {
+            AclDescription::default()
+                .with_principal(text(&acl.principal))
+                .with_host(text(&acl.host))
+                .with_operation(acl.operation)
+                .with_permission_type(acl.permission_type)
+        });
         DescribeAclsResource::default()
             .with_resource_type(kind)
             .with_resource_name(text(name))
             .with_pattern_type(pattern)
-            .with_acls(acls)
+            .with_acls(acls.collect())
     });
-    DescribeAclsResponse::default()
+    Ok(DescribeAclsResponse::default()
         .with_error_message(Some(StrBytes::default()))
-        .with_resources(resources.collect())
+        .with_resources(long_response::collect(resources)?))
 }
 
 /// Builds the DescribeAcls error response for a client that lacks the Describe permission on the cluster.

@@ -28,6 +28,8 @@ pub mod id;
 pub mod internal_topics;
 #[cfg(feature = "server")]
 pub mod java;
+#[cfg(feature = "server")]
+pub mod long_response;
 pub mod memory;
 pub mod messages;
 pub mod old_versions;

@@ -21,6 +21,7 @@ use uuid::Uuid;
 use crate::ErrorCode;
 pub use crate::generated::apis::list_offsets_v0;
 use crate::guard::{self, GuardError};
+use crate::memory::Claim;
 use crate::request::{HeaderView, parse_response_header};
 use crate::schema::field::{Field, Shape, id_of};
 use crate::versions::{Api, ApiKey, Listener, api, range};
@@ -91,6 +92,11 @@ impl Translation {
         let Self { api, version, names } = self;
         let (_, body_start) = parse_response_header(api.key, version, frame)?;
         let (head, body) = frame.split_at(body_start);
+
+        // The translation is one copy of the response, and the caller puts another into its outbox.
+        let mut claim = Claim::new();
+        claim.cover(2 * frame.len())?;
+
         let mut walk = Walk {
             key: api.key,
             from: api.form(*api.versions.start()),

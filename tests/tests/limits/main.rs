@@ -2,6 +2,7 @@
 //! so they run one at a time.
 
 mod auto_creation;
+mod claims;
 mod hostile;
 mod memory;
 mod neighbours;

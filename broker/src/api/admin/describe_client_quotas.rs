@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 
 use metadata::image::{MetadataImage, QuotaEntity};
+use protocol::memory::Shortage;
 use protocol::messages::describe_client_quotas_request::ComponentData;
 use protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
-use protocol::{ErrorCode, StrBytes};
+use protocol::{ErrorCode, StrBytes, long_response};
 
 /// The names that a component of the filter matches.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,14 +26,14 @@ enum Match {
 pub(crate) fn handle(
     image: &MetadataImage,
     request: &DescribeClientQuotasRequest,
-) -> DescribeClientQuotasResponse {
+) -> Result<DescribeClientQuotasResponse, Shortage> {
     let filter = match filter(&request.components) {
         Ok(filter) => filter,
         Err((code, message)) => {
-            return DescribeClientQuotasResponse::default()
+            return Ok(DescribeClientQuotasResponse::default()
                 .with_error_code(code.code())
                 .with_error_message(Some(StrBytes::from_string(message)))
-                .with_entries(None);
+                .with_entries(None));
         }
     };
 
@@ -44,7 +45,7 @@ pub(crate) fn handle(
         };
         EntryData::default().with_entity(parts(entity)).with_values(values.iter().map(value).collect())
     });
-    DescribeClientQuotasResponse::default().with_entries(Some(entries.collect()))
+    Ok(DescribeClientQuotasResponse::default().with_entries(Some(long_response::collect(entries)?)))
 }
 
 /// Validates the components of a filter, and indexes them by entity type.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use protocol::diagnosis::Depth;
 use protocol::features::MetadataVersion;
+use protocol::memory::Shortage;
 use protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
@@ -25,11 +26,12 @@ use crate::replica::manager::{DirState, ReplicaManager, UnclaimedLog};
 use crate::replica::partition::Partition;
 use crate::replica::stall_wait;
 
+/// The entry of a replica is a small fraction of the replica's own memory, so only the encoded response is claimed.
 pub(crate) fn handle(
     ctx: &Context,
     version: i16,
     request: DescribeLogDirsRequest,
-) -> impl Future<Output = DescribeLogDirsResponse> + use<> {
+) -> impl Future<Output = Result<DescribeLogDirsResponse, Shortage>> + use<> {
     let metadata_version = ctx.metadata.image().features.metadata_version();
     let (replicas, depth) = (ctx.replicas.clone(), Depth::of(&request));
     let additions = depth.map(|depth| DiagnosisFields::new(ctx, depth));
@@ -39,7 +41,7 @@ pub(crate) fn handle(
         if let Some(additions) = additions {
             additions.write(&mut response).await;
         }
-        response
+        Ok(response)
     }
 }
 

@@ -6,17 +6,18 @@
 use std::collections::BTreeMap;
 
 use metadata::MetadataImage;
+use protocol::memory::Shortage;
 use protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };
 use protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
-use protocol::{ErrorCode, StrBytes};
+use protocol::{ErrorCode, StrBytes, long_response};
 
 /// Describes credentials from this broker's metadata image.
 pub(crate) fn handle(
     image: &MetadataImage,
     request: &DescribeUserScramCredentialsRequest,
-) -> DescribeUserScramCredentialsResponse {
+) -> Result<DescribeUserScramCredentialsResponse, Shortage> {
     let mut times_named: BTreeMap<String, usize> = BTreeMap::new();
     for user in request.users.iter().flatten() {
         *times_named.entry(user.name.to_string()).or_default() += 1;
@@ -25,7 +26,7 @@ pub(crate) fn handle(
         times_named.extend(image.scram.keys().map(|(_, user)| (user.clone(), 1)));
     }
     let results = times_named.into_iter().map(|(user, times)| describe(image, user, times));
-    DescribeUserScramCredentialsResponse::default().with_results(results.collect())
+    Ok(DescribeUserScramCredentialsResponse::default().with_results(long_response::collect(results)?))
 }
 
 /// Describes the credentials of a user whom the request names `times` times.

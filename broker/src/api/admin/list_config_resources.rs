@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use metadata::config::alter::ResourceType;
 use metadata::image::MetadataImage;
+use protocol::memory::Shortage;
 use protocol::messages::list_config_resources_response::ConfigResource;
 use protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
-use protocol::{ErrorCode, StrBytes};
+use protocol::{ErrorCode, StrBytes, long_response};
 
 use crate::api::Client;
 
@@ -28,14 +29,16 @@ pub(crate) fn handle(
     image: &MetadataImage,
     client: &Client,
     request: &ListConfigResourcesRequest,
-) -> ListConfigResourcesResponse {
+) -> Result<ListConfigResourcesResponse, Shortage> {
     // Version 0 has no list of types. In later versions, a single unknown type fails the whole request.
     let is_requested = |kind: &ResourceType| match client.version {
         0 => *kind == ResourceType::ClientMetrics,
         _ => request.resource_types.is_empty() || request.resource_types.contains(&kind.code()),
     };
     if request.resource_types.iter().any(|code| ResourceType::from_code(*code).is_none()) {
-        return ListConfigResourcesResponse::default().with_error_code(ErrorCode::UNSUPPORTED_VERSION.code());
+        return Ok(
+            ListConfigResourcesResponse::default().with_error_code(ErrorCode::UNSUPPORTED_VERSION.code())
+        );
     }
 
     let resources = TYPES.into_iter().filter(is_requested).flat_map(|kind| {
@@ -45,7 +48,7 @@ pub(crate) fn handle(
                 .with_resource_type(kind.code())
         })
     });
-    ListConfigResourcesResponse::default().with_config_resources(resources.collect())
+    Ok(ListConfigResourcesResponse::default().with_config_resources(long_response::collect(resources)?))
 }
 
 /// The names of all existing resources of a type.

@@ -3,6 +3,8 @@
 //! A classic group gets an error, which makes clients fall back to DescribeGroups.
 
 use coordinator::group::wire_text;
+use protocol::long_response;
+use protocol::memory::Shortage;
 use protocol::messages::consumer_group_describe_response::DescribedGroup;
 use protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
@@ -15,7 +17,7 @@ pub(crate) fn handle(
     broker: &Context,
     version: i16,
     request: ConsumerGroupDescribeRequest,
-) -> ConsumerGroupDescribeResponse {
+) -> Result<ConsumerGroupDescribeResponse, Shortage> {
     let is_enabled = consumer_group_heartbeat::is_enabled(broker);
     let operations = if request.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
     let described = describe_each(
@@ -40,5 +42,5 @@ pub(crate) fn handle(
         }
         described.with_group_id(group_id)
     });
-    ConsumerGroupDescribeResponse::default().with_groups(described.collect())
+    Ok(ConsumerGroupDescribeResponse::default().with_groups(long_response::collect(described)?))
 }

@@ -8,12 +8,12 @@
 
 use std::hash::Hash;
 
-use coordinator::ResponseFuture;
-use coordinator::group::{self, ClientContext, GroupCoordinator, wire_text};
-use protocol::ErrorCode;
+use coordinator::group::{self, GroupCoordinator, wire_text};
 use protocol::guard::repeats::Repeats;
+use protocol::memory::Shortage;
 use protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
+use protocol::{ErrorCode, long_response};
 
 /// The bit set of all operations that apply to a group: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and
 /// ALTER_CONFIGS.
@@ -46,9 +46,8 @@ pub(crate) fn describe_each<Id: Hash + Eq + Clone, G>(
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     version: i16,
-    _client: ClientContext<'_>,
     request: DescribeGroupsRequest,
-) -> ResponseFuture<DescribeGroupsResponse> {
+) -> Result<DescribeGroupsResponse, Shortage> {
     let with_operations = version >= 3 && request.include_authorized_operations;
     let mut repeats = Repeats::new();
     let described = request.groups.into_iter().map(|group_id| {
@@ -74,7 +73,7 @@ pub(crate) fn handle(
         };
         with_id(group, group_id, with_operations)
     });
-    ResponseFuture::ready(DescribeGroupsResponse::default().with_groups(described.collect()))
+    Ok(DescribeGroupsResponse::default().with_groups(long_response::collect(described)?))
 }
 
 fn with_id(group: DescribedGroup, group_id: GroupId, with_operations: bool) -> DescribedGroup {

@@ -3,24 +3,21 @@
 //! Version 4 adds each group's state, and a filter by state (KIP-518). Version 5 adds each group's type, and
 //! a filter by type (KIP-848).
 
-use coordinator::ResponseFuture;
-use coordinator::group::{self, ClientContext, GroupCoordinator, wire_text};
-use protocol::StrBytes;
+use coordinator::group::{self, GroupCoordinator, wire_text};
+use protocol::memory::Shortage;
 use protocol::messages::list_groups_response::ListedGroup;
 use protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
+use protocol::{StrBytes, long_response};
 
 /// Lists the groups that this broker coordinates.
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     version: i16,
-    _client: ClientContext<'_>,
-    request: ListGroupsRequest,
-) -> ResponseFuture<ListGroupsResponse> {
+    request: &ListGroupsRequest,
+) -> Result<ListGroupsResponse, Shortage> {
     let listed = match groups.list() {
         Ok(listed) => listed,
-        Err(error) => {
-            return ResponseFuture::ready(ListGroupsResponse::default().with_error_code(error.code()));
-        }
+        Err(error) => return Ok(ListGroupsResponse::default().with_error_code(error.code())),
     };
 
     // A group must pass both filters. Its state and type are set only in the versions that have those fields.
@@ -34,7 +31,7 @@ pub(crate) fn handle(
         let listed = if version >= 4 { listed.with_group_state(group.state.into()) } else { listed };
         if version >= 5 { listed.with_group_type(group.group_type.into()) } else { listed }
     });
-    ResponseFuture::ready(ListGroupsResponse::default().with_groups(groups.collect()))
+    Ok(ListGroupsResponse::default().with_groups(long_response::collect(groups)?))
 }
 
 /// An empty filter accepts every value. Case does not matter.

@@ -13,36 +13,69 @@
 use std::iter::once;
 
 use coordinator::ResponseFuture;
-use coordinator::group::{ClientContext, FetchedOffset, FetchedTopics, GroupCoordinator, wire_text};
-use protocol::ErrorCode;
-use protocol::guard::repeats::Repeats;
+use coordinator::group::{FetchedOffset, FetchedTopics, GroupCoordinator, wire_text};
+use protocol::guard::repeats::{MAX_REPEATS, Repeats};
+use protocol::long_response::List;
+use protocol::memory::{SMALL_BYTES, Shortage};
+use protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use protocol::messages::{OffsetFetchRequest, OffsetFetchResponse, TopicName};
+use protocol::{ErrorCode, StrBytes};
 
 /// Returns the committed offsets of groups.
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     version: i16,
-    _client: ClientContext<'_>,
-    request: OffsetFetchRequest,
-) -> ResponseFuture<OffsetFetchResponse> {
+    mut request: OffsetFetchRequest,
+) -> ResponseFuture<Result<OffsetFetchResponse, Shortage>> {
     if version >= 8 {
-        return fetch_many(groups, request);
+        return match fetch_many(groups, request) {
+            Ok(groups) => groups.map(|groups| Ok(OffsetFetchResponse::default().with_groups(groups))),
+            Err(shortage) => ResponseFuture::ready(Err(shortage)),
+        };
     }
 
     // Before version 8, a request has a single group. A null topic list means all of its offsets.
-    let requested: Option<Vec<(&str, &[i32])>> = request.topics.as_ref().map(|topics| {
-        topics.iter().map(|topic| (topic.name.as_str(), topic.partition_indexes.as_slice())).collect()
+    let requested = request.topics.as_mut().map(|topics| {
+        limit_repeats(topics.iter_mut().map(|topic| (topic.name.as_str(), &mut topic.partition_indexes)))
     });
     let fetched = groups.fetch(&request.group_id, requested.as_deref(), request.require_stable);
     fetched.map(move |fetched| match fetched {
-        Ok(topics) => OffsetFetchResponse::default().with_topics(topics.into_iter().map(old_topic).collect()),
-        Err(error) if version >= 2 => OffsetFetchResponse::default().with_error_code(error.code()),
-        Err(error) => OffsetFetchResponse::default().with_topics(old_errors(&request, error)),
+        Ok(topics) => {
+            let mut described = List::with_capacity(topics.len());
+            for topic in topics {
+                let bytes = heap_bytes(&topic.1);
+                described.push(old_topic(topic), bytes)?;
+            }
+            Ok(OffsetFetchResponse::default().with_topics(described.into_vec()))
+        }
+        Err(error) if version >= 2 => Ok(OffsetFetchResponse::default().with_error_code(error.code())),
+        Err(error) => Ok(OffsetFetchResponse::default().with_topics(old_errors(&request, error))),
     })
+}
+
+/// Returns the requested partitions. Each one costs a copy of its offset's metadata, so repeats beyond the limit
+/// are dropped.
+fn limit_repeats<'a>(topics: impl Iterator<Item = (&'a str, &'a mut Vec<i32>)>) -> Vec<(&'a str, &'a [i32])> {
+    let mut repeats = Repeats::new();
+    let mut count = 0;
+    let limited = topics.map(|(topic, partitions)| {
+        // A small request cannot exceed the limit, so it need not be tracked.
+        count += partitions.len();
+        if count > MAX_REPEATS {
+            partitions.retain(|partition| repeats.allow((topic, *partition)));
+        }
+        (topic, &partitions[..])
+    });
+    limited.collect()
+}
+
+/// Estimates the memory of a topic's entries in the response.
+fn heap_bytes(partitions: &[FetchedOffset]) -> usize {
+    partitions.iter().map(|fetched| size_of::<OffsetFetchResponsePartitions>() + fetched.metadata.len()).sum()
 }
 
 /// Returns all error codes in a response: one for each partition, plus the top-level code (before version 8)
@@ -58,35 +91,47 @@ pub(crate) fn error_codes(response: &OffsetFetchResponse) -> impl Iterator<Item 
 }
 
 /// Handles version 8 and later, in which each group has its own result. The groups are read concurrently.
-fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> ResponseFuture<OffsetFetchResponse> {
+fn fetch_many(
+    groups: &GroupCoordinator,
+    request: OffsetFetchRequest,
+) -> Result<ResponseFuture<Vec<OffsetFetchResponseGroup>>, Shortage> {
     let mut repeats = Repeats::new();
-    let fetches: Vec<ResponseFuture<OffsetFetchResponseGroup>> = request
-        .groups
-        .into_iter()
-        .map(|group| {
-            // Each result can be large, so limit how often the request may repeat a group.
-            if !repeats.allow(group.group_id.clone()) {
-                let rejected = new_group(Err(ErrorCode::INVALID_REQUEST));
-                return ResponseFuture::ready(rejected.with_group_id(group.group_id));
-            }
+    let mut fetches = List::with_capacity(request.groups.len());
+    for mut group in request.groups {
+        // Each result can be large, so limit how often the request may repeat a group.
+        let fetched = match repeats.allow(group.group_id.clone()) {
+            true => fetch_group(groups, &mut group, request.require_stable),
+            false => ResponseFuture::ready(Err(ErrorCode::INVALID_REQUEST)),
+        };
 
-            let requested: Option<Vec<(&str, &[i32])>> = group.topics.as_ref().map(|topics| {
-                topics.iter().map(|topic| (topic.name.as_str(), topic.partition_indexes.as_slice())).collect()
-            });
+        // The size of a result that waits for a commit is unknown, so the memory is measured after each.
+        let bytes = match &fetched {
+            ResponseFuture::Ready(Some(Ok(topics))) => topics.iter().map(|topic| heap_bytes(&topic.1)).sum(),
+            ResponseFuture::Ready(_) => 0,
+            ResponseFuture::Later(_) => SMALL_BYTES / 2,
+        };
+        fetches.push(fetched.map(move |fetched| new_group(fetched).with_group_id(group.group_id)), bytes)?;
+    }
+    Ok(ResponseFuture::all(fetches.into_vec()))
+}
 
-            // A member that identifies itself must have a valid epoch. Admin clients send no member id, and
-            // skip this check.
-            if let Some(member_id) = &group.member_id
-                && let Err(error) = groups.check_fetch(&group.group_id, member_id, group.member_epoch)
-            {
-                return ResponseFuture::ready(new_group(Err(error)).with_group_id(group.group_id));
-            }
+fn fetch_group(
+    groups: &GroupCoordinator,
+    group: &mut OffsetFetchRequestGroup,
+    require_stable: bool,
+) -> ResponseFuture<Result<FetchedTopics, ErrorCode>> {
+    // A member that identifies itself must have a valid epoch. Admin clients send no member id, and skip this
+    // check.
+    if let Some(member_id) = &group.member_id
+        && let Err(error) = groups.check_fetch(&group.group_id, member_id, group.member_epoch)
+    {
+        return ResponseFuture::ready(Err(error));
+    }
 
-            let fetched = groups.fetch(&group.group_id, requested.as_deref(), request.require_stable);
-            fetched.map(move |fetched| new_group(fetched).with_group_id(group.group_id))
-        })
-        .collect();
-    ResponseFuture::all(fetches).map(|groups| OffsetFetchResponse::default().with_groups(groups))
+    let requested = group.topics.as_mut().map(|topics| {
+        limit_repeats(topics.iter_mut().map(|topic| (topic.name.as_str(), &mut topic.partition_indexes)))
+    });
+    groups.fetch(&group.group_id, requested.as_deref(), require_stable)
 }
 
 fn new_group(fetched: Result<FetchedTopics, ErrorCode>) -> OffsetFetchResponseGroup {
@@ -96,29 +141,29 @@ fn new_group(fetched: Result<FetchedTopics, ErrorCode>) -> OffsetFetchResponseGr
             let topics = topics.into_iter().map(|(name, partitions)| {
                 OffsetFetchResponseTopics::default()
                     .with_name(TopicName(wire_text(&name)))
-                    .with_partitions(partitions.iter().map(new_partition).collect())
+                    .with_partitions(partitions.into_iter().map(new_partition).collect())
             });
             OffsetFetchResponseGroup::default().with_topics(topics.collect())
         }
     }
 }
 
-fn new_partition(fetched: &FetchedOffset) -> OffsetFetchResponsePartitions {
+fn new_partition(fetched: FetchedOffset) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions::default()
         .with_partition_index(fetched.partition)
         .with_committed_offset(fetched.offset)
         .with_committed_leader_epoch(fetched.leader_epoch)
-        .with_metadata(Some(wire_text(&fetched.metadata)))
+        .with_metadata(Some(StrBytes::from_string(fetched.metadata.into())))
         .with_error_code(fetched.error.code())
 }
 
 fn old_topic((name, partitions): (std::sync::Arc<str>, Vec<FetchedOffset>)) -> OffsetFetchResponseTopic {
-    let partitions = partitions.iter().map(|fetched| {
+    let partitions = partitions.into_iter().map(|fetched| {
         OffsetFetchResponsePartition::default()
             .with_partition_index(fetched.partition)
             .with_committed_offset(fetched.offset)
             .with_committed_leader_epoch(fetched.leader_epoch)
-            .with_metadata(Some(wire_text(&fetched.metadata)))
+            .with_metadata(Some(StrBytes::from_string(fetched.metadata.into())))
             .with_error_code(fetched.error.code())
     });
     OffsetFetchResponseTopic::default()

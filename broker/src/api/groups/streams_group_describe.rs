@@ -2,6 +2,8 @@
 //! description. This broker never stores such a description.
 
 use metadata::config::alter::STREAMS_ASSIGNOR;
+use protocol::long_response;
+use protocol::memory::Shortage;
 use protocol::messages::streams_group_describe::{
     DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
 };
@@ -11,7 +13,10 @@ use super::streams_group_heartbeat;
 use crate::context::Context;
 
 /// Describes streams groups.
-pub(crate) fn handle(broker: &Context, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
+pub(crate) fn handle(
+    broker: &Context,
+    request: StreamsGroupDescribeRequest,
+) -> Result<StreamsGroupDescribeResponse, Shortage> {
     let is_enabled = streams_group_heartbeat::is_enabled(broker);
     let operations = if request.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
     let described = describe_each(
@@ -35,5 +40,9 @@ pub(crate) fn handle(broker: &Context, request: StreamsGroupDescribeRequest) -> 
             DescribedGroup { group_id, error_code: error.code(), error_message, ..Default::default() }
         }
     });
-    StreamsGroupDescribeResponse { groups: described.collect(), ..Default::default() }
+
+    // Only a whole response of this API knows its size, so each group is collected as one.
+    let response = |groups| StreamsGroupDescribeResponse { groups, ..Default::default() };
+    let parts = long_response::collect(described.map(|group| response(vec![group])))?;
+    Ok(response(parts.into_iter().flat_map(|part| part.groups).collect()))
 }

@@ -139,7 +139,7 @@ async fn consumer_responses_match_apache_kafka() {
     assert_eq!(encoded(version, &response), expected);
 
     let (version, request, expected) = sent::<OffsetFetchRequest>(9, 0);
-    let response = offset_fetch::handle(&groups, version, CLIENT, request).await;
+    let response = offset_fetch::handle(&groups, version, request).await.unwrap();
     assert_eq!(encoded(version, &response), expected);
 
     let (version, mut request, expected) = sent::<HeartbeatRequest>(12, 0);
@@ -174,13 +174,13 @@ async fn admin_responses_match_apache_kafka() {
 
     // In these two responses, Apache Kafka uses the order of a hash table.
     let (version, request, mut expected) = sent::<DescribeGroupsRequest>(15, 0);
-    let mut response = describe_groups::handle(&groups, version, CLIENT, request).await;
+    let mut response = describe_groups::handle(&groups, version, request).unwrap();
     let mut theirs = protocol::messages::DescribeGroupsResponse::decode(&mut expected, version).unwrap();
     response.groups.sort_by_key(|group| group.group_id.to_string());
     theirs.groups.sort_by_key(|group| group.group_id.to_string());
     assert_eq!(response, theirs);
     let (version, request, mut expected) = sent::<ListGroupsRequest>(16, 0);
-    let response = list_groups::handle(&groups, version, CLIENT, request).await;
+    let response = list_groups::handle(&groups, version, &request).unwrap();
     let mut theirs = protocol::messages::ListGroupsResponse::decode(&mut expected, version).unwrap();
     theirs.groups.sort_by_key(|group| group.group_id.to_string());
     assert_eq!(response, theirs);
@@ -224,7 +224,7 @@ async fn every_version_can_be_encoded() {
             encoded(version, &leave_group::handle(&groups, version, CLIENT, leave).await);
             let sync = SyncGroupRequest::default().with_group_id("join-9".to_owned().into_group());
             encoded(version, &sync_group::handle(&groups, version, CLIENT, sync).await);
-            let list = list_groups::handle(&groups, version, CLIENT, ListGroupsRequest::default()).await;
+            let list = list_groups::handle(&groups, version, &ListGroupsRequest::default()).unwrap();
             assert!(!list.groups.is_empty());
             encoded(version, &list);
         }
@@ -233,7 +233,7 @@ async fn every_version_can_be_encoded() {
             let describe = DescribeGroupsRequest::default()
                 .with_groups(names.to_vec())
                 .with_include_authorized_operations(true);
-            let response = describe_groups::handle(&groups, version, CLIENT, describe).await;
+            let response = describe_groups::handle(&groups, version, describe).unwrap();
             assert_eq!(response.groups[2].group_state.as_str(), "Dead");
             assert_eq!(response.groups[2].error_code, if version >= 6 { 69 } else { 0 });
             encoded(version, &response);
@@ -254,7 +254,7 @@ async fn fetches(groups: &GroupCoordinator, version: i16) {
         .with_group_id("simple".to_owned().into_group())
         .with_topics((version == 1 || version > 4).then(|| vec![topic]));
     let request = if version >= 8 { new } else { old };
-    let response = offset_fetch::handle(groups, version, CLIENT, request).await;
+    let response = offset_fetch::handle(groups, version, request).await.unwrap();
     if version < 8 {
         assert_eq!(response.topics[0].partitions[0].committed_offset, 5);
     }

@@ -9,6 +9,8 @@ use coordinator::group::GroupCoordinator;
 use coordinator::share::{PartitionState, StateRequest};
 use metadata::image::MetadataImage;
 use protocol::ErrorCode;
+use protocol::long_response::List;
+use protocol::memory::Shortage;
 use protocol::messages::share_groups::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
     DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
@@ -43,7 +45,7 @@ pub(crate) fn handle(
     broker: &Context,
     client: &Client,
     request: DescribeShareGroupOffsetsRequest,
-) -> impl Future<Output = DescribeShareGroupOffsetsResponse> + Send + use<> {
+) -> impl Future<Output = Result<DescribeShareGroupOffsetsResponse, Shortage>> + Send + use<> {
     let is_enabled = is_enabled(broker);
     let sources = Sources {
         groups: broker.groups.clone(),
@@ -56,7 +58,7 @@ pub(crate) fn handle(
     // The response has no top-level error code, so every error is reported per group, even if share groups
     // are disabled.
     async move {
-        let mut described = Vec::with_capacity(request.groups.len());
+        let mut described = List::with_capacity(request.groups.len());
         for group in request.groups {
             let id = group.group_id.clone();
             let result = match is_enabled {
@@ -68,9 +70,14 @@ pub(crate) fn handle(
                 error_message: Some(error.message().to_owned()),
                 ..Default::default()
             });
-            described.push(DescribeShareGroupOffsetsResponseGroup { group_id: id, ..result });
+
+            let heap_bytes = result.topics.iter().map(|topic| {
+                size_of_val(topic) + topic.topic_name.len() + size_of_val(topic.partitions.as_slice())
+            });
+            let heap_bytes = heap_bytes.sum();
+            described.push(DescribeShareGroupOffsetsResponseGroup { group_id: id, ..result }, heap_bytes)?;
         }
-        DescribeShareGroupOffsetsResponse { throttle_time_ms: 0, groups: described }
+        Ok(DescribeShareGroupOffsetsResponse { throttle_time_ms: 0, groups: described.into_vec() })
     }
 }
 

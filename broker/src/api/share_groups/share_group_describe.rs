@@ -1,6 +1,8 @@
 //! ShareGroupDescribe (key 77), version 1 (KIP-932).
 
 use coordinator::group::wire_text;
+use protocol::long_response;
+use protocol::memory::Shortage;
 use protocol::messages::share_group_describe_response::DescribedGroup;
 use protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
@@ -9,7 +11,10 @@ use crate::api::groups::describe_groups::{ALL_OPERATIONS, describe_each};
 use crate::context::Context;
 
 /// Describes share groups.
-pub(crate) fn handle(broker: &Context, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
+pub(crate) fn handle(
+    broker: &Context,
+    request: ShareGroupDescribeRequest,
+) -> Result<ShareGroupDescribeResponse, Shortage> {
     let is_enabled = share_group_heartbeat::is_enabled(broker);
     let operations = if request.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
     let described = describe_each(
@@ -30,5 +35,5 @@ pub(crate) fn handle(broker: &Context, request: ShareGroupDescribeRequest) -> Sh
         };
         described.with_group_id(group_id)
     });
-    ShareGroupDescribeResponse::default().with_groups(described.collect())
+    Ok(ShareGroupDescribeResponse::default().with_groups(long_response::collect(described)?))
 }

@@ -3,17 +3,18 @@
 use coordinator::transaction::TransactionCoordinator;
 use coordinator::transaction::state::Transaction;
 use protocol::guard::repeats::Repeats;
+use protocol::memory::Shortage;
 use protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName, TransactionalId,
 };
-use protocol::{ErrorCode, StrBytes};
+use protocol::{ErrorCode, StrBytes, long_response};
 
 /// Describes transactional ids that this broker coordinates.
 pub(crate) fn handle(
     transactions: &TransactionCoordinator,
     request: &DescribeTransactionsRequest,
-) -> DescribeTransactionsResponse {
+) -> Result<DescribeTransactionsResponse, Shortage> {
     let mut repeats = Repeats::new();
     let states = request.transactional_ids.iter().map(|id| {
         // Each description can be large, so limit how often the request may repeat an id.
@@ -31,7 +32,7 @@ pub(crate) fn handle(
             }
         }
     });
-    DescribeTransactionsResponse::default().with_transaction_states(states.collect())
+    Ok(DescribeTransactionsResponse::default().with_transaction_states(long_response::collect(states)?))
 }
 
 fn described(id: &TransactionalId, transaction: &Transaction) -> TransactionState {

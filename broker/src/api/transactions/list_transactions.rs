@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use coordinator::Pattern;
 use coordinator::transaction::state::State;
 use coordinator::transaction::{Filter, TransactionCoordinator};
+use protocol::memory::Shortage;
 use protocol::messages::list_transactions_response::TransactionState;
 use protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
-use protocol::{ErrorCode, StrBytes};
+use protocol::{ErrorCode, StrBytes, long_response};
 
 use crate::clock;
 
@@ -23,7 +24,7 @@ const MATCHING_LIMIT: Duration = Duration::from_secs(2);
 pub(crate) fn handle(
     transactions: &TransactionCoordinator,
     request: &ListTransactionsRequest,
-) -> ListTransactionsResponse {
+) -> Result<ListTransactionsResponse, Shortage> {
     // An unknown state name is not an error. The response lists it, so that the client can notice a
     // misspelling.
     let unknown: Vec<_> =
@@ -38,9 +39,9 @@ pub(crate) fn handle(
                     .with_producer_id(ProducerId(producer_id))
                     .with_transaction_state(StrBytes::from_static_str(state.name()))
             });
-            response.with_transaction_states(states.collect())
+            Ok(response.with_transaction_states(long_response::collect(states)?))
         }
-        Err(error) => ListTransactionsResponse::default().with_error_code(error.code()),
+        Err(error) => Ok(ListTransactionsResponse::default().with_error_code(error.code())),
     }
 }
 

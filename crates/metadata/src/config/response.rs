@@ -4,13 +4,17 @@
 //! - A node describes its own config and the cluster-wide default. A request for another node gets
 //!   INVALID_REQUEST.
 //! - If the list of keys is missing or empty, the request is for all keys.
+//! - The structs of a topic's result take several times its encoded size, so nodes [`encode`] one result at a time.
 
 use protocol::guard::repeats::Repeats;
+use protocol::long_response::{self, ResponseError};
+use protocol::memory::Claim;
 use protocol::messages::describe_configs_request::DescribeConfigsResource;
 use protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use protocol::wire::FieldWriter;
 use protocol::{ErrorCode, StrBytes};
 
 use super::alter::{ResourceType, validate_topic_name};
@@ -18,8 +22,9 @@ use super::describe::{self, ConfigEntry};
 use super::{ConfigError, ConfigSource, ConfigSynonym, Kind, Layers, StaticConfig};
 use crate::image::{ConfigResource, MetadataImage};
 
-/// Builds the DescribeConfigs response of node `node_id`. `fixed` is the node's static configuration, and
-/// `image` is the current metadata. `levels` returns the name and level of each logger.
+const FIRST_FLEXIBLE_VERSION: i16 = 4;
+
+/// Builds the whole response from [`results`].
 pub fn build(
     image: &MetadataImage,
     node_id: i32,
@@ -27,8 +32,40 @@ pub fn build(
     levels: fn() -> Vec<(String, String)>,
     request: &DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
+    DescribeConfigsResponse::default().with_results(results(image, node_id, fixed, levels, request).collect())
+}
+
+/// Appends a response with `results`, followed by the results in `denied`.
+pub fn encode(
+    mut results: impl ExactSizeIterator<Item = DescribeConfigsResult>,
+    denied: &DescribeConfigsResponse,
+    version: i16,
+    out: &mut Vec<u8>,
+) -> Result<(), ResponseError> {
+    let is_flexible = version >= FIRST_FLEXIBLE_VERSION;
+    let mut head = FieldWriter::new(out, is_flexible);
+    head.i32(denied.throttle_time_ms);
+    head.array(results.len() + denied.results.len());
+
+    let mut claim = Claim::new();
+    results.try_for_each(|result| long_response::encode(&result, version, out, &mut claim))?;
+    denied.results.iter().try_for_each(|result| long_response::encode(result, version, out, &mut claim))?;
+
+    FieldWriter::new(out, is_flexible).no_tags();
+    Ok(())
+}
+
+/// Describes the requested resources for node `node_id`. `fixed` is the node's static configuration, and
+/// `image` is the current metadata. `levels` returns the name and level of each logger.
+pub fn results(
+    image: &MetadataImage,
+    node_id: i32,
+    fixed: &StaticConfig,
+    levels: fn() -> Vec<(String, String)>,
+    request: &DescribeConfigsRequest,
+) -> impl ExactSizeIterator<Item = DescribeConfigsResult> {
     let mut repeats = Repeats::new();
-    let results = request.resources.iter().map(|resource| {
+    request.resources.iter().map(move |resource| {
         let described = match repeats.allow((resource.resource_type, resource.resource_name.as_str())) {
             true => entries(image, node_id, fixed, levels, resource),
             false => Err((
@@ -45,8 +82,7 @@ pub fn build(
                 .with_error_message(Some(StrBytes::from_string(message))),
         };
         result.with_resource_type(resource.resource_type).with_resource_name(resource.resource_name.clone())
-    });
-    DescribeConfigsResponse::default().with_results(results.collect())
+    })
 }
 
 fn entries(
@@ -146,7 +182,30 @@ fn to_wire(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeConf
 
 #[cfg(test)]
 mod tests {
+    use protocol::Encodable;
+
     use super::*;
+
+    #[test]
+    fn response_that_is_encoded_in_pieces_equals_the_whole() {
+        let broker = DescribeConfigsResource::default().with_resource_type(4).with_resource_name("1".into());
+        let request = DescribeConfigsRequest::default().with_resources(vec![broker; 2]);
+        let denied = DescribeConfigsResponse::default().with_results(vec![
+            DescribeConfigsResult::default()
+                .with_error_code(29);
+            200
+        ]);
+        let (image, fixed) = (MetadataImage::default(), StaticConfig::default());
+
+        let mut whole = build(&image, 1, &fixed, Vec::new, &request);
+        whole.results.extend(denied.results.clone());
+        for version in 1..=4 {
+            let (mut expected, mut pieces) = (Vec::new(), Vec::new());
+            whole.encode(&mut expected, version).unwrap();
+            encode(results(&image, 1, &fixed, Vec::new, &request), &denied, version, &mut pieces).unwrap();
+            assert_eq!(pieces, expected);
+        }
+    }
 
     #[test]
     fn zookeeper_mode_rejects_group_and_client_metrics_resources() {

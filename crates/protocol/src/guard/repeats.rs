@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::hash::Hash;
 
 /// Number of repeats that are answered like any other name, as in Kafka.
-const MAX_REPEATS: usize = 100;
+pub const MAX_REPEATS: usize = 100;
 
 /// The names in a request so far.
 #[derive(Debug)]
