@@ -129,7 +129,7 @@ impl Client {
             self.config().check_group()?;
         }
 
-        if has_group && !self.config().transactional_id.is_empty() {
+        if !self.config().transactional_id.is_empty() {
             self.inputs().add(shared.clone());
         }
 

@@ -1,11 +1,17 @@
 //! Tells consumers how the transactions end whose input they deliver.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
+use crate::partition::TopicPartition;
+
 /// A consumer, as a transaction's end concerns it.
 pub(crate) trait Input: Debug + Send + Sync {
+    /// The transaction has offsets whose credentials name no consumer.
+    fn sent_without_consumer(&self, offsets: &BTreeMap<TopicPartition, i64>);
+
     fn committed(&self);
 
     /// `may_be_committed` says that a commit was sent, but has got no result.
@@ -15,8 +21,8 @@ pub(crate) trait Input: Debug + Send + Sync {
     fn aborted_earlier(&self, at: Instant);
 }
 
-/// The consumers that feed the transactions of one `transactional.id`: those of the same client if it has a
-/// group, and those whose offsets a transaction has had.
+/// The consumers that feed the transactions of one `transactional.id`: those of the same client, and those
+/// whose offsets a transaction has had.
 #[derive(Debug, Default)]
 pub(crate) struct Inputs {
     consumers: Vec<Weak<dyn Input>>,
@@ -45,6 +51,13 @@ impl Inputs {
         if self.is_open {
             self.aborted(true, now);
         }
+    }
+
+    pub(crate) fn sent_without_consumer(&self, offsets: &BTreeMap<TopicPartition, i64>) {
+        self.consumers
+            .iter()
+            .filter_map(Weak::upgrade)
+            .for_each(|input| input.sent_without_consumer(offsets));
     }
 
     pub(crate) fn committed(&mut self) {

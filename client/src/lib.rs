@@ -60,7 +60,7 @@
 //!
 //! **A [`Processor`] writes exactly once.** To run the transactions yourself, set a `transactional.id`, and add
 //! the consumer's offsets to each with [`Producer::send_offsets`]. Records from `recv` and `poll` are then not
-//! auto-committed, and [`Producer::abort`] makes them come again.
+//! auto-committed, and [`Producer::abort`] makes them come again, also for a consumer without a group.
 //!
 //! **A record belongs to the assignment that delivered it.** Once its partition has been revoked or lost,
 //! commits and transactions for it fail with [`Error::NotAssigned`], even if the consumer has that partition

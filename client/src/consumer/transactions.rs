@@ -71,14 +71,19 @@ impl Link {
     }
 
     /// Records that the coordinator has added these offsets to the transaction.
-    pub(crate) fn sent(&self, offsets: &BTreeMap<TopicPartition, i64>) {
-        if let Some(shared) = self.0.upgrade() {
-            shared.update_with_progress(|state| state.sent_in_transaction(offsets));
+    pub(crate) fn sent(&self, client: &Client, offsets: &BTreeMap<TopicPartition, i64>) {
+        match self.0.upgrade() {
+            Some(shared) => shared.update_with_progress(|state| state.sent_in_transaction(offsets)),
+            None => client.inputs().sent_without_consumer(offsets),
         }
     }
 }
 
 impl Input for Shared {
+    fn sent_without_consumer(&self, offsets: &BTreeMap<TopicPartition, i64>) {
+        self.update_with_progress(|state| state.sent_without_consumer(offsets));
+    }
+
     fn committed(&self) {
         self.update_with_progress(State::transaction_committed);
     }

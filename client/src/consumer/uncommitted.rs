@@ -23,6 +23,19 @@ pub(super) struct Uncommitted {
     in_transaction: BTreeMap<TopicPartition, i64>,
     /// The partitions that an abort has rewound since the application last asked for records.
     rewound: BTreeSet<TopicPartition>,
+    coverage: Coverage,
+}
+
+/// Which returned records the committed transactions cover, besides those whose offsets they had.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Coverage {
+    /// None since the application last asked for records.
+    #[default]
+    Nothing,
+    /// All of them, once the application asks for more. Until then, it may keep some for its next transaction.
+    All,
+    /// None ever, because the application sends offsets.
+    OnlyOffsets,
 }
 
 /// The uncommitted records of a partition's earlier assignments.
@@ -101,7 +114,22 @@ impl Uncommitted {
 
     /// Returns where the input of the transaction began.
     pub(super) fn end_transaction(&mut self) -> BTreeMap<TopicPartition, i64> {
+        if self.coverage == Coverage::All {
+            self.coverage = Coverage::Nothing;
+        }
         std::mem::take(&mut self.in_transaction)
+    }
+
+    /// Records that the application sends offsets, so that a commit covers no other records.
+    pub(super) fn require_offsets(&mut self) {
+        self.coverage = Coverage::OnlyOffsets;
+    }
+
+    /// Records a commit for a consumer that has no group to store offsets in.
+    pub(super) fn committed_without_offsets(&mut self) {
+        if self.coverage == Coverage::Nothing {
+            self.coverage = Coverage::All;
+        }
     }
 
     /// Makes [`Uncommitted::found`] return this offset, unless the group has committed a later one.
@@ -249,6 +277,11 @@ impl Uncommitted {
 
     /// Records that the application asks for more records.
     pub(super) fn receives(&mut self) {
+        if self.coverage == Coverage::All {
+            self.coverage = Coverage::Nothing;
+            self.current.clear();
+        }
+
         self.rewound.clear();
         for earlier in self.earlier.values_mut() {
             earlier.acknowledged = earlier.rejected;

@@ -330,7 +330,7 @@ impl Producer {
 
         group.consumer.check(&self.shared.client, &offsets).await.inspect_err(|error| self.fail(error))?;
         self.store_offsets(open, &offsets, group).await.inspect_err(|error| self.fail(error))?;
-        group.consumer.sent(&offsets);
+        group.consumer.sent(&self.shared.client, &offsets);
         Ok(())
     }
 
@@ -403,10 +403,14 @@ impl Producer {
     /// Aborts the transaction. Unsent records fail, its offsets are discarded, and `read_committed` consumers
     /// skip the records that were already written.
     ///
-    /// It rewinds the consumers of this client's group, and any whose [`credentials`](crate::Consumer::credentials)
+    /// It rewinds the consumers of this client, and any whose [`credentials`](crate::Consumer::credentials)
     /// this client has sent, to their first records that are not committed. Discard the records that you hold, and
     /// receive them again. This concerns `recv` and `poll`: a record that you mark, or whose handler returns `Ok`,
     /// is processed whatever becomes of a transaction.
+    ///
+    /// Without a `group.id`, a consumer's records count as committed when you ask for more after a commit. If you
+    /// hold records for later transactions, call [`Producer::send_offsets`], and only those offsets count. A
+    /// consumer that must not be rewound needs a client without a `transactional.id`.
     ///
     /// ```no_run
     /// # async fn example(producer: minikafka_client::Producer) -> minikafka_client::Result<()> {

@@ -211,6 +211,51 @@ async fn abort_rewinds_to_the_last_commit_whether_or_not_it_had_sent_offsets() {
     assert_eq!(committed(&observer).await, Some(2));
 }
 
+/// A consumer of `orders` without a group, and a producer of the same client.
+async fn without_group(node: &Node) -> (Consumer, Producer) {
+    let (client, producer) = transactional(Client::builder().bootstrap_servers(node.bootstrap())).await;
+    let mut consumer = client.consumer().unwrap();
+    consumer.assign([("orders", 0)]);
+    (consumer, producer)
+}
+
+#[tokio::test]
+async fn abort_rewinds_a_consumer_without_a_group_to_the_last_commit() {
+    let (node, _) = with_orders(10).await;
+    let (mut consumer, producer) = without_group(&node).await;
+
+    for expected in [[0, 1], [2, 3], [4, 5]] {
+        for is_committed in [false, false, true] {
+            assert_eq!(read(&mut consumer, 2).await, expected);
+            producer.begin().unwrap();
+            if is_committed { producer.commit().await } else { producer.abort().await }.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn abort_skips_no_record_that_a_consumer_without_a_group_has_kept_over_a_commit() {
+    let (node, _) = with_orders(10).await;
+    let (mut consumer, producer) = without_group(&node).await;
+
+    // Only the application knows which of the records each transaction had.
+    read(&mut consumer, 2).await;
+    producer.begin().unwrap();
+    producer.commit().await.unwrap();
+    producer.begin().unwrap();
+    producer.abort().await.unwrap();
+    assert_eq!(read(&mut consumer, 3).await, [0, 1, 2]);
+
+    // With offsets, it tells.
+    producer.begin().unwrap();
+    producer.send_offsets([(("orders", 0), 1)], &client::GroupCredentials::new("billing")).await.unwrap();
+    producer.commit().await.unwrap();
+    assert_eq!(read(&mut consumer, 1).await, [3]);
+    producer.begin().unwrap();
+    producer.abort().await.unwrap();
+    assert_eq!(read(&mut consumer, 1).await, [1]);
+}
+
 #[tokio::test]
 async fn transaction_cannot_pass_over_the_input_of_an_aborted_one_even_from_another_client() {
     let (node, _) = with_orders(10).await;

@@ -43,6 +43,7 @@ impl State {
 
     /// Records that the coordinator has added these offsets to a transaction.
     pub(in crate::consumer) fn sent_in_transaction(&mut self, offsets: &BTreeMap<TopicPartition, i64>) {
+        self.uncommitted.require_offsets();
         for (partition, next) in offsets {
             if let Some(first) = self.uncommitted.start(partition).or(self.position(partition)) {
                 self.uncommitted.enter_transaction(partition, first);
@@ -51,8 +52,24 @@ impl State {
         }
     }
 
+    /// The same for offsets whose credentials name no consumer. One without a group has no credentials to give, so
+    /// it takes the offsets of its partitions for its own.
+    pub(in crate::consumer) fn sent_without_consumer(&mut self, offsets: &BTreeMap<TopicPartition, i64>) {
+        let mut own = offsets.clone();
+        own.retain(|partition, _| self.positions.is_assigned(partition));
+        if self.client.config().group_id.is_empty() && !own.is_empty() {
+            self.sent_in_transaction(&own);
+        }
+    }
+
     pub(in crate::consumer) fn transaction_committed(&mut self) {
         self.uncommitted.end_transaction();
+
+        // The application must return its chunk before it takes another record, to show where the commit ends.
+        if self.client.config().group_id.is_empty() {
+            self.uncommitted.committed_without_offsets();
+            self.wake();
+        }
     }
 
     /// Goes back to the first record that each partition has returned. This is for an abort that the consumer
