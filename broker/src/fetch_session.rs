@@ -13,7 +13,7 @@
 
 mod eviction;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -104,6 +104,9 @@ pub(crate) struct SessionReader {
     pub(crate) isolation_level: i8,
     pub(crate) rack: Option<StrBytes>,
     pub(crate) access: Option<AccessId>,
+    /// For a consumer that may read from followers, the leaders that this broker has lost. No partition notifies
+    /// its waiters of that loss.
+    pub(crate) lost_leaders: BTreeSet<i32>,
 }
 
 /// The fetch session of one client.

@@ -34,7 +34,7 @@ pub(crate) mod recipient;
 pub(crate) mod response;
 
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -155,7 +155,7 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
 
     // Merge the request into its fetch session, and remove the partitions that must not be read.
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
-    let requested = session_request(request, &limits, access.as_ref());
+    let requested = session_request(ctx, request, &limits, access.as_ref());
     let resolved = resolve(ctx, access.as_ref(), connection.injected_error.as_deref(), &limits, requested);
     let (session, forbidden, injected) = match resolved {
         Ok(resolved) => resolved,
@@ -592,7 +592,12 @@ fn keep_last_of_each(partitions: &mut Vec<PartitionRequest>) {
 }
 
 /// Extracts the parts of a request that its fetch session needs.
-fn session_request(request: &FetchRequest, limits: &Limits, access: Option<&Access>) -> SessionRequest {
+fn session_request(
+    ctx: &Context,
+    request: &FetchRequest,
+    limits: &Limits,
+    access: Option<&Access>,
+) -> SessionRequest {
     let uses_ids = limits.version >= 13;
     let key = |name: &str, id| if uses_ids { TopicKey::Id(id) } else { TopicKey::Name(Arc::from(name)) };
 
@@ -624,7 +629,14 @@ fn session_request(request: &FetchRequest, limits: &Limits, access: Option<&Acce
         })
         .collect();
 
+    let lost_leaders = match limits.follower.is_none() && has_selector(ctx) {
+        true => {
+            ctx.replicas.leader_contacts.lost(ctx.settings().replica_lag_time_max_ms, net::monotonic_ms())
+        }
+        false => BTreeSet::new(),
+    };
     let reader = SessionReader {
+        lost_leaders,
         follower: limits.follower.map(|follower| (follower.id, follower.broker_epoch)),
         version: limits.version,
         isolation_level: request.isolation_level,

@@ -66,7 +66,11 @@ fn a_consumer_of_a_follower_gets_a_record_as_soon_as_it_is_committed(mode: Mode)
 
 /// No controller takes the follower out of the ISR, because broker 1 is frozen within its session.
 fn a_follower_that_has_lost_its_leader_sends_its_consumers_back(mode: Mode) {
-    let settings = [("replica.lag.time.max.ms", "1500"), ("broker.session.timeout.ms", "60000")];
+    let settings = [
+        ("replica.lag.time.max.ms", "1500"),
+        ("broker.session.timeout.ms", "60000"),
+        ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
+    ];
     let cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], mode, &settings);
     cluster.create_assigned(1, TOPIC, &[&[1, 2]]);
     cluster.produce(TOPIC, 0, "first");
@@ -78,9 +82,23 @@ fn a_follower_that_has_lost_its_leader_sends_its_consumers_back(mode: Mode) {
     };
     wait_for("the follower serves the end of the log", || read(1) == (ErrorCode::NONE, 1));
 
+    // In a session, the partition becomes idle.
+    let mut in_session = cluster.wire(2);
+    let mut request = consumer_fetch(1).with_max_wait_ms(10).with_session_epoch(0);
+    let mut is_sent_back = || {
+        let response = in_session.call(12, &request).expect("a response");
+        request.session_id = response.session_id;
+        request.session_epoch += 1;
+        request.topics.clear();
+        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        partitions.any(|partition| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER.0)
+    };
+    (0..3).for_each(|_| _ = is_sent_back());
+
     cluster.node(1).freeze();
 
     wait_for("the follower gives up", || read(1).0 == ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    wait_for("the session learns of it", is_sent_back);
     assert_eq!(read(0), (ErrorCode::NONE, 1), "it still serves the records that it has");
 }
 
