@@ -52,6 +52,12 @@ impl Connections {
         Self { health: Some(health), ..self }
     }
 
+    /// Makes timeouts count from the last byte received, so that a large response on a slow link is no silence.
+    pub(crate) fn waiting_while_receiving(self) -> Self {
+        let limits = ClientLimits { waits_while_receiving: true, ..(*self.limits).clone() };
+        Self { limits: Arc::new(limits), ..self }
+    }
+
     /// Returns the open connection to this node, connecting first if necessary.
     pub(crate) fn to<'a>(&'a self, node: &'a Arc<Node>) -> BoxFuture<'a, Result<Connection>> {
         Box::pin(async move {

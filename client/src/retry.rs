@@ -21,6 +21,11 @@ const NEW_TOPIC_GRACE: Duration = Duration::from_secs(2);
 /// The upper limit on a consumer's close timeout, which matches the default of Java's consumers.
 const MAX_CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// How long a broker may be silent beyond `fetch.max.wait.ms`, before other brokers are tried.
+pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(2);
+/// How often a consumer then looks for such brokers.
+pub(crate) const SILENCE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The total time that a closing consumer waits for brokers.
 pub(crate) fn closing_time(config: &Config) -> Duration {
     MAX_CLOSE_TIMEOUT.min(config.request_timeout)

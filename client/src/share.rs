@@ -119,6 +119,8 @@ pub struct ShareConsumer {
 enum Event {
     /// A fetch from this broker has finished.
     Fetched(i32, Fetched),
+    /// A broker's response is overdue, so its partitions may have new leaders.
+    LeaderIsSilent,
     /// The leaders of the topics were looked up.
     MetadataRefreshed,
     Failed(Error),
@@ -375,14 +377,19 @@ impl ShareConsumer {
         }
     }
 
+    fn doubt_leaders(&self) {
+        self.topics.iter().for_each(|topic| self.client.invalidate(Target::Leader(topic, 0)));
+    }
+
     fn handle(&mut self, event: Event) {
         match event {
             Event::MetadataRefreshed => self.is_refreshing_metadata = false,
+            Event::LeaderIsSilent => self.doubt_leaders(),
             Event::Failed(error) => self.failures.push_back(error),
             Event::Fetched(leader, Fetched { records, failures, is_leader_in_doubt }) => {
                 self.busy.remove(&leader);
                 if is_leader_in_doubt {
-                    self.topics.iter().for_each(|topic| self.client.invalidate(Target::Leader(topic, 0)));
+                    self.doubt_leaders();
                 }
                 self.ready.extend(records);
                 self.failures.extend(failures.into_iter().filter(|error| !error.is_retriable()));

@@ -5,6 +5,7 @@
 //! reach the application without a detour through another task.
 
 use std::ops::RangeInclusive;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,7 @@ use crate::connections::Connections;
 use crate::error::{Error, Result};
 use crate::node::Node;
 use crate::partition::{TopicPartition, by_topic};
+use crate::retry::{MAX_SILENCE, SILENCE_INTERVAL};
 use crate::text::{text, topic_name};
 
 /// The versions of Fetch that identify topics by name.
@@ -39,10 +41,14 @@ const FINAL_EPOCH: i32 = -1;
 
 pub(super) struct Fetcher {
     shared: Arc<Shared>,
+    /// Cancelled when the responses must no longer reach the state.
+    ended: CancellationToken,
     connections: Connections,
     connection: Option<(Arc<Node>, Connection)>,
     session: Session,
     rack: StrBytes,
+    /// The throttle time of the latest response, which delays the next request.
+    throttle_time: Duration,
     /// The last partition that has returned records. A broker fills its response in the order of the request,
     /// so the next request starts after this one (KIP-74).
     last_served: Option<Arc<TopicPartition>>,
@@ -51,9 +57,11 @@ pub(super) struct Fetcher {
 }
 
 impl Fetcher {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, ended: CancellationToken) -> Self {
         Self {
-            connections: shared.client.new_connections(),
+            ended,
+            throttle_time: Duration::ZERO,
+            connections: shared.client.new_connections().waiting_while_receiving(),
             connection: None,
             session: Session::default(),
             rack: text(&shared.client.config().client_rack),
@@ -63,11 +71,8 @@ impl Fetcher {
         }
     }
 
-    pub(super) async fn run(
-        mut self,
-        mut requests: mpsc::UnboundedReceiver<FetchJob>,
-        ended: CancellationToken,
-    ) {
+    pub(super) async fn run(mut self, mut requests: mpsc::UnboundedReceiver<FetchJob>) {
+        let ended = self.ended.clone();
         let work = async {
             while let Some((node, targets)) = requests.recv().await {
                 let fetched = self.fetch(&node, &targets).await;
@@ -96,15 +101,20 @@ impl Fetcher {
         self.parts.clear();
         self.parts.resize_with(targets.len(), || None);
 
+        let is_incremental = self.session.is_incremental();
         let response = self.exchange(node, targets).await.inspect_err(|_| self.session.failed())?;
-        if let Ok(throttle_ms @ 1..) = u64::try_from(response.throttle_time_ms) {
-            self.shared.update(|state| state.checks.throttle_time += Duration::from_millis(throttle_ms));
+        self.throttle_time = Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or_default());
+        if !self.throttle_time.is_zero() {
+            self.shared.update(|state| state.checks.throttle_time += self.throttle_time);
         }
 
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => self.session.on_response(response.session_id),
-            // The session was evicted or is out of sync. The next request starts a new one.
-            ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH => {
+            // The session was evicted or is out of sync. The next request starts a new one at once. If that one
+            // fails too, it needs a backoff.
+            ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH
+                if is_incremental =>
+            {
                 self.session.is_gone()
             }
             code => {
@@ -136,7 +146,7 @@ impl Fetcher {
         let open = self.connection.take().filter(|(to, connection)| to == node && connection.is_open());
         let open = match open {
             Some(open) => open,
-            None => (node.clone(), self.connections.to(node).await?),
+            None => (node.clone(), self.reporting_silence(node, targets, self.connections.to(node)).await?),
         };
         self.connection = Some(open);
 
@@ -148,9 +158,42 @@ impl Fetcher {
 
         let Some((_, connection)) = &self.connection else { return Err(Error::Closed) };
         let versions = if changes.has_ids { VERSIONS_WITH_IDS } else { VERSIONS };
-        let response = connection.request(versions, |version| self.request(targets, &changes, version)).await;
+        let response = connection.request(versions, |version| self.request(targets, &changes, version));
+        let response = self.reporting_silence(node, targets, response).await;
         let response = response.map(|(_, response)| response).map_err(|error| Error::connection(node, error));
         response.inspect_err(|error| self.shared.client.health().request_failed(error, Instant::now()))
+    }
+
+    /// Waits for a step of a fetch, and tells the state for as long as the broker sends nothing. Otherwise a frozen
+    /// or unreachable broker would hold its partitions for `request.timeout.ms`.
+    async fn reporting_silence<T>(
+        &self,
+        node: &Node,
+        targets: &[FetchTarget],
+        step: impl Future<Output = T>,
+    ) -> T {
+        let receiving = async || match &self.connection {
+            Some((_, connection)) => connection.receiving().await,
+            None => std::future::pending().await,
+        };
+
+        let mut step = pin!(step);
+        let mut patience = self.shared.client.config().fetch_max_wait + self.throttle_time + MAX_SILENCE;
+        loop {
+            tokio::select! {
+                biased;
+                result = &mut step => return result,
+                () = receiving() => patience = MAX_SILENCE,
+                () = tokio::time::sleep(patience) => {
+                    patience = SILENCE_INTERVAL;
+                    self.shared.update(|state| {
+                        if !self.ended.is_cancelled() {
+                            state.broker_is_silent(node, targets, Instant::now());
+                        }
+                    });
+                }
+            }
+        }
     }
 
     fn request(&self, targets: &[FetchTarget], changes: &Changes, version: i16) -> FetchRequest {
@@ -188,6 +231,7 @@ impl Fetcher {
         });
 
         let max_wait = targets.first().and_then(|target| target.max_wait).unwrap_or(config.fetch_max_wait);
+        let has_rack = targets.first().is_some_and(|target| target.has_rack);
         FetchRequest::default()
             .with_replica_id(BrokerId(-1))
             .with_max_wait_ms(timeout_ms(max_wait.min(config.fetch_max_wait)))
@@ -196,7 +240,7 @@ impl Fetcher {
             .with_isolation_level(config.isolation_level as i8)
             .with_session_id(changes.id)
             .with_session_epoch(if self.shared.wants_sessions() { changes.epoch } else { FINAL_EPOCH })
-            .with_rack_id(self.rack.clone())
+            .with_rack_id(if has_rack { self.rack.clone() } else { StrBytes::default() })
             .with_topics(topics.collect())
             .with_forgotten_topics_data(forgotten.collect())
     }

@@ -7,6 +7,9 @@
 //!   request from an earlier version is ignored.
 //! - A fetch carries the topic id and the leader epoch of the previous record, so the leader can detect a
 //!   recreated topic or a diverged log (KIP-320).
+//! - A partition accepts a fetch response only from the broker that it has asked last.
+
+mod followers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -15,6 +18,8 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
+use self::followers::Avoidance;
+pub(super) use self::followers::Follower;
 use super::log_end::LogEnd;
 use crate::admin::OffsetAt;
 use crate::node::Node;
@@ -51,6 +56,10 @@ pub(super) struct FetchTarget {
     pub(super) max_wait: Option<Duration>,
     /// A limit for `max.partition.fetch.bytes`.
     pub(super) max_bytes: usize,
+    /// Whether the broker is not the partition's leader.
+    pub(super) is_from_follower: bool,
+    /// Whether the request has `client.rack`, so that a leader may name a follower instead of sending records.
+    pub(super) has_rack: bool,
 }
 
 /// A broker's present address, and the partitions to fetch from it in sorted order.
@@ -182,8 +191,9 @@ struct PartitionState {
     /// Since when `buffered` has kept the partition out of fetches.
     full_since: Option<Instant>,
     end: LogEnd,
-    /// The preferred read replica (KIP-392), and when that preference expires.
-    preferred_replica: Option<(i32, Instant)>,
+    /// The broker that was last asked for records, unless a lookup has replaced that request.
+    fetched_from: Option<i32>,
+    follower: Option<Follower>,
     not_before: Option<Instant>,
 }
 
@@ -196,11 +206,28 @@ impl PartitionState {
     fn is_due(&mut self, now: Instant) -> bool {
         // Clear an elapsed backoff, which would otherwise wake the consumer in a busy loop.
         self.not_before.take_if(|at| *at <= now);
+        self.follower.take_if(|follower| follower.expires_at <= now);
 
         // A paused partition still gets its position, so that `latest` does not move with the pause.
         let has_position = matches!(self.fetch_state, FetchState::At { .. });
         let is_stopped = has_position && (self.is_held() || self.full_since.is_some());
         !self.is_in_flight && self.not_before.is_none() && !is_stopped
+    }
+
+    /// Records that the partition is fetched from this broker. Returns where the fetch starts.
+    fn start_fetch(&mut self, source: &Source) -> Option<OffsetAndEpoch> {
+        let FetchState::At { position, fetch_from } = &mut self.fetch_state else { return None };
+
+        // A committed leader epoch above the current leader epoch comes from a different log, as when offsets
+        // are copied from another cluster. Drop the epoch, or the leader would report a valid offset as out of
+        // range.
+        if position.topic.is_nil() && fetch_from.epoch > source.epoch {
+            (position.epoch, fetch_from.epoch) = (NO_EPOCH, NO_EPOCH);
+        }
+
+        position.topic = source.topic;
+        self.fetched_from = Some(source.node.id);
+        Some(*fetch_from)
     }
 }
 
@@ -215,6 +242,7 @@ pub(super) struct Positions {
     busy: Vec<i32>,
     /// Whether the application reads each partition at its own pace, so that none may wait for another.
     is_independent: bool,
+    avoidance: Avoidance,
 }
 
 /// What the application has not read yet of the records from one broker.
@@ -225,8 +253,10 @@ struct Backlog {
 }
 
 /// The broker to fetch a partition from: its leader or preferred read replica.
-pub(super) struct Leader {
+pub(super) struct Source {
     pub(super) node: Arc<Node>,
+    pub(super) is_follower: bool,
+    /// The leader epoch.
     pub(super) epoch: i32,
     /// The id of the topic.
     pub(super) topic: Uuid,
@@ -252,7 +282,8 @@ impl Positions {
                 buffered: VecDeque::new(),
                 full_since: None,
                 end: LogEnd::default(),
-                preferred_replica: None,
+                fetched_from: None,
+                follower: None,
                 not_before: None,
             };
             let tracked = old.remove(&name).unwrap_or_else(new);
@@ -370,6 +401,7 @@ impl Positions {
         self.version += 1;
         tracked.position_version = self.version;
         tracked.is_in_flight = false;
+        tracked.fetched_from = None;
         tracked.cause = None;
         tracked.buffered.clear();
         change(tracked);
@@ -378,23 +410,21 @@ impl Positions {
         }
     }
 
-    /// Returns the requests that are due, and marks them as in flight. `leader` returns the broker to fetch a
+    /// Returns the requests that are due, and marks them as in flight. `source` returns the broker to fetch a
     /// partition from, given the id of its preferred read replica, if any.
     pub(super) fn due_requests(
         &mut self,
         now: Instant,
         max_bytes: usize,
-        leader: impl Fn(&TopicPartition, Option<i32>) -> Option<Leader>,
+        source: impl Fn(&TopicPartition, Option<i32>) -> Option<Source>,
     ) -> Requests {
         let mut requests = Requests::default();
-        let leader = |tracked: &PartitionState| {
-            let preferred_replica =
-                tracked.preferred_replica.filter(|(_, until)| now < *until).map(|(node, _)| node);
-            leader(&tracked.name, preferred_replica)
-        };
+        let source =
+            |tracked: &PartitionState| source(&tracked.name, tracked.follower.as_ref().map(|it| it.id));
+        let has_rack = !self.avoidance.is_active(now);
 
         let (skipped, max_waits) =
-            self.backpressure(now, max_bytes, |tracked| Some(leader(tracked)?.node.id));
+            self.backpressure(now, max_bytes, |tracked| Some(source(tracked)?.node.id));
 
         // No independent partition waits for another's buffer, so each may fill only its share.
         let sharers = if self.is_independent { self.partitions.len().max(1) } else { 1 };
@@ -412,55 +442,45 @@ impl Positions {
             match tracked.fetch_state {
                 FetchState::Unknown => requests.committed.push(requested),
                 // Offsets are looked up together, so a leaderless partition would delay the others.
-                FetchState::Find(_) if leader(tracked).is_none_or(|leader| leader.is_stale) => {
+                FetchState::Find(_) if source(tracked).is_none_or(|source| source.is_stale) => {
                     requests.lost.insert(tracked.name.topic.clone());
                     continue;
                 }
                 FetchState::Commit(offset) => requests.starts.push((requested, offset)),
                 FetchState::Find(at) => requests.list_offsets.push((requested, at)),
-                FetchState::At { mut position, mut fetch_from } => {
-                    let known = position.topic;
+                FetchState::At { position: OffsetAndEpoch { topic: known, .. }, .. } => {
                     // A new position needs the current topic id. Any other goes on while the metadata is
                     // refreshed.
-                    let leader = leader(tracked);
-                    if leader.as_ref().is_none_or(|leader| leader.is_stale) {
+                    let source = source(tracked);
+                    if source.as_ref().is_none_or(|source| source.is_stale) {
                         requests.lost.insert(tracked.name.topic.clone());
                     }
-                    let Some(Leader { node, epoch, topic, .. }) =
-                        leader.filter(|leader| !leader.is_stale || !known.is_nil())
-                    else {
+                    let Some(source) = source.filter(|source| !source.is_stale || !known.is_nil()) else {
                         continue;
                     };
-                    if !known.is_nil() && !topic.is_nil() && known != topic {
+                    if !known.is_nil() && !source.topic.is_nil() && known != source.topic {
                         // Let the application read the old topic's buffered records first.
                         requests.replaced.extend(tracked.buffered.is_empty().then_some(requested));
                         continue;
                     }
-                    if self.busy.contains(&node.id) || skipped.contains(&node.id) {
+
+                    let id = source.node.id;
+                    if self.busy.contains(&id) || skipped.contains(&id) {
                         continue;
                     }
-
-                    // A committed leader epoch above the current leader epoch comes from a different log, as
-                    // when offsets are copied from another cluster. Drop the epoch, or the leader would
-                    // report a valid offset as out of range.
-                    if known.is_nil() && fetch_from.epoch > epoch {
-                        (position.epoch, fetch_from.epoch) = (NO_EPOCH, NO_EPOCH);
-                    }
-
-                    position.topic = topic;
-                    tracked.fetch_state = FetchState::At { position, fetch_from };
-                    let OffsetAndEpoch { offset, epoch: last_epoch, .. } = fetch_from;
-                    let max_wait = max_waits.get(&node.id).copied();
+                    let Some(start) = tracked.start_fetch(&source) else { continue };
                     let target = FetchTarget {
                         requested,
-                        topic,
-                        offset,
-                        leader_epoch: epoch,
-                        last_epoch,
-                        max_wait,
+                        topic: source.topic,
+                        offset: start.offset,
+                        leader_epoch: source.epoch,
+                        last_epoch: start.epoch,
+                        max_wait: max_waits.get(&id).copied(),
                         max_bytes: share,
+                        is_from_follower: source.is_follower,
+                        has_rack,
                     };
-                    requests.records.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(target);
+                    requests.records.entry(id).or_insert_with(|| (source.node, Vec::new())).1.push(target);
                 }
             }
             tracked.is_in_flight = true;
@@ -529,10 +549,34 @@ impl Positions {
         self.busy.retain(|busy| *busy != node);
     }
 
+    /// Whether this broker's response counts for the partition.
+    pub(super) fn expects(&mut self, requested: &RequestedPartition, node: i32) -> bool {
+        self.current(requested).is_some_and(|tracked| tracked.fetched_from == Some(node))
+    }
+
+    /// Lets other brokers serve the partitions of a silent one. Its response still counts for those that stay.
+    pub(super) fn stop_waiting_for(&mut self, node: i32, targets: &[FetchTarget], now: Instant) {
+        for FetchTarget { requested, .. } in targets {
+            if let Some(tracked) = self.current(requested).filter(|it| it.fetched_from == Some(node)) {
+                tracked.is_in_flight = false;
+            }
+        }
+
+        // This includes the partitions that wait for the broker's next fetch.
+        for tracked in self.partitions.values_mut() {
+            if tracked.follower.take_if(|follower| follower.id == node).is_some() {
+                self.avoidance.follower_failed(now);
+            }
+        }
+    }
+
     /// Records that no request in flight will get a response.
     pub(super) fn forget_requests(&mut self) {
         self.busy.clear();
-        self.partitions.values_mut().for_each(|tracked| tracked.is_in_flight = false);
+        for tracked in self.partitions.values_mut() {
+            tracked.is_in_flight = false;
+            tracked.follower = None;
+        }
     }
 
     fn current(&mut self, requested: &RequestedPartition) -> Option<&mut PartitionState> {
@@ -572,6 +616,7 @@ impl Positions {
     fn respond(&mut self, requested: &RequestedPartition, fetch_state: FetchState, cause: Option<Reset>) {
         if let Some(tracked) = self.current(requested) {
             tracked.is_in_flight = false;
+            tracked.fetched_from = None;
             tracked.fetch_state = fetch_state;
             tracked.cause = cause;
         }
@@ -614,28 +659,42 @@ impl Positions {
     /// Records a failed request, which is retried after `pause`. Also clears the preferred read replica.
     pub(super) fn failed(&mut self, requested: &RequestedPartition, now: Instant, pause: Duration) {
         if let Some(tracked) = self.current(requested) {
-            (tracked.is_in_flight, tracked.not_before, tracked.preferred_replica) =
-                (false, Some(now + pause), None);
+            tracked.is_in_flight = false;
+            tracked.not_before = Some(now + pause);
+            tracked.follower = None;
+        }
+    }
+
+    /// Holds back the partition's next request.
+    pub(super) fn back_off(&mut self, requested: &RequestedPartition, until: Instant) {
+        if let Some(tracked) = self.current(requested) {
+            tracked.not_before = Some(until);
         }
     }
 
     /// Records the preferred read replica that the leader returned.
-    pub(super) fn prefer(&mut self, requested: &RequestedPartition, node: i32, until: Instant) {
+    pub(super) fn prefer(&mut self, requested: &RequestedPartition, follower: Follower) {
         if let Some(tracked) = self.current(requested) {
-            (tracked.is_in_flight, tracked.preferred_replica) = (false, Some((node, until)));
+            tracked.is_in_flight = false;
+            tracked.follower = Some(follower);
         }
     }
 
-    /// Clears the preferred read replica after the fetch `requested` has failed, so that the next fetch goes
-    /// to the leader. Returns true if the caller can ignore the failure, because the fetch is stale or went
-    /// to that replica.
-    pub(super) fn return_to_leader(&mut self, requested: &RequestedPartition) -> bool {
-        let Some(tracked) = self.current(requested) else { return true };
-        let had_one = tracked.preferred_replica.take().is_some();
-        if had_one {
-            tracked.is_in_flight = false;
-        }
-        had_one
+    pub(super) fn follower_mut(&mut self, partition: &TopicPartition) -> Option<&mut Follower> {
+        self.partitions.get_mut(partition)?.follower.as_mut()
+    }
+
+    /// Makes the leaders serve the next fetches themselves, because a follower has failed.
+    pub(super) fn avoid_followers(&mut self, now: Instant) {
+        self.avoidance.follower_failed(now);
+    }
+
+    /// The partitions whose follower is due for a comparison with the leader. Each is returned once.
+    pub(super) fn start_comparisons(&mut self, now: Instant) -> Vec<TopicPartition> {
+        let due = self.partitions.iter_mut().filter(|(_, it)| !it.is_held()).filter_map(|(name, tracked)| {
+            tracked.follower.as_mut()?.starts_comparison(now).then(|| name.clone())
+        });
+        due.collect()
     }
 
     /// Advances the position to `next`. `is_end` means that a buffered response has been fully read. Returns

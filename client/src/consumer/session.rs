@@ -73,6 +73,11 @@ impl Session {
         Some(self.id).filter(|id| *id != 0)
     }
 
+    /// Whether the next request continues a session.
+    pub(super) fn is_incremental(&self) -> bool {
+        self.epoch != 0
+    }
+
     /// Computes what the next request must contain to fetch all of `targets`, which is sorted by partition.
     pub(super) fn next(&mut self, targets: &[FetchTarget]) -> Changes {
         // Switching between topic names and topic ids requires a new session.
@@ -83,7 +88,7 @@ impl Session {
 
         // A full fetch lists every partition, so it ignores what was sent before.
         let before = std::mem::replace(&mut self.sent, targets.iter().map(SentPartition::new).collect());
-        let is_incremental = self.epoch != 0;
+        let is_incremental = self.is_incremental();
         let mut before = before.into_iter().filter(|_| is_incremental).peekable();
 
         // Both lists are sorted, so one pass finds the removed, new and changed partitions.
@@ -150,6 +155,8 @@ mod tests {
                 last_epoch: 3,
                 max_wait: None,
                 max_bytes: 1,
+                is_from_follower: false,
+                has_rack: true,
             }
         };
         positions.iter().map(target).collect()

@@ -28,6 +28,7 @@ mod progress;
 mod rebalances;
 mod resets;
 mod responses;
+mod sources;
 #[cfg(test)]
 mod tests;
 mod tracking;
@@ -49,7 +50,7 @@ pub(super) use self::rebalances::{Callback, GroupEvent, RebalanceEvent};
 use self::resets::Gaps;
 pub(super) use self::tracking::{Delivery, Ended, Lease, Ticket};
 use super::buffer::Buffered;
-use super::positions::{FetchTarget, Leader, Positions, RequestedPartition, Requests, Reset, SeekTarget};
+use super::positions::{FetchTarget, Positions, RequestedPartition, Requests, Reset, SeekTarget, Source};
 use super::subscription::Subscription;
 use super::uncommitted::Uncommitted;
 use crate::admin::OffsetAt;
@@ -89,6 +90,8 @@ pub(super) enum Job {
     AwaitStarts(Vec<(RequestedPartition, i64)>, oneshot::Receiver<Result<()>>),
     /// Looks up high watermarks, for the lag.
     FindEnds(Vec<TopicPartition>),
+    /// Looks up the high watermarks of partitions that are read from followers.
+    CompareFollowers(Vec<TopicPartition>),
     FindLeaders(Vec<String>, Absent),
     CreateTopics(BTreeSet<String>),
     Rebalance(Callback),
@@ -354,8 +357,10 @@ impl State {
             let (topic, is_stale) = metadata.last_known(&partition.topic, now)?;
             let known = topic.partition(partition.partition)?;
             let leader = metadata.node(known.leader?)?;
-            let node = preferred_replica.and_then(|id| metadata.node(id)).unwrap_or(leader);
-            Some(Leader { node, epoch: known.leader_epoch, topic: topic.id, is_stale })
+            let follower = preferred_replica.filter(|id| *id != leader.id).and_then(|id| metadata.node(id));
+            let is_follower = follower.is_some();
+            let node = follower.unwrap_or(leader);
+            Some(Source { node, is_follower, epoch: known.leader_epoch, topic: topic.id, is_stale })
         });
         drop(metadata);
         let Requests { committed, list_offsets, starts, records, lost, replaced } = requests;

@@ -70,7 +70,7 @@ async fn start_fetchers(
     mut new: mpsc::UnboundedReceiver<mpsc::UnboundedReceiver<FetchJob>>,
 ) {
     while let Some(requests) = new.recv().await {
-        net::tasks::spawn(Fetcher::new(shared.clone()).run(requests, ended.clone()));
+        net::tasks::spawn(Fetcher::new(shared.clone(), ended.clone()).run(requests));
     }
 }
 
@@ -129,6 +129,11 @@ async fn look_up(shared: &Shared, job: Job) {
             let ends = partitions.into_iter().map(|partition| (partition, OffsetAt::Latest));
             let found = client.admin().list_offsets_as(IsolationLevel::ReadUncommitted, ends).await;
             shared.update(|state| state.ends_found(found.into_iter().collect(), asked_at));
+        }
+        Job::CompareFollowers(partitions) => {
+            let ends = partitions.into_iter().map(|partition| (partition, OffsetAt::Latest));
+            let found = client.admin().list_offsets_as(IsolationLevel::ReadUncommitted, ends).await;
+            shared.update(|state| state.leader_ends_found(found, Instant::now()));
         }
         Job::FindLeaders(topics, absent) => {
             let refreshed = client.find_leaders(&topics, absent).await.and_then(|()| {

@@ -5,6 +5,7 @@
 //! requests to the others.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,7 @@ use crate::error::{Error, Result};
 use crate::node::Node;
 use crate::partition::TopicPartition;
 use crate::records::Reading;
+use crate::retry::{MAX_SILENCE, SILENCE_INTERVAL};
 
 /// The versions of ShareFetch and ShareAcknowledge that are used.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=FIRST_VERSION_WITH_RENEWAL;
@@ -162,10 +164,15 @@ impl Task {
     async fn exchange(&mut self, request: Request) {
         let is_awaited = request.fetch.as_ref().is_some_and(|fetch| fetch.max_wait.is_some());
         let mut fetched = Fetched::default();
-        let response = match &request.fetch {
-            Some(fetch) => self.fetch(&request, fetch, &mut fetched).await,
-            None => self.acknowledge(&request).await,
+        let patience = self.client.config().fetch_max_wait + MAX_SILENCE;
+        let events = self.events.clone();
+        let response = async {
+            match &request.fetch {
+                Some(fetch) => self.fetch(&request, fetch, &mut fetched).await,
+                None => self.acknowledge(&request).await,
+            }
         };
+        let response = reporting_silence(&events, patience, response).await;
 
         let backs_off = match response {
             Ok(results) => {
@@ -327,6 +334,23 @@ impl Task {
         }
         locks.queue(partition, lock.expiry, skipped);
         fetched.failures.extend(failures);
+    }
+}
+
+/// Waits for a response. While that is overdue, the consumer looks for new leaders instead of waiting for
+/// `request.timeout.ms`.
+async fn reporting_silence<T>(
+    events: &mpsc::UnboundedSender<Event>,
+    mut patience: Duration,
+    response: impl Future<Output = T>,
+) -> T {
+    let mut response = pin!(response);
+    loop {
+        if let Ok(response) = tokio::time::timeout(patience, &mut response).await {
+            return response;
+        }
+        let _ = events.send(Event::LeaderIsSilent);
+        patience = SILENCE_INTERVAL;
     }
 }
 

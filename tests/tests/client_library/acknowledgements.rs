@@ -135,3 +135,25 @@ async fn a_hung_broker_does_not_delay_acknowledgements_to_other_brokers() {
     closed.await.unwrap().unwrap();
     scene.wait_for_lag(0);
 }
+
+#[tokio::test]
+async fn silent_leader_does_not_keep_a_share_consumer_from_the_new_one() {
+    let kafka = Dev::three(&[]);
+    kafka.put("topics/jobs", json!({"partitions": 1, "replicas": 3}));
+    kafka.put("topics/jobs/partitions/0", json!({"leader": 3}));
+    kafka.post("topics/jobs/records", json!([{"partition": 0}]));
+    let rule = kafka.post("rules", json!({"when": {"api": "ShareFetch", "node": 3}, "then": {"hold": true}}));
+
+    let builder = Client::builder().bootstrap_servers(kafka.bootstrap()).group_id("workers");
+    let client = builder.request_timeout(Duration::from_secs(3600)).build().unwrap();
+    let mut consumer = client.share_consumer(["jobs"]).unwrap();
+    let moved = tokio::task::spawn_blocking(move || {
+        let is_held = json!({"rule": rule["id"], "hits": {"atLeast": 1}});
+        kafka.post("expect", json!({"that": [is_held], "within": "60s"}));
+        kafka.put("topics/jobs/partitions/0", json!({"leader": 2}));
+        kafka
+    });
+
+    assert_eq!(receive(&mut consumer).await.record.offset, 0);
+    moved.await.unwrap();
+}

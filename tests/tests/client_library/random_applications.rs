@@ -1,11 +1,12 @@
 //! Drives the client with random applications: slow, bursting, cancelling, pausing and seeking, with members that come
-//! and go, under injected faults.
+//! and go, under injected faults. The brokers are in racks, and so are most members.
 //!
 //! `MINIKAFKA_APPLICATIONS` sets the number of seeds for each test, and `MINIKAFKA_SEED` the first one.
 
 mod consuming;
 mod defaults;
 mod marking;
+mod racks;
 mod sharing;
 mod transforming;
 
@@ -28,10 +29,13 @@ const PARTITIONS: u64 = 4;
 const RECORDS: u64 = 400;
 /// How often a run adds or removes a member, or injects a fault.
 const DISTURBANCES: usize = 12;
+/// The racks of the brokers 1 to 3. Broker 1 is the controller too.
+const RACKS: [&str; 3] = ["a", "b", "c"];
 const TIME_LIMIT: Duration = Duration::from_secs(120);
 
 /// One seed's cluster.
 struct Run {
+    seed: u64,
     dev: Dev,
     random: Random,
     /// The settings of the members.
@@ -41,12 +45,12 @@ struct Run {
 }
 
 fn for_each_seed(test: impl AsyncFn(&mut Run)) {
-    with_seeds(3, test);
+    with_seeds(3, &[], test);
 }
 
 /// The default heartbeat interval makes each of these runs last for many seconds.
 fn for_each_seed_with_defaults(test: impl AsyncFn(&mut Run)) {
-    with_seeds(1, async |run| {
+    with_seeds(1, &[], async |run| {
         run.builder = Client::builder().bootstrap_servers(run.dev.bootstrap()).group_id(GROUP);
         run.max_pause_ms = 1000;
         test(run).await;
@@ -54,7 +58,7 @@ fn for_each_seed_with_defaults(test: impl AsyncFn(&mut Run)) {
 }
 
 /// Calls `test` for each seed. Odd seeds use a single thread, as `#[tokio::test]` does.
-fn with_seeds(default_count: u64, test: impl AsyncFn(&mut Run)) {
+fn with_seeds(default_count: u64, broker_settings: &[String], test: impl AsyncFn(&mut Run)) {
     let number = |name: &str| std::env::var(name).ok().map(|number| number.parse::<u64>().unwrap());
     let first = number("MINIKAFKA_SEED").unwrap_or(0);
     for seed in first..first + number("MINIKAFKA_APPLICATIONS").unwrap_or(default_count) {
@@ -63,12 +67,12 @@ fn with_seeds(default_count: u64, test: impl AsyncFn(&mut Run)) {
             0 => tokio::runtime::Builder::new_multi_thread(),
             _ => tokio::runtime::Builder::new_current_thread(),
         };
-        runtime.enable_all().build().unwrap().block_on(test(&mut Run::new(seed)));
+        runtime.enable_all().build().unwrap().block_on(test(&mut Run::new(seed, broker_settings)));
     }
 }
 
 impl Run {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, broker_settings: &[String]) -> Self {
         let settings = ["consumer", "share"].map(|kind| {
             [
                 format!("group.{kind}.min.heartbeat.interval.ms=50"),
@@ -79,10 +83,12 @@ impl Run {
         let words = settings
             .iter()
             .flatten()
+            .chain(broker_settings)
             .map(String::as_str)
             .chain(others)
             .flat_map(|setting| ["--override", setting]);
-        let dev = Dev::three(&Vec::from_iter(words));
+        let racks = RACKS.join(",");
+        let dev = Dev::three(&Vec::from_iter(words.chain(["--racks", &racks])));
         for name in [INPUT, "output"] {
             dev.put(&format!("topics/{name}"), json!({"partitions": PARTITIONS, "replicas": 3}));
         }
@@ -108,7 +114,7 @@ impl Run {
             1 => classic("cooperative-sticky"),
             _ => builder.group_protocol(GroupProtocol::Consumer),
         };
-        Self { dev, random, builder, max_pause_ms: 200 }
+        Self { seed, dev, random, builder, max_pause_ms: 200 }
     }
 
     /// A client that no fault is aimed at.
@@ -138,6 +144,17 @@ impl Run {
             .post("rules", json!({"when": when, "then": then, "at": at, "times": self.random.between(1, 3)}));
     }
 
+    /// Restarts a broker, or cuts it off from the other nodes.
+    fn disturb_broker(&mut self) {
+        let node = format!("nodes/{}", self.random.between(2, 4));
+        if self.random.between(0, 2) == 0 {
+            self.dev.put(&format!("{node}/link"), json!({"nodes": "drop"}));
+        } else {
+            self.dev.put(&node, json!({"state": "killed"}));
+            self.dev.put(&node, json!({"state": "running"}));
+        }
+    }
+
     /// Runs members while they and the cluster are disturbed, and then until the work `is_done`. Each fault has the APIs
     /// of a rule and its action.
     async fn run_members<F: Future<Output = ()> + Send + 'static>(
@@ -147,11 +164,20 @@ impl Run {
         is_done: impl AsyncFn() -> bool,
     ) {
         let (mut members, mut running) = (JoinSet::new(), Vec::new());
+        let broker_step = self.random.between(2, DISTURBANCES as u64) as usize;
         for step in 0..=DISTURBANCES {
+            if step == broker_step {
+                self.disturb_broker();
+            }
             match self.random.between(0, 4) {
                 choice if choice == 0 || running.len() < 2 || step == DISTURBANCES => {
                     let stop = CancellationToken::new();
-                    members.spawn(member(self.builder.clone(), self.random.fork(), stop.clone()));
+                    let rack = RACKS.get(self.random.between(0, 4) as usize).copied().unwrap_or_default();
+                    members.spawn(member(
+                        self.builder.clone().client_rack(rack),
+                        self.random.fork(),
+                        stop.clone(),
+                    ));
                     running.push(stop.drop_guard());
                 }
                 1 => drop(running.swap_remove(self.random.between(0, running.len() as u64) as usize)),
@@ -168,6 +194,10 @@ impl Run {
                 }
             }
             sleep(Duration::from_millis(self.random.between(0, self.max_pause_ms))).await;
+        }
+
+        for node in [2, 3] {
+            self.dev.put(&format!("nodes/{node}/link"), json!({"nodes": "up"}));
         }
 
         let deadline = Instant::now() + TIME_LIMIT;

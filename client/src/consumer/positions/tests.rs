@@ -9,7 +9,13 @@ fn name() -> TopicPartition {
 fn due_requests(positions: &mut Positions, now: Instant) -> Requests {
     positions.due_requests(now, 1000, |_, preferred_replica| {
         let node = Node { id: preferred_replica.unwrap_or(1), host: String::new(), port: 1, rack: None };
-        Some(Leader { node: Arc::new(node), epoch: 3, topic: Uuid::from_u128(1), is_stale: false })
+        Some(Source {
+            node: Arc::new(node),
+            is_follower: preferred_replica.is_some(),
+            epoch: 3,
+            topic: Uuid::from_u128(1),
+            is_stale: false,
+        })
     })
 }
 
@@ -85,7 +91,7 @@ fn preferred_read_replica_is_used_until_it_fails() {
     positions.seek(&name(), SeekTarget::Offset(0));
     let target = fetching(&mut positions, now);
     positions.on_response(1);
-    positions.prefer(&target.requested, 2, now + Duration::from_secs(1));
+    positions.prefer(&target.requested, Follower::new(2, now, Duration::from_secs(1)));
     assert_eq!(due_requests(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [2]);
     positions.on_response(2);
     positions.failed(&target.requested, now, Duration::ZERO);
@@ -149,7 +155,13 @@ fn position_is_not_reused_for_a_recreated_topic() {
     let now = Instant::now();
     let node = Arc::new(Node { id: 1, host: String::new(), port: 1, rack: None });
     let new = |_: &TopicPartition, _| {
-        Some(Leader { node: node.clone(), epoch: 0, topic: Uuid::from_u128(2), is_stale: false })
+        Some(Source {
+            node: node.clone(),
+            is_follower: false,
+            epoch: 0,
+            topic: Uuid::from_u128(2),
+            is_stale: false,
+        })
     };
     let requests = at_ten(now).due_requests(now, 1000, new);
     assert_eq!((requests.replaced.len(), requests.records.len()), (1, 0));
@@ -174,7 +186,13 @@ fn independent_partitions_fetch_equal_shares_of_the_limit() {
 
     let node = Arc::new(Node { id: 1, host: String::new(), port: 1, rack: None });
     let leader = |_: &TopicPartition, _| {
-        Some(Leader { node: node.clone(), epoch: 0, topic: Uuid::from_u128(1), is_stale: false })
+        Some(Source {
+            node: node.clone(),
+            is_follower: false,
+            epoch: 0,
+            topic: Uuid::from_u128(1),
+            is_stale: false,
+        })
     };
     let (_, targets) = &positions.due_requests(Instant::now(), 50_000_000, leader).records[&1];
     assert_eq!(targets[0].max_bytes, 500_000);

@@ -59,6 +59,10 @@ impl State {
             );
         }
 
+        if !self.member.has_ended {
+            self.compare_followers(now);
+        }
+
         // Fetch responses keep the ends up to date, but a paused or slow partition is not fetched.
         if self.checks.wants_lag && !self.checks.is_finding_ends && !self.member.has_ended {
             let partitions = self.positions.with_old_ends(now);

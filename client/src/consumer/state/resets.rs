@@ -69,6 +69,11 @@ impl State {
             self.uncommitted.releasing(partition, true);
         }
         self.positions.reset(requested, at, reset);
+
+        // The broker may reject the new position too.
+        if matches!(reset, Reset::OutOfRange(_) | Reset::Truncated { .. }) {
+            self.positions.back_off(requested, now + self.client.config().retry_backoff);
+        }
         self.uncommitted.moved(partition, None);
     }
 

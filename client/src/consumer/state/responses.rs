@@ -113,15 +113,35 @@ impl State {
         let parts = match parts {
             Ok(parts) => parts,
             Err(error) => {
-                for FetchTarget { requested, .. } in targets {
-                    self.invalidate_topic(&requested.partition);
-                    self.failed(&requested, error.clone(), now);
+                for FetchTarget { requested, is_from_follower, .. } in targets {
+                    if !self.positions.expects(&requested, node.id) {
+                        continue;
+                    }
+
+                    if is_from_follower {
+                        self.return_to_leader(&requested, &error, now);
+                    } else {
+                        self.invalidate_topic(&requested.partition);
+                        self.failed(&requested, error.clone(), now);
+                    }
                 }
                 return;
             }
         };
+
         for (target, part) in targets.into_iter().zip(parts) {
-            match part.take() {
+            let part = part.take();
+            if !self.positions.expects(&target.requested, node.id) {
+                continue;
+            }
+
+            if target.is_from_follower
+                && let Some(fault) = self.fault_of_follower(&target.requested, part.as_ref(), now)
+            {
+                self.return_to_leader(&target.requested, fault, now);
+                continue;
+            }
+            match part {
                 Some(part) => self.fetched_part(node, target, part, now),
                 None => self.positions.unchanged(&target.requested, now),
             }
@@ -130,12 +150,14 @@ impl State {
 
     fn fetched_part(&mut self, node: &Arc<Node>, target: FetchTarget, part: PartitionData, now: Instant) {
         let requested = &target.requested;
-        let Node { id, .. } = **node;
+        let preferred = part.preferred_read_replica.0;
+        let is_redirect = preferred >= 0 && preferred != node.id;
         match ErrorCode(part.error_code) {
-            ErrorCode::NONE if part.preferred_read_replica.0 >= 0 && part.preferred_read_replica.0 != id => {
-                let until = now + self.client.config().metadata_max_age;
-                self.positions.prefer(requested, part.preferred_read_replica.0, until);
+            // Two brokers that each claim to be the leader could pass the consumer back and forth.
+            ErrorCode::NONE if is_redirect && target.is_from_follower => {
+                self.return_to_leader(requested, "it names another replica", now);
             }
+            ErrorCode::NONE if is_redirect => self.redirected(requested, preferred, now),
             ErrorCode::NONE if part.diverging_epoch.end_offset >= 0 => {
                 self.diverged(&target, part.diverging_epoch.end_offset, part.diverging_epoch.epoch, now);
             }
@@ -178,8 +200,6 @@ impl State {
                     );
                 }
             }
-            // A follower may be lagging, so ask the leader before resetting the offset.
-            ErrorCode::OFFSET_OUT_OF_RANGE if self.positions.return_to_leader(requested) => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
                 self.reset(requested, Reset::OutOfRange(target.offset), now);
             }
@@ -207,8 +227,8 @@ impl State {
     fn corrupt(&mut self, node: &Arc<Node>, target: &FetchTarget, now: Instant) {
         let requested = &target.requested;
         // The leader's copy may be intact.
-        if self.positions.return_to_leader(requested) {
-            return;
+        if target.is_from_follower {
+            return self.return_to_leader(requested, "its log is corrupt", now);
         }
 
         let mut pause = self.client.config().retry_backoff;
@@ -226,11 +246,6 @@ impl State {
     /// for example after an unclean leader election.
     fn diverged(&mut self, target: &FetchTarget, offset: i64, epoch: i32, now: Instant) {
         let requested = &target.requested;
-        // A follower may be lagging, so ask the leader before truncating.
-        if self.positions.return_to_leader(requested) {
-            return;
-        }
-
         let why = Reset::Truncated { at: offset, position: target.offset };
         // Without a leader election, the log can diverge only if the topic was recreated.
         let had_election = target.leader_epoch > target.last_epoch;
@@ -239,6 +254,7 @@ impl State {
         }
 
         tracing::warn!("{}: {why}", requested.partition);
+        self.positions.back_off(requested, now + self.client.config().retry_backoff);
         self.truncations.push((requested.clone(), offset, epoch));
         self.effects.push(Effect::Wake);
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
-use protocol::messages::fetch_response::PartitionData;
+use protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
@@ -26,6 +26,17 @@ fn join(state: &mut State, generation: i32) {
     state.hear(GroupEvent::Assign([name()].into()));
 }
 
+/// Broker 1 leads, and broker 2 is known too.
+fn learn_leader(client: &Client) {
+    let partition = MetadataResponsePartition::default().with_leader_id(BrokerId(1));
+    let topic = MetadataResponseTopic::default()
+        .with_name(Some(topic_name("orders")))
+        .with_partitions(vec![partition]);
+    let brokers = [1, 2].map(|id| MetadataResponseBroker::default().with_node_id(BrokerId(id)));
+    let response = MetadataResponse::default().with_brokers(brokers.into()).with_topics(vec![topic]);
+    client.metadata().learn(&response, Instant::now());
+}
+
 /// A member that has fetched the offsets 0 to 2, and has received the first.
 fn reading() -> State {
     let client = Client::builder().bootstrap_servers("localhost:1").group_id("billing").build().unwrap();
@@ -34,15 +45,7 @@ fn reading() -> State {
     join(&mut state, 1);
     assert!(state.between_records().unwrap().is_none());
 
-    let partition = MetadataResponsePartition::default().with_leader_id(BrokerId(1));
-    let topic = MetadataResponseTopic::default()
-        .with_name(Some(topic_name("orders")))
-        .with_partitions(vec![partition]);
-    let broker = MetadataResponseBroker::default().with_node_id(BrokerId(1));
-    client.metadata().learn(
-        &MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]),
-        Instant::now(),
-    );
+    learn_leader(&client);
     state.positions.seek(&name(), SeekTarget::Offset(0));
     let Some(Effect::Fetch(node, targets)) = effects(&mut state).pop() else { panic!("no fetch") };
 
@@ -123,6 +126,93 @@ fn commit_follows_the_generation_until_its_partition_is_handed_over() {
     receive(&mut state);
     state.released(&[name()].into(), true);
     assert!(state.authorize(&commit).is_err());
+}
+
+/// The requests for offsets or records that are due at `now`, once the metadata is up to date.
+fn requests(state: &mut State, now: Instant) -> Vec<Effect> {
+    learn_leader(&state.client);
+    state.tick(now);
+    let _ = state.between_records();
+    let is_request = |effect: &Effect| matches!(effect, Effect::Fetch(..) | Effect::Run(Job::ListOffsets(_)));
+    state.effects(|| now).filter(is_request).collect()
+}
+
+fn fetch(state: &mut State, now: Instant) -> (Arc<Node>, Vec<FetchTarget>) {
+    let Some(Effect::Fetch(node, targets)) = requests(state, now).pop() else { panic!("no fetch") };
+    (node, targets)
+}
+
+fn redirect(broker: i32) -> PartitionData {
+    PartitionData::default().with_preferred_read_replica(BrokerId(broker))
+}
+
+/// A consumer with a fetch in flight at this broker.
+fn fetching_from(broker: i32, now: Instant) -> (State, Arc<Node>, Vec<FetchTarget>) {
+    let mut state = State::new(Client::builder().bootstrap_servers("localhost:1").build().unwrap(), now);
+    state.assign(vec![name()]);
+    state.seek(name(), SeekTarget::Offset(5)).unwrap();
+
+    let (mut node, mut targets) = fetch(&mut state, now);
+    if broker != node.id {
+        state.fetched(&node, targets, Ok(&mut [Some(redirect(broker))]), now);
+        (node, targets) = fetch(&mut state, now);
+    }
+    assert_eq!(node.id, broker);
+    (state, node, targets)
+}
+
+#[test]
+fn every_response_that_a_consumer_cannot_use_is_followed_by_a_backoff() {
+    let now = Instant::now();
+    let errors =
+        (-1..140).filter(|code| *code != 0).map(|code| PartitionData::default().with_error_code(code));
+    let diverged =
+        PartitionData::default().with_diverging_epoch(EpochEndOffset::default().with_end_offset(5));
+
+    for part in errors.chain([diverged, redirect(9)]) {
+        for broker in [1, 2] {
+            let (mut state, node, targets) = fetching_from(broker, now);
+            state.fetched(&node, targets, Ok(&mut [Some(part.clone())]), now);
+            assert!(requests(&mut state, now).is_empty(), "broker {broker}: {part:?}");
+
+            let later = now + state.client.config().retry_backoff_max;
+            assert_eq!(requests(&mut state, later).len(), 1, "broker {broker}: {part:?}");
+        }
+    }
+}
+
+#[test]
+fn leader_is_asked_without_the_rack_for_a_while_after_its_follower_has_failed() {
+    let now = Instant::now();
+    let failure = PartitionData::default().with_error_code(ErrorCode::UNKNOWN_SERVER_ERROR.0);
+    for (broker, part) in [(1, redirect(9)), (2, failure), (2, redirect(1))] {
+        let (mut state, node, targets) = fetching_from(broker, now);
+        state.fetched(&node, targets, Ok(&mut [Some(part)]), now);
+        assert!(state.between_records().is_ok());
+
+        for (seconds, has_rack) in [(1, false), (60, true)] {
+            let later = now + std::time::Duration::from_secs(seconds);
+            let (node, targets) = fetch(&mut state, later);
+            assert_eq!((node.id, targets[0].has_rack), (1, has_rack));
+            state.fetched(&node, targets, Ok(&mut [None]), later);
+        }
+    }
+}
+
+#[test]
+fn late_response_of_a_silent_broker_counts_only_if_no_other_has_been_asked() {
+    let now = Instant::now();
+    for (broker, has_moved) in [(1, false), (2, true)] {
+        let (mut state, node, targets) = fetching_from(broker, now);
+        state.broker_is_silent(&node, &targets, now);
+        assert_eq!(requests(&mut state, now).len(), usize::from(has_moved));
+
+        let mut batch = BatchBuilder::new(5);
+        batch.push_pair(0, None, Some(b"value"));
+        let part = PartitionData::default().with_records(Some(Bytes::from(batch.build().to_vec())));
+        state.fetched(&node, targets, Ok(&mut [Some(part)]), now);
+        assert_eq!(receive(&mut state), (!has_moved).then_some(5));
+    }
 }
 
 #[test]

@@ -119,7 +119,10 @@ async fn processor_member(builder: ClientBuilder, mut random: Random, stop: Canc
     let mut processor = client.processor([INPUT]).unwrap();
 
     while !stop.is_cancelled() {
-        let (limit, mut own_random) = (Duration::from_millis(random.between(0, 400)), random.fork());
+        // Some calls get any time that they need, or a busy machine would finish no transaction.
+        let is_patient = random.between(0, 5) == 0;
+        let limit = if is_patient { TIME_LIMIT } else { Duration::from_millis(random.between(0, 400)) };
+        let mut own_random = random.fork();
         let write = async move |records: &[Received], producer: &Producer| {
             for record in records {
                 let copy =
@@ -130,7 +133,8 @@ async fn processor_member(builder: ClientBuilder, mut random: Random, stop: Canc
             if own_random.between(0, 10) == 0 { Err(client::Error::Transaction(FAILURE)) } else { Ok(()) }
         };
 
-        if let Ok(Err(error)) = timeout(limit, processor.process(write)).await {
+        if let Some(Ok(Err(error))) = stop.run_until_cancelled(timeout(limit, processor.process(write))).await
+        {
             let is_injected = error.code() == Some(client::ErrorCode::GROUP_AUTHORIZATION_FAILED);
             assert!(is_injected || error.to_string() == FAILURE, "{error}");
         }
