@@ -16,6 +16,10 @@ fn reports_a_failure(lines: &[String]) -> bool {
         "Error processing message",
         "Ignoring unknown file",
         "o such file or directory",
+        "The topic 'absent' doesn't exist",
+        "The topic 'secret' doesn't exist",
+        "The broker '7' doesn't exist",
+        "The broker-logger '7' doesn't exist",
     ];
     let has = |text: &str| lines.iter().any(|line| line.contains(text));
     messages.into_iter().any(has) && !has("TimeoutException")

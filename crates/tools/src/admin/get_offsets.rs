@@ -83,10 +83,10 @@ async fn act(arguments: &[String]) -> Result<(), Exit> {
     let at = offset_at(options.text("time")?)?;
     let rules: Vec<Rule> = match options.value("topic-partitions")? {
         Some(list) => parts(list).map(Rule::new).collect::<Thrown<_>>()?,
-        None => vec![Rule {
-            topics: TopicFilter::new(options.value("topic")?.unwrap_or(".*"))?,
-            partitions: Partitions::Some(partitions(options.text("partitions")?)?),
-        }],
+        None => {
+            let pattern = options.value("topic")?.unwrap_or(".*");
+            vec![Rule::of(pattern, Partitions::Some(partitions(options.text("partitions")?)?))?]
+        }
     };
     Ok(print_offsets(&options, &rules, at).await?)
 }
@@ -121,6 +121,8 @@ fn partitions(text: &str) -> Thrown<Vec<i32>> {
 /// Partitions of some topics, such as `orders:0-3`.
 #[derive(Debug)]
 struct Rule {
+    /// The topics as they were written.
+    pattern: String,
     topics: TopicFilter,
     partitions: Partitions,
 }
@@ -131,6 +133,17 @@ enum Partitions {
     Some(Vec<i32>),
     /// From the first on, and before the second.
     Range(i32, i32),
+}
+
+impl Partitions {
+    /// The partitions that must exist. Those between the ends of a range then exist too.
+    fn named(&self) -> Vec<i32> {
+        match *self {
+            Self::Some(ref all) => all.clone(),
+            Self::Range(first, end) if end == i32::MAX || end <= first => vec![first],
+            Self::Range(_, end) => vec![end - 1],
+        }
+    }
 }
 
 impl Rule {
@@ -148,7 +161,33 @@ impl Rule {
             None if partitions.is_empty() => Partitions::Some(Vec::new()),
             None => Partitions::Some(vec![number(partitions, 0)?]),
         };
-        Ok(Self { topics: TopicFilter::new(if topics.is_empty() { ".*" } else { topics })?, partitions })
+        Self::of(if topics.is_empty() { ".*" } else { topics }, partitions)
+    }
+
+    fn of(pattern: &str, partitions: Partitions) -> Thrown<Self> {
+        Ok(Self { pattern: pattern.to_owned(), topics: TopicFilter::new(pattern)?, partitions })
+    }
+
+    /// What the rule asks for that is not among the `existing` partitions, as `TOPIC` or `TOPIC:PARTITION`.
+    ///
+    /// Each topic of a plain list must have all the partitions. For an expression, any topic that matches may.
+    fn missing(&self, existing: &[TopicPartition]) -> Vec<String> {
+        let is_plain = self.pattern.chars().all(|c| c.is_ascii_alphanumeric() || "._-,| ".contains(c));
+        let names = self.pattern.split(|c| is_plain && ",|".contains(c)).map(str::trim);
+
+        let mut missing = Vec::new();
+        for name in names.filter(|name| !name.is_empty()) {
+            let Ok(topics) = TopicFilter::new(name) else { continue };
+            let of_topics = existing.iter().filter(|partition| topics.fits(&partition.topic));
+            let Some(last) = of_topics.map(|partition| partition.partition).max() else {
+                missing.push(name.to_owned());
+                continue;
+            };
+
+            let absent = self.partitions.named().into_iter().filter(|index| !(0..=last).contains(index));
+            missing.extend(absent.map(|index| format!("{name}:{index}")));
+        }
+        missing
     }
 
     fn fits(&self, topic: &str, partition: i32) -> bool {
@@ -166,11 +205,17 @@ async fn print_offsets(options: &Options, rules: &[Rule], at: OffsetAt) -> Throw
     let with_internal = !options.has("exclude-internal-topics");
     let topics = admin.list_topics().await?;
     let topics = topics.iter().filter(|topic| with_internal || !is_internal(&topic.name));
-    let partitions = topics.flat_map(|topic| topic.partitions.iter().map(|p| (&*topic.name, p.index)));
-    let selected = partitions.filter(|(topic, p)| rules.iter().any(|rule| rule.fits(topic, *p)));
-    let selected: Vec<TopicPartition> = selected.map(TopicPartition::from).collect();
+    let existing = topics.flat_map(|topic| topic.partitions.iter().map(|p| (&*topic.name, p.index)));
+    let existing: Vec<TopicPartition> = existing.map(TopicPartition::from).collect();
+    let selected = existing.iter().filter(|p| rules.iter().any(|rule| rule.fits(&p.topic, p.partition)));
+    let selected: Vec<TopicPartition> = selected.cloned().collect();
     if selected.is_empty() {
         return Err(Exception::terse("Could not match any topic-partitions with the specified filters"));
+    }
+
+    for missing in rules.iter().flat_map(|rule| rule.missing(&existing)) {
+        screen::mark_failed();
+        screen::err(format!("Error occurred: Could not match any topic-partitions with {missing}"));
     }
 
     let mut all: Vec<(String, TopicPartition, i64)> = Vec::new();
@@ -219,5 +264,17 @@ mod tests {
         assert_eq!(fits("one:-2"), [0, 1]);
         assert_eq!(fits("two"), [0; 0]);
         assert!(Rule::new("one:x").is_err());
+    }
+
+    #[test]
+    fn each_topic_and_partition_that_a_rule_names_must_exist() {
+        let existing = [("one", 0), ("two", 0), ("two", 1)].map(TopicPartition::from);
+        let missing = |rule: &str| Rule::new(rule).unwrap().missing(&existing).join(" ");
+        for complete in ["one", "two:1", "two:0-2", "two:1-", ":1", "one|two", "(one|six)"] {
+            assert_eq!(missing(complete), "", "{complete}");
+        }
+
+        let incomplete = ["one:1", "two:0-3", "two:2-", ":2", "one|six", "one|two:1", "s.*"];
+        assert_eq!(incomplete.map(missing), ["one:1", "two:2", "two:2", ".*:2", "six", "one:1", "s.*"]);
     }
 }

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::Changes;
 use super::entities::{Entities, Kind};
 use crate::java::exception::{Exception, Thrown};
-use crate::output::advice;
 use crate::output::listing::Listing;
+use crate::output::{advice, screen};
 
 /// Where a value can come from, with the number in the protocol.
 const SOURCES: [&str; 9] = [
@@ -60,6 +60,11 @@ pub(super) async fn describe(
         Some(name) => {
             let known = all(admin, kind).await?;
             if !known.contains(name) {
+                // A group or a subscription can be configured before it exists, so having nothing is a result.
+                if !matches!(kind, Kind::Group | Kind::ClientMetrics) {
+                    screen::mark_failed();
+                }
+
                 let kind = kind.singular();
                 listing.remark(format!("The {kind} '{name}' doesn't exist and doesn't have dynamic config."));
                 advice::did_you_mean(name, known.iter().map(String::as_str));
