@@ -271,7 +271,7 @@ impl FromText for AcquireMode {
 }
 
 fn read<T: FromText>(key: &'static str, value: &str) -> Result<T, ConfigError> {
-    T::from_text(value.trim()).map_err(|reason| ConfigError::Value { key, value: value.to_owned(), reason })
+    T::from_text(value.trim()).map_err(|reason| ConfigError::value(key, value, reason))
 }
 
 macro_rules! keys {
@@ -544,7 +544,7 @@ impl Config {
         let own = || Self::KEYS.iter().chain(Self::SECURITY_KEYS);
         left_out.extend(java_keys::placeholders(&pairs, |key| own().any(|(own, _)| *own == key)));
         let mut ignore = |key, value: &str, reason: &str| {
-            left_out.push(ConfigError::Value { key, value: value.to_owned(), reason: reason.to_owned() });
+            left_out.push(ConfigError::value(key, value, reason));
         };
 
         let key = "enable.idempotence";
@@ -618,11 +618,13 @@ impl Config {
 
 /// Parses a comma-separated list of `host:port`. IPv6 addresses are in square brackets.
 pub(crate) fn addresses(key: &'static str, list: &str) -> Result<Vec<(String, u16)>, ConfigError> {
-    let wrong = |value: &str, reason: &str| ConfigError::Value {
-        key,
-        value: value.to_owned(),
-        reason: reason.to_owned(),
-    };
+    let wrong = |value: &str, reason: &str| ConfigError::value(key, value, reason);
+
+    // A login would become a part of the host's name, which every connection error shows.
+    if let Some((_, address)) = list.rsplit_once('@') {
+        let reason = "an address cannot have a login. Use sasl.jaas.config";
+        return Err(wrong(&format!("{}@{address}", text::secrets::HIDDEN), reason));
+    }
 
     let mut found = Vec::new();
     for entry in list.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
@@ -645,7 +647,7 @@ mod tests {
     fn bootstrap_servers_are_split_into_hosts_and_ports() {
         let found = addresses("bootstrap.servers", "http://a:1/, PLAINTEXT://b:2,[::1]:3").unwrap();
         assert_eq!(found, [("a".to_owned(), 1), ("b".to_owned(), 2), ("::1".to_owned(), 3)]);
-        for wrong in ["", "a", "a:b", "a:70000"] {
+        for wrong in ["", "a", "a:b", "a:70000", "ann:b@a:1"] {
             assert!(addresses("bootstrap.servers", wrong).is_err(), "{wrong}");
         }
     }

@@ -556,6 +556,14 @@ impl Cli {
                 error.remove(ContextKind::SuggestedSubcommand);
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
+
+            // The message quotes the argument that is wrong.
+            let message = error.to_string();
+            let shown = text::secrets::hide_arguments(&message);
+            if error.use_stderr() && shown != message {
+                eprint!("{shown}");
+                std::process::exit(error.exit_code());
+            }
             error.exit()
         })
     }

@@ -260,10 +260,10 @@ impl Admin {
             let results = results
                 .map(|found| ((found.resource_type, found.resource_name.to_string()), found))
                 .collect();
-            for (resource, _) in resources {
+            for (resource, changes) in resources {
                 let result = result_for(resource, &results).and_then(|found| {
-                    let message = found.error_message.as_deref();
-                    accepted("IncrementalAlterConfigs", &response.node, found.error_code, message)
+                    let message = found.error_message.as_deref().map(|text| without_secrets(text, changes));
+                    accepted("IncrementalAlterConfigs", &response.node, found.error_code, message.as_deref())
                 });
                 each.push((resource.clone(), result));
             }
@@ -297,6 +297,16 @@ fn result_for<'a, T>(resource: &Resource, results: &HashMap<(i8, String), &'a T>
             format!("the response has no result for {resource:?}"),
         )
     })
+}
+
+/// A broker's error can quote the value that it has rejected, or a token of a JAAS entry.
+fn without_secrets(message: &str, changes: &[(String, Alteration)]) -> String {
+    let mut secrets = ::text::secrets::Secrets::default();
+    for (key, change) in changes {
+        let (_, value) = change.in_message();
+        secrets.add_property(key, value.unwrap_or_default());
+    }
+    secrets.hide(message)
 }
 
 fn alterable((name, change): &(String, Alteration)) -> AlterableConfig {

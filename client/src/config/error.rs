@@ -17,7 +17,7 @@ pub enum ConfigError {
     Value {
         /// The key.
         key: &'static str,
-        /// The value that was given.
+        /// The value that was given, with `[hidden]` in the place of any password.
         value: String,
         /// Why the value is invalid.
         reason: String,
@@ -41,4 +41,11 @@ pub enum ConfigError {
     /// The security properties are inconsistent, or a file that they name cannot be loaded.
     #[error("{0}")]
     Security(String),
+}
+
+impl ConfigError {
+    /// The error for an invalid value. It does not keep a password, which `Debug` would show too.
+    pub(crate) fn value(key: &'static str, value: &str, reason: impl Into<String>) -> Self {
+        Self::Value { key, value: text::secrets::shown_value(key, value), reason: reason.into() }
+    }
 }

@@ -34,7 +34,14 @@ impl ClientBuilder {
 
         warnings.iter().for_each(|warning| tracing::warn!("{}", warning.in_file(path.display())));
         check_aliases(&pairs)?;
-        let builder = pairs.iter().try_fold(self, |builder, (key, value)| builder.set(key, value))?;
+        let builder = pairs.iter().try_fold(self, |builder, (key, value)| match builder.set(key, value) {
+            // A password on a line of its own is read as a key. Base64 ends with equal signs.
+            Err(ConfigError::UnknownKey(_)) if value.trim_matches(['=', ' ']).is_empty() => Err(unreadable(
+                "a line has no known property and no value. It is not shown, because it may be a password"
+                    .to_owned(),
+            )),
+            result => result,
+        })?;
 
         // Otherwise these `acks` would turn idempotence off silently, although the file asks for it.
         let Config { enable_idempotence, acks, .. } = builder.config;
@@ -54,8 +61,7 @@ fn check_aliases(pairs: &Pairs) -> Result<(), ConfigError> {
             && pairs.get(java).is_some_and(|other| other.trim() != value.trim())
         {
             let reason = format!("{java} is the same property, and has another value");
-            let value = if key.ends_with("secret") { "[hidden]" } else { value };
-            return Err(ConfigError::Value { key, value: value.to_owned(), reason });
+            return Err(ConfigError::value(key, value, reason));
         }
     }
     Ok(())
@@ -90,6 +96,14 @@ mod tests {
 
         let error = read("enable.idempotence=true\nacks=1").unwrap_err();
         assert_eq!(error, "enable.idempotence=true: requires acks=all");
+    }
+
+    #[test]
+    fn error_for_a_misplaced_password_does_not_show_it() {
+        for text in ["linger.ms=5 ssl.key.password=swordfish", "sasl.password=\nswordfish"] {
+            let error = read(text).unwrap_err();
+            assert!(!error.contains("swordfish"), "{error}");
+        }
     }
 
     #[test]

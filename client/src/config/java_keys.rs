@@ -222,7 +222,7 @@ impl DeferredErrors {
         let Some((&(key, _), &(_, rule, reason))) = find(key) else {
             return (!key.starts_with("config.providers.")).then_some(error);
         };
-        let error = ConfigError::Value { key, value: value.trim().to_owned(), reason: reason.to_owned() };
+        let error = ConfigError::value(key, value.trim(), reason);
         match rule {
             Warned => return Some(error),
             Rejected(scope) => self.add(scope, error),

@@ -74,8 +74,7 @@ pub(super) fn set(config: &mut Config, key: &str, value: &str) -> Option<Result<
     }
 
     let &(key, rule) = TABLE.iter().find(|(known, _)| *known == key)?;
-    let invalid =
-        |reason: &str| ConfigError::Value { key, value: value.to_owned(), reason: reason.to_owned() };
+    let invalid = |reason: &str| ConfigError::value(key, value, reason);
     // An error must name the property that the user has written.
     let renamed = |error| match error {
         ConfigError::Value { reason, .. } => invalid(&reason),

@@ -95,6 +95,7 @@ impl ConfigError {
     }
 
     fn invalid_value(name: &str, value: &str, why: &str) -> Self {
+        let value = ::text::secrets::shown_value(name, value);
         Self::Invalid(format!("Invalid value {value} for configuration {name}: {why}"))
     }
 }

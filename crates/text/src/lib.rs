@@ -6,6 +6,7 @@
 //! secret.
 
 pub mod properties;
+pub mod secrets;
 
 use std::fmt;
 use std::fs::File;

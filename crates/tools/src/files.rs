@@ -14,7 +14,7 @@ use crate::java::exception::{Exception, Thrown};
 
 /// Prints a warning. Unlike a line of `screen`, it is never taken for the cause of a later failure.
 pub(crate) fn warn(message: impl Display) {
-    let _ = writeln!(io::stderr(), "WARN {message}");
+    let _ = writeln!(io::stderr(), "WARN {}", text::secrets::hide_arguments(message));
 }
 
 /// The text of a file or a pipe.

@@ -110,7 +110,15 @@ async fn run_line(
     session: &mut Option<Session>,
     line: &str,
 ) -> Result<(), String> {
-    let unsupported = || format!("minikafka's zookeeper-shell does not support `{line}`.\n{USAGE}");
+    let unsupported = || {
+        // The arguments of `addauth`, `setAcl` and `create` can have a password.
+        let words = line.split_whitespace().enumerate();
+        let shown = words.take_while(|(at, word)| *at == 0 || word.starts_with('-')).map(|(_, word)| word);
+        format!(
+            "minikafka's zookeeper-shell does not support `{}`.\n{USAGE}",
+            Vec::from_iter(shown).join(" ")
+        )
+    };
     let command = Command::parse(line).ok_or_else(unsupported)?;
     if let Some(open) = session
         && open.is_lost().await

@@ -6,6 +6,7 @@ mod access;
 mod declaration;
 mod placement;
 mod seeds;
+mod yaml_errors;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use operations::words::count;

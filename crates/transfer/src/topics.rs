@@ -93,8 +93,10 @@ impl fmt::Display for Step {
                 let sizes = sizes
                     .into_iter()
                     .filter_map(|(number, noun)| Some(count(number?.try_into().ok()?, noun)));
-                let details =
-                    Vec::from_iter(sizes.chain(config.iter().map(|(key, value)| format!("{key}={value}"))));
+                let config = config
+                    .iter()
+                    .map(|(key, value)| format!("{key}={}", text::secrets::shown_value(key, value)));
+                let details = Vec::from_iter(sizes.chain(config));
                 let with = if details.is_empty() { "" } else { " with " };
                 write!(f, "Create topic {name}{with}{}", details.join(", "))
             }

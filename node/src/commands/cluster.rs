@@ -26,7 +26,7 @@ pub(crate) fn run(connection: &Connection, command: Command) -> ExitCode {
     };
 
     ExitCode::from(net::tasks::block_on(running).flatten().unwrap_or_else(|error| {
-        eprintln!("minikafka cluster: {error}");
+        eprintln!("minikafka cluster: {}", text::secrets::hide_arguments(error));
         2
     }))
 }

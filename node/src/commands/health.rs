@@ -29,15 +29,16 @@ pub(crate) fn run(address: Option<&str>) -> ExitCode {
     let address = address.unwrap_or_else(|| if has_socket() { HEALTH_ADDRESS } else { DEV_ADDRESS });
     let listener =
         MetricsListener::parse(address).or_else(|| MetricsListener::parse(&format!("http://{address}")));
+    let shown = text::secrets::hide_arguments(address);
     let Some(listener) = listener else {
-        eprintln!("{address} is not an address: expected http://host:port or unix:/path");
+        eprintln!("{shown} is not an address: expected http://host:port or unix:/path");
         return ExitCode::FAILURE;
     };
 
     let is_of_image = address == HEALTH_ADDRESS && health::is_here();
     let is_healthy = match net::tasks::block_on(get_readiness(&listener)).flatten() {
         Ok(response) if response.status().is_client_error() => {
-            eprintln!("The server at {address} responds with {}. {ADVICE}", response.status());
+            eprintln!("The server at {shown} responds with {}. {ADVICE}", response.status());
             false
         }
         Ok(response) => report_response(&response, is_of_image),
@@ -48,7 +49,7 @@ pub(crate) fn run(address: Option<&str>) -> ExitCode {
             let healthy_reason = has_no_node.then(|| health::Container::this().without_node()).flatten();
             match healthy_reason {
                 Some(why) => println!("{why}"),
-                None => eprintln!("No response from a node at {address}: {error}. {ADVICE}"),
+                None => eprintln!("No response from a node at {shown}: {error}. {ADVICE}"),
             }
             healthy_reason.is_some()
         }

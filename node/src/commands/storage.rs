@@ -40,7 +40,7 @@ pub(crate) fn run(sources: Sources, command: &StorageCommand) -> ExitCode {
     match result {
         Ok(code) => code,
         Err(e) => {
-            eprintln!("{e}");
+            eprintln!("{}", text::secrets::hide_arguments(e));
             ExitCode::FAILURE
         }
     }

@@ -75,7 +75,7 @@ fn run(name: &str, command: impl Future<Output = Outcome>) -> ExitCode {
     });
 
     outcome.map(|()| ExitCode::SUCCESS).unwrap_or_else(|error| {
-        eprintln!("minikafka {name}: {}", printable(&error.to_string()));
+        eprintln!("minikafka {name}: {}", printable(&text::secrets::hide_arguments(error)));
         ExitCode::FAILURE
     })
 }

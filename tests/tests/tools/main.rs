@@ -6,6 +6,7 @@ mod causes;
 mod cluster_tools;
 mod command_lines;
 mod console;
+mod failures;
 mod layout;
 mod login_files;
 mod newer_options;

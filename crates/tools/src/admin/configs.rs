@@ -131,7 +131,9 @@ impl Changes {
             added.extend(pairs(list)?);
         }
         let is_valid = |key: &str| key.chars().all(|c| c.is_ascii_alphanumeric() || "$._-".contains(c));
-        if let Some(key) = added.keys().find(|key| !is_valid(key)) {
+        if let Some((key, value)) = added.iter().find(|(key, _)| !is_valid(key)) {
+            // A line of a private key is read as a key, if the line before it lacks its backslash.
+            let key = if value.trim_matches('=').is_empty() { text::secrets::HIDDEN } else { key };
             return Err(Exception::illegal_argument(format!(
                 "Invalid character found for config key: {key}"
             )));

@@ -6,6 +6,7 @@ use client::{Admin, DelegationToken, Principal};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::json;
+use text::secrets::HIDDEN;
 
 use crate::args::jopt::{Exit, Options, Usage, usage_error};
 use crate::args::option::{Arity, Opt};
@@ -139,7 +140,7 @@ async fn prolong(options: &Options, admin: &Admin, renews: bool) -> Thrown<()> {
         if renews { ("renew", "renew-time-period") } else { ("expire", "expiry-time-period") };
     let period = period(options, option)?;
     let name = if renews { "renew-time-period" } else { "expire-time-period" };
-    screen::out(format!("Calling {action} token operation with hmac :{hmac} , {name} :{period}"));
+    screen::out(format!("Calling {action} token operation with hmac :{HIDDEN} , {name} :{period}"));
     let ends_at = match renews {
         true => admin.renew_delegation_token(&secret, Some(period)).await?,
         false => admin.expire_delegation_token(&secret, Some(period)).await?,

@@ -7,6 +7,7 @@ use std::io::{Write, stderr};
 use client::{Config, ConfigError};
 use metadata::config::{broker_key, zookeeper_keys};
 use parking_lot::Mutex;
+use text::secrets::hide_arguments;
 
 use crate::output::advice::nearest;
 
@@ -63,7 +64,7 @@ pub(super) fn without_secrets(left_out: ConfigError, properties: &BTreeMap<Strin
 pub(super) fn print(left_out: &ConfigError) {
     if let Some(text) = warning(left_out).filter(|text| PRINTED.lock().insert(text.clone())) {
         // Not through `screen`, which would take it for the cause of a later failure.
-        let _ = stderr().write_all(format!("WARNING: {text}\n").as_bytes());
+        let _ = stderr().write_all(format!("WARNING: {}\n", hide_arguments(text)).as_bytes());
     }
 }
 

@@ -1,6 +1,8 @@
 //! Standard output and standard error.
 //!
 //! A closed pipe (`| head`) is no reason to fail. Any other error of writing the output is, such as a full disk.
+//!
+//! Invariant: no error, warning or remark repeats a secret of the command line.
 
 use std::fmt::Display;
 use std::io::{self, Write, stderr, stdout};
@@ -8,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
+use text::secrets::hide_arguments;
 
 /// `Some` if a program expects JSON on standard output. A process runs one tool, so there is one.
 static FOR_PROGRAM: Mutex<Option<Said>> = Mutex::new(None);
@@ -41,25 +44,25 @@ pub(crate) fn mark_failed() {
 /// Prints why a tool fails. Apache Kafka's tools print that to standard output, where it would spoil JSON.
 pub(crate) fn failure(text: impl Display) {
     mark_failed();
-    let text = text.to_string();
+    let text = hide_arguments(text);
     let expects_json = record(|said| {
         said.failure.get_or_insert_with(|| text.trim().to_owned());
     });
-    if expects_json { err(text) } else { out(text) }
+    if expects_json { write_to_stderr(&text) } else { out(text) }
 }
 
 /// Prints a warning to standard output, unless a program expects JSON there.
 pub(crate) fn remark(text: impl Display) {
-    if record(|_| {}) { remark_on_stderr(text) } else { out(text) }
+    if record(|_| {}) { remark_on_stderr(text) } else { out(hide_arguments(text)) }
 }
 
 /// Prints a warning or a progress report that would spoil the JSON on standard output.
 pub(crate) fn remark_on_stderr(line: impl Display) {
-    let line = line.to_string();
+    let line = hide_arguments(line);
     record(|said| {
         said.remark.get_or_insert_with(|| line.trim().to_owned());
     });
-    let _ = stderr().write_all(format!("{line}\n").as_bytes());
+    write_to_stderr(&line);
 }
 
 /// Returns the exit code of a tool that ends with `code`. A program that expects JSON gets a failure as JSON.
@@ -100,16 +103,20 @@ pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
 
 /// Prints a line to standard error.
 pub(crate) fn err(line: impl Display) {
-    let line = line.to_string();
+    let line = hide_arguments(line);
     record(|said| {
         said.error.get_or_insert_with(|| line.trim().to_owned());
     });
-    let _ = stderr().write_all(format!("{line}\n").as_bytes());
+    write_to_stderr(&line);
 }
 
 /// Prints a warning to standard error. Unlike a line of [`err`], it never becomes the error in JSON.
 pub(crate) fn warn(line: impl Display) {
-    let _ = stderr().write_all(format!("WARN {line}\n").as_bytes());
+    write_to_stderr(&format!("WARN {}", hide_arguments(line)));
+}
+
+fn write_to_stderr(line: &str) {
+    let _ = stderr().write_all(format!("{line}\n").as_bytes());
 }
 
 /// Logs an error as Apache Kafka's tools do, with the class that logs it.

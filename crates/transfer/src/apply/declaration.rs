@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use client::{Acl, Operation, PatternType, Principal, ResourceType};
 use registry::Format;
 use serde::Deserialize;
-use serde_saphyr::{Spanned, TagPolicy, UserMessageFormatter};
+use serde_saphyr::{Spanned, TagPolicy};
 
+use super::yaml_errors::WithoutContent;
 use crate::schemas::Schema;
 use crate::topics::Topic;
 use crate::{Error, Result};
@@ -128,9 +129,8 @@ impl Declaration {
             text,
             serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true, tag_policy: TagPolicy::RejectUnsupported },
         );
-        let file = file.map_err(|error| {
-            Error::from(error.render_with_formatter(&UserMessageFormatter)).at(path.display())
-        })?;
+        let file = file
+            .map_err(|error| Error::from(error.render_with_formatter(&WithoutContent)).at(path.display()))?;
         let file = file
             .ok_or_else(|| Error::from("it declares no topics, schemas, users or acls").at(path.display()))?;
 
@@ -343,7 +343,16 @@ mod tests {
 
     #[test]
     fn syntax_error_does_not_show_a_password() {
-        let error = parse("users:\n- name: a\n  password: secret\n   oops: [\n").err().unwrap().to_string();
-        assert!(!error.contains("secret"), "{error}");
+        let in_block =
+            ["secret\n   oops: [", "!secret", "!!secret", "!a!secret b", "*secret", "&secret", "@secret"];
+        let more =
+            ["[secret]", "{secret: a}", "a: secret", "'secret", "|secret", "!!int secret", "a\n  secret: b"];
+        let in_flow = ["{name: a, password:secret}", "{name: a, password: b,secret}", "a:secret"];
+
+        let users = in_block.iter().chain(&more).map(|value| format!("name: a\n  password: {value}"));
+        for user in users.chain(in_flow.map(str::to_owned)) {
+            let error = parse(&format!("users:\n- {user}\n")).err().expect(&user).to_string();
+            assert!(error.contains("line ") && !error.contains("secret"), "{error}");
+        }
     }
 }

@@ -166,6 +166,7 @@ fn stored(entities: &Entities, key: &str, value: &str) -> Thrown<String> {
             return Err(Exception::illegal_argument(format!("Unknown Dynamic Configuration: {key}.")));
         }
         _ if !parse_quota(value).is_some_and(|quota| quota.is_finite() && quota >= 0.0) => {
+            let value = text::secrets::shown_value(key, value);
             return Err(invalid_config(format!("Invalid value {value} for configuration {key}")));
         }
         _ => {}

@@ -115,7 +115,12 @@ pub(super) async fn alter(admin: &Admin, entities: &Entities, changes: &Changes)
         (of_kind(*kind).0.to_owned(), Some(name.clone()).filter(|name| !name.is_empty()))
     });
     let added = changes.added.iter().map(|(key, value)| {
-        let invalid = || format!("Cannot parse quota configuration value for {key}: {value}");
+        let invalid = || {
+            format!(
+                "Cannot parse quota configuration value for {key}: {}",
+                text::secrets::shown_value(key, value)
+            )
+        };
         Ok((key.as_str(), Some(value.parse().map_err(|_| Exception::illegal_argument(invalid()))?)))
     });
     let deleted = changes.deleted.iter().map(|key| Ok((key.as_str(), None)));

@@ -10,6 +10,7 @@ use metadata::scram::{ITERATIONS, ScramMechanism};
 use metadata::zookeeper::scram_text;
 use protocol::StrBytes;
 use serde_json::{Map, Value, json};
+use text::secrets::HIDDEN;
 
 use super::Changes;
 use crate::java::exception::{Exception, Thrown};
@@ -118,7 +119,7 @@ impl Salted {
         let invalid = |message: String| Exception::illegal_argument(message);
         let (mechanism, (iterations, password)) =
             ScramMechanism::from_name(key).zip(parts(credential)).ok_or_else(|| {
-                invalid(format!("Invalid credential property {}={credential}", key.replace('-', "_")))
+                invalid(format!("Invalid credential property {}={HIDDEN}", key.replace('-', "_")))
             })?;
         if iterations < ITERATIONS.0 {
             let least = ITERATIONS.0;
