@@ -43,7 +43,7 @@ FROM scratch AS sources
 COPY --from=download /sources /
 
 FROM scratch AS bare
-LABEL org.opencontainers.image.version=0.2.0
+LABEL org.opencontainers.image.version=0.3.0
 COPY --from=files /bare /
 COPY --from=files /image/usr/share/doc/minikafka /usr/share/doc/minikafka
 COPY --from=files /image/usr/share/doc/ca-certificates /usr/share/doc/ca-certificates
@@ -59,7 +59,7 @@ CMD ["container", "run"]
 # The tag of a family has the user, working folder, volumes, entry point and command of its original, and like it no health check.
 # Its only own layer has its `server.properties`.
 FROM scratch AS shared
-LABEL org.opencontainers.image.version=0.2.0
+LABEL org.opencontainers.image.version=0.3.0
 COPY --from=files /image /
 ENV PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/opt/kafka/bin LANG=C.UTF-8
 EXPOSE 9092
@@ -122,7 +122,7 @@ CMD ["minikafka", "dashboard"]
 
 # The plain tag.
 FROM scratch
-LABEL org.opencontainers.image.version=0.2.0
+LABEL org.opencontainers.image.version=0.3.0
 COPY --from=files /image /
 ENV PATH=/usr/bin:/usr/sbin:/bin:/opt/kafka/bin KAFKA_HOME=/opt/kafka LANG=C.UTF-8
 USER appuser

@@ -4,7 +4,7 @@ go 1.27
 
 require (
 	github.com/twmb/franz-go v1.22.6
-	minikafka.invalid/minikafka.git/kits/go v0.2.0
+	minikafka.invalid/minikafka.git/kits/go v0.3.0
 )
 
 require (

@@ -35,7 +35,7 @@
     <dependency>
       <groupId>minikafka</groupId>
       <artifactId>minikafka</artifactId>
-      <version>0.2.0</version>
+      <version>0.3.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>

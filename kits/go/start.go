@@ -28,7 +28,7 @@ import (
 )
 
 // Version is the version of this kit. It also works with the binaries of later releases.
-const Version = "0.2.0"
+const Version = "0.3.0"
 
 // A Handle is a running cluster that is not tied to a test. It is safe for concurrent use.
 type Handle struct {

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>minikafka</groupId>
   <artifactId>minikafka-program</artifactId>
-  <version>0.2.0</version>
+  <version>0.3.0</version>
   <packaging>pom</packaging>
   <name>minikafka program</name>
   <description>The program minikafka, in one jar for each platform. The classifier names it, such as linux-amd64</description>

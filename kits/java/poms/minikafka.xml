@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>minikafka</groupId>
   <artifactId>minikafka</artifactId>
-  <version>0.2.0</version>
+  <version>0.3.0</version>
   <name>minikafka test kit</name>
   <description>A Kafka cluster for each test, with fault injection</description>
   <licenses><license><name>Apache-2.0</name><url>https://www.apache.org/licenses/LICENSE-2.0.txt</url></license></licenses>

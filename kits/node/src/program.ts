@@ -8,7 +8,7 @@ import { MiniKafkaError, span } from './http'
 import { printable } from './report'
 import type { Options, Settings } from './types'
 
-const VERSION = '0.2.0'
+const VERSION = '0.3.0'
 const PACKAGE = `minikafka-${process.platform}-${process.arch}`
 const ADVICE = `Install the file ${PACKAGE}-${VERSION}.tgz, or set MINIKAFKA_BIN to minikafka ${VERSION}.`
 const THREE_NODES = { brokers: 3, host: '127.0.0.1', properties: {} }

@@ -9,8 +9,8 @@ val os = if (System.getProperty("os.name").startsWith("Mac")) "macos" else "linu
 val arch = if (System.getProperty("os.arch") == "aarch64") "arm64" else "amd64"
 
 dependencies {
-    testImplementation("minikafka:minikafka:0.2.0")
-    testRuntimeOnly("minikafka:minikafka-program:0.2.0:$os-$arch")
+    testImplementation("minikafka:minikafka:0.3.0")
+    testRuntimeOnly("minikafka:minikafka-program:0.3.0:$os-$arch")
     testImplementation("org.apache.kafka:kafka-clients:4.4.0")
     testImplementation("org.junit.jupiter:junit-jupiter:6.1.3")
     testRuntimeOnly("org.junit.platform:junit-platform-launcher")

@@ -17,7 +17,7 @@
     </dependencies>
   </dependencyManagement>
   <dependencies>
-    <dependency><groupId>minikafka</groupId><artifactId>minikafka</artifactId><version>0.2.0</version><scope>test</scope></dependency>
+    <dependency><groupId>minikafka</groupId><artifactId>minikafka</artifactId><version>0.3.0</version><scope>test</scope></dependency>
     <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-junit5</artifactId><scope>test</scope></dependency>
     <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-messaging-kafka</artifactId></dependency>
   </dependencies>

@@ -8,7 +8,7 @@
   <version>1</version>
   <repositories><repository><id>minikafka</id><url>file://${minikafka.packages}/maven</url></repository></repositories>
   <dependencies>
-    <dependency><groupId>minikafka</groupId><artifactId>minikafka</artifactId><version>0.2.0</version><scope>test</scope></dependency>
+    <dependency><groupId>minikafka</groupId><artifactId>minikafka</artifactId><version>0.3.0</version><scope>test</scope></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-test</artifactId></dependency>
     <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId></dependency>
     <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId></dependency>

@@ -17,7 +17,7 @@
     </dependencies>
   </dependencyManagement>
   <dependencies>
-    <dependency><groupId>minikafka</groupId><artifactId>minikafka</artifactId><version>0.2.0</version><scope>test</scope></dependency>
+    <dependency><groupId>minikafka</groupId><artifactId>minikafka</artifactId><version>0.3.0</version><scope>test</scope></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-test</artifactId></dependency>
     <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId></dependency>
     <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId></dependency>

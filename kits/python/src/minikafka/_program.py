@@ -17,7 +17,7 @@ from typing import Any
 from ._errors import Error, printable
 from ._types import Options, span, strings
 
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 _START_SECONDS = 120
 _END_SECONDS = 30
 _ADVICE = f"This kit needs minikafka {VERSION}: install its wheel, or set MINIKAFKA_BIN to its binary."

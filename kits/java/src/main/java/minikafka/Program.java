@@ -23,7 +23,7 @@ import java.util.Optional;
 
 /** Finds the program. A file in a jar cannot be run, so that one is copied into a cache. */
 final class Program {
-  static final String VERSION = "0.2.0";
+  static final String VERSION = "0.3.0";
   private static final boolean IS_MAC = System.getProperty("os.name").startsWith("Mac");
   private static final String PLATFORM = (IS_MAC ? "macos" : System.getProperty("os.name").toLowerCase(Locale.ROOT)) + "-"
       + System.getProperty("os.arch").replace("x86_64", "amd64").replace("aarch64", "arm64");
