@@ -357,10 +357,10 @@ fn mounted_certificates_are_ignored_without_tls() {
         let container_files = ContainerFiles { data_dir: "/data".to_owned(), ..ContainerFiles::default() };
         translate_with_mounts(&pairs(&variables), &container_files, read).unwrap().properties
     };
-    let warnings = |properties: Pairs| ignored_keys::check(&check(properties).unwrap()).unwrap();
+    let verdict = |properties: Pairs| ignored_keys::check(&check(properties).unwrap());
     let base = "KAFKA_CFG_ZOOKEEPER_CONNECT=z:1 KAFKA_CFG_LISTENERS=PLAINTEXT://:9092";
     assert!(!with(base).keys().any(|key| key.starts_with("ssl.")));
-    assert_eq!(warnings(with(base)), [""; 0]);
+    verdict(with(base)).unwrap();
     for own in ["KAFKA_TLS_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH", "KAFKA_CFG_SSL_CLIENT_AUTH"] {
         let refusal = check(with(&format!("{base} {own}=required"))).unwrap_err().to_string();
         assert!(refusal.contains("no listener uses TLS"), "{own}");
@@ -368,7 +368,7 @@ fn mounted_certificates_are_ignored_without_tls() {
     for listener in ["SSL", "ssl"] {
         assert_eq!(with(&format!("{base},{listener}://:9093"))["ssl.client.auth"], "required");
     }
-    assert_eq!(warnings(with(&format!("{base},SASL_SSL://:9093"))), [""; 0]);
+    verdict(with(&format!("{base},SASL_SSL://:9093"))).unwrap();
     let broker = with(
         "KAFKA_CFG_PROCESS_ROLES=broker KAFKA_CFG_NODE_ID=1 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=2@c:1 \
          KAFKA_CFG_LISTENERS=PLAINTEXT://:9092 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL",
