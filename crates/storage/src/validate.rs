@@ -238,8 +238,8 @@ fn validate_batch(
     if keeps_codec && source == Codec::None {
         return validate_uncompressed(batch, header, args);
     }
-    if keeps_codec {
-        return validate_compressed(batch, header, source, args);
+    if keeps_codec && let Some(outcome) = validate_compressed(batch, header, source, args)? {
+        return Ok(outcome);
     }
 
     rewrite::rewrite(batch, header, source, (target, level), args)
@@ -299,24 +299,27 @@ fn validate_uncompressed(
     check.finish().map(|max_timestamp| stamp(batch, header, max_timestamp, args))
 }
 
-/// Validates the records of a compressed batch while streaming through the decompressor.
+/// Validates the records of a compressed batch while streaming through the decompressor. Returns `None` if
+/// the batch must be rewritten because its offset deltas do not count up from 0, as with some old clients.
 fn validate_compressed(
     batch: &mut [u8],
     header: &BatchHeader,
     codec: Codec,
     args: &ValidateArgs<'_>,
-) -> Result<ValidatedBatch, ValidateError> {
+) -> Result<Option<ValidatedBatch>, ValidateError> {
     let mut check = RecordCheck::new(header, args);
+    let mut in_order = true;
     let mut opened_bytes = 0;
-    stream(batch, header, codec, args, |records, _| {
+    stream(batch, header, codec, args, |records, index| {
         let record = records.next_record()?;
+        in_order &= record.offset_delta == index;
         opened_bytes += check_decompressed(record.size, args)?;
-        check.record(record.timestamp_delta, record.offset_delta, record.has_key);
+        check.record(record.timestamp_delta, index, record.has_key);
         Ok(())
     })?;
 
     let max_timestamp = check.finish()?;
-    Ok(ValidatedBatch { opened_bytes, ..stamp(batch, header, max_timestamp, args) })
+    Ok(in_order.then(|| ValidatedBatch { opened_bytes, ..stamp(batch, header, max_timestamp, args) }))
 }
 
 /// Decompresses a batch piece by piece, and calls `read` with the index of each record, which `read` must

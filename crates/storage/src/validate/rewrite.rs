@@ -1,4 +1,4 @@
-//! Rewrites a batch to change its codec.
+//! Rewrites a batch, to change its codec or because its offset deltas do not count up from 0.
 
 use protocol::batch::{BatchBuilder, BatchCopier, BatchHeader, CopyError, TimestampType};
 use protocol::compress::{Codec, DecompressError};
@@ -31,7 +31,7 @@ pub(super) fn rewrite(
     let mut opened_bytes = 0;
     super::stream(batch, header, source, args, |records, index| {
         let record = copier.copy(records, |_, delta| (index.into(), header.timestamp_of_delta(delta)))?;
-        check.record(record.timestamp_delta, record.offset_delta, record.has_key);
+        check.record(record.timestamp_delta, index, record.has_key);
         opened_bytes += match source {
             Codec::None => record.size,
             _ => super::check_decompressed(record.size, args)?,

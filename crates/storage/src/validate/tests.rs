@@ -330,18 +330,22 @@ fn client_cannot_set_log_append_time() {
 #[test]
 fn offset_deltas_must_count_up_from_zero() {
     for codec in Codec::ALL {
-        for compression in [CompressionType::Producer, to(Codec::Snappy)] {
-            for (offsets, wrong) in [([0, 0, 0], [1, 2]), ([0, 2, 1], [1, 2]), ([5, 1, 40], [0, 2])] {
-                let mut builder = BatchBuilder::new(0).codec(codec, None);
-                for offset in offsets {
-                    builder.push_at(offset, NOW, &RecordData::default());
-                }
-
-                let mut batch = builder.last_offset(2).build();
-                let error = validate(&mut batch, &ValidateArgs { compression, ..args() }).unwrap_err();
-                let rejected: Vec<_> = error.record_errors().iter().map(|error| error.batch_index).collect();
-                assert_eq!((error.code(), rejected), (ErrorCode::INVALID_RECORD, wrong.into()), "{codec:?}");
+        for (offsets, wrong) in [([0, 0, 0], [1, 2]), ([0, 2, 1], [1, 2]), ([5, 1, 40], [0, 2])] {
+            let mut builder = BatchBuilder::new(0).codec(codec, None);
+            for offset in offsets {
+                builder.push_at(offset, NOW, &RecordData::default());
             }
+            let result = validate(&mut builder.last_offset(2).build(), &args());
+
+            // A compressed batch is renumbered, because some old clients depend on that.
+            if codec != Codec::None {
+                let rewritten = result.unwrap().rewritten.unwrap();
+                assert_eq!(records(&rewritten).iter().map(|r| r.1).collect::<Vec<_>>(), [0, 1, 2]);
+                continue;
+            }
+            let error = result.unwrap_err();
+            let rejected: Vec<_> = error.record_errors().iter().map(|error| error.batch_index).collect();
+            assert_eq!((error.code(), rejected), (ErrorCode::INVALID_RECORD, wrong.into()));
         }
     }
 }
