@@ -32,7 +32,7 @@ use std::sync::Arc;
 
 use net::{Outbox, RequestOutcome, RetainedMemory};
 use protocol::ErrorCode;
-use protocol::batch::{BatchHeader, batches, message_set};
+use protocol::batch::{BatchHeader, HEADER_SIZE, batches, message_set};
 use protocol::compress::{CLIENT_RATIO, DecompressError, max_decompressed};
 use protocol::frame::{DISCARDED_RECORDS, POSTPONED_RECORDS};
 use protocol::request::HeaderView;
@@ -309,14 +309,15 @@ impl Appending<'_> {
             return;
         };
 
-        // If the request did not fit in memory, the connection replaced some of its batches with
-        // placeholders:
+        // If the request did not fit in memory, the connection has cut some of its batches down to a marked
+        // header:
         //
         // - `POSTPONED_RECORDS`: earlier batches of this request, or other work, used up the memory. This batch would fit on
         //   its own, so it gets an error that the client retries.
         // - `DISCARDED_RECORDS`: the batch is too large even on its own.
-        if records == DISCARDED_RECORDS || records == POSTPONED_RECORDS {
-            let fits_alone = records == POSTPONED_RECORDS;
+        let has_mark = |mark: &[u8]| records.len() == HEADER_SIZE && records.starts_with(mark);
+        let fits_alone = has_mark(POSTPONED_RECORDS);
+        if fits_alone || has_mark(DISCARDED_RECORDS) {
             result.error =
                 if fits_alone { ErrorCode::REQUEST_TIMED_OUT } else { ErrorCode::MESSAGE_TOO_LARGE };
             return;

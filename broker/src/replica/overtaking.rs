@@ -5,8 +5,8 @@
 //! leader has not heard of the topic yet, the second one could be appended. No retry of the first would then
 //! ever fit the sequence.
 //!
-//! The broker therefore remembers the last batch that it rejected, for each producer and partition. A batch
-//! of an unknown producer is rejected too if it directly follows that one. In a partition that has never had
+//! The broker therefore remembers the batches that it rejected, for each producer and partition. A batch of an
+//! unknown producer is rejected too if it directly follows the last or the furthest one. In a partition that has never had
 //! a record, so is the first attempt of a batch that does not start at sequence 0, because its predecessor may
 //! have gone to another broker. The error is retriable, and the producer sends its batches again in order.
 //!
@@ -27,11 +27,18 @@ const GENERATION_SIZE: usize = 28_000;
 /// The batches that this broker has rejected, and that their producers will send again.
 #[derive(Default)]
 pub(crate) struct RejectedBatches {
-    /// For the hash of a partition and a producer, the sequence number after the last rejected batch. The
-    /// newer generation comes first.
-    generations: Mutex<[HashMap<u64, i32>; 2]>,
+    /// By the hash of a partition and a producer. The newer generation comes first.
+    generations: Mutex<[HashMap<u64, Ends>; 2]>,
     hasher: RandomState,
     was_reset: AtomicBool,
+}
+
+/// The sequence numbers that follow a producer's rejected batches.
+#[derive(Clone, Copy)]
+struct Ends {
+    last: i32,
+    /// A producer can send a new batch right after a retry of an early one.
+    furthest: i32,
 }
 
 impl RejectedBatches {
@@ -43,7 +50,10 @@ impl RejectedBatches {
         if newer.len() >= GENERATION_SIZE {
             *older = std::mem::take(newer);
         }
-        newer.insert(key, increment_sequence(batch.last_sequence(), 1));
+
+        let last = increment_sequence(batch.last_sequence(), 1);
+        let furthest = newer.get(&key).or(older.get(&key)).map_or(last, |ends| ends.furthest.max(last));
+        newer.insert(key, Ends { last, furthest });
     }
 
     /// Whether this batch, whose producer the partition does not know, may be ahead of an earlier one.
@@ -53,7 +63,7 @@ impl RejectedBatches {
         let key = self.key(partition, batch);
         let after_rejected = self.generations.lock().iter().find_map(|known| known.get(&key).copied());
         match after_rejected {
-            Some(sequence) => batch.base_sequence == sequence,
+            Some(Ends { last, furthest }) => [last, furthest].contains(&batch.base_sequence),
             None => is_new && !self.was_reset.load(Ordering::Relaxed),
         }
     }
@@ -90,6 +100,14 @@ mod tests {
         assert!(!rejected.is_overtaking("t", &batch(1, 7), false));
         assert!(!rejected.is_overtaking("t", &batch(2, 8), false));
         assert!(!rejected.is_overtaking("u", &batch(1, 8), false));
+    }
+
+    #[test]
+    fn rejected_retry_does_not_let_a_new_batch_pass() {
+        let rejected = RejectedBatches::default();
+        [0, 1, 0].into_iter().for_each(|sequence| rejected.record("t", &batch(1, sequence)));
+
+        assert!([1, 2].into_iter().all(|sequence| rejected.is_overtaking("t", &batch(1, sequence), false)));
     }
 
     #[test]

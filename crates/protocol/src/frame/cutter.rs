@@ -5,14 +5,16 @@
 
 use bytes::BytesMut;
 
+use crate::batch::HEADER_SIZE;
 use crate::request::HeaderView;
 use crate::versions::{ApiKey, is_flexible};
 use crate::wire::{DecodeError, FieldWriter, Form, Reader};
 
-/// Takes the place of a partition's records if they do not fit in memory. It is shorter than any batch.
-pub const DISCARDED_RECORDS: &[u8; 9] = b"discarded";
+/// Marks records that do not fit in memory. Only the header of their batch remains, with this mark in the place
+/// of its base offset. The header tells the broker which batch its producer will send again.
+pub const DISCARDED_RECORDS: &[u8; 8] = b"discard!";
 /// The same for records that would fit without those before them in the request, or without other work.
-pub const POSTPONED_RECORDS: &[u8; 9] = b"postponed";
+pub const POSTPONED_RECORDS: &[u8; 8] = b"postpone";
 
 /// However little memory is free, batches stay in the request until they add up to this size.
 const MIN_RETAINED_BYTES: usize = 2 * 1024 * 1024;
@@ -183,24 +185,25 @@ impl RecordCutter {
         if size > self.left - read {
             return Err(DecodeError::Length(size as i64));
         }
-        if size <= DISCARDED_RECORDS.len() || self.retained_record_bytes + size <= self.max_record_bytes {
+        if size <= HEADER_SIZE || self.retained_record_bytes + size <= self.max_record_bytes {
             self.retained_record_bytes += size;
             (self.pending, self.next) = (Pending::Keep(read + size), Part::EndOfPartition);
             return Ok(None);
         }
 
         // The replacement overwrites the first bytes of the records, so they must have arrived.
-        let overwritten = records.bytes(DISCARDED_RECORDS.len())?.len();
+        let header = records.bytes(HEADER_SIZE)?;
         let mut replacement = BytesMut::from(&index.to_be_bytes()[..]);
-        FieldWriter::new(&mut replacement, self.form.flexible).length(Some(overwritten), false);
+        FieldWriter::new(&mut replacement, self.form.flexible).length(Some(HEADER_SIZE), false);
         replacement.extend_from_slice(if size <= self.max_record_bytes.max(self.later_bytes) {
             POSTPONED_RECORDS
         } else {
             DISCARDED_RECORDS
         });
+        replacement.extend_from_slice(&header[DISCARDED_RECORDS.len()..]);
 
-        (self.pending, self.next) = (Pending::Drop(size - overwritten), Part::EndOfPartition);
-        Ok(Some((read + overwritten, replacement)))
+        (self.pending, self.next) = (Pending::Drop(size - HEADER_SIZE), Part::EndOfPartition);
+        Ok(Some((read + HEADER_SIZE, replacement)))
     }
 }
 
@@ -259,13 +262,14 @@ mod tests {
     }
 
     #[test]
-    fn large_batches_are_replaced_and_small_ones_and_later_requests_stay() {
+    fn large_batches_are_cut_to_their_header_and_small_ones_and_later_requests_stay() {
         let large = vec![1; MIN_RETAINED_BYTES + 1];
+        let header = [&DISCARDED_RECORDS[..], &large[DISCARDED_RECORDS.len()..HEADER_SIZE]].concat();
         for version in [0, 3, 8, 9, 13] {
             let with = |batch| frame(version, &[Some(b"a small batch"), Some(batch), None, Some(batch)]);
             let next = frame(version, &[Some(b"the next request")]);
             let (sent, expected) =
-                ([with(&large[..]), next.clone()].concat(), [with(&DISCARDED_RECORDS[..]), next].concat());
+                ([with(&large[..]), next.clone()].concat(), [with(&header[..]), next].concat());
 
             for piece in [17, 100_000, sent.len()] {
                 assert_eq!(cut(&sent, piece), (expected.clone(), true), "v{version} in pieces of {piece}");
