@@ -105,7 +105,7 @@ impl Fetcher {
         let response = self.exchange(node, targets).await.inspect_err(|_| self.session.failed())?;
         self.throttle_time = Duration::from_millis(response.throttle_time_ms.try_into().unwrap_or_default());
         if !self.throttle_time.is_zero() {
-            self.shared.update(|state| state.checks.throttle_time += self.throttle_time);
+            self.shared.update(|state| state.throttled(node, self.throttle_time));
         }
 
         match ErrorCode(response.error_code) {

@@ -684,6 +684,12 @@ impl Positions {
         self.partitions.get_mut(partition)?.follower.as_mut()
     }
 
+    /// Records that broker `node` has throttled a fetch.
+    pub(super) fn throttled_by(&mut self, node: i32) {
+        let followers = self.partitions.values_mut().filter_map(|tracked| tracked.follower.as_mut());
+        followers.filter(|follower| follower.id == node).for_each(Follower::throttled);
+    }
+
     /// Makes the leaders serve the next fetches themselves, because a follower has failed.
     pub(super) fn avoid_followers(&mut self, now: Instant) {
         self.avoidance.follower_failed(now);

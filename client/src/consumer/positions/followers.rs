@@ -32,14 +32,18 @@ pub(in crate::consumer) struct Follower {
 struct Goal {
     offset: i64,
     due_at: Instant,
+    /// Whether a response has arrived after `due_at`. Only the next one was surely requested after that time.
+    is_overdue: bool,
 }
 
 impl Follower {
-    pub(in crate::consumer) fn new(id: i32, now: Instant, lease: Duration) -> Self {
+    /// `high_watermark` is the leader's. It holds until the follower reports its own, because a fetch session
+    /// that already has the partition omits it while it is unchanged.
+    pub(in crate::consumer) fn new(id: i32, high_watermark: i64, now: Instant, lease: Duration) -> Self {
         Self {
             id,
             expires_at: now + lease,
-            high_watermark: -1,
+            high_watermark,
             compare_at: Some(now + COMPARISON_INTERVAL),
             goal: None,
         }
@@ -53,7 +57,8 @@ impl Follower {
     /// Records the leader's high watermark, which is `None` if the lookup has failed.
     pub(in crate::consumer) fn compared(&mut self, leader_end: Option<i64>, now: Instant) {
         self.compare_at = Some(now + COMPARISON_INTERVAL);
-        self.goal = self.goal.or(leader_end.map(|offset| Goal { offset, due_at: now + MAX_LAG }));
+        self.goal =
+            self.goal.or(leader_end.map(|offset| Goal { offset, due_at: now + MAX_LAG, is_overdue: false }));
     }
 
     /// Records a response, whose `high_watermark` is `None` if it is unchanged. Returns whether the follower
@@ -61,7 +66,12 @@ impl Follower {
     pub(in crate::consumer) fn responded(&mut self, high_watermark: Option<i64>, now: Instant) -> bool {
         self.high_watermark = high_watermark.unwrap_or(self.high_watermark);
         self.goal.take_if(|goal| goal.offset <= self.high_watermark);
-        self.goal.is_some_and(|goal| goal.due_at <= now)
+        self.goal.as_mut().is_some_and(|goal| std::mem::replace(&mut goal.is_overdue, goal.due_at <= now))
+    }
+
+    /// Records a throttled response. It has no partitions, so it says nothing about a lag.
+    pub(super) fn throttled(&mut self) {
+        self.goal.iter_mut().for_each(|goal| goal.is_overdue = false);
     }
 }
 
@@ -100,13 +110,30 @@ mod tests {
     fn follower_lags_only_if_it_misses_the_leaders_high_watermark_for_long() {
         let start = Instant::now();
         for (reached, lags) in [(Some(10), false), (Some(9), true), (None, true)] {
-            let mut follower = Follower::new(2, start, Duration::from_secs(300));
+            let mut follower = Follower::new(2, 0, start, Duration::from_secs(300));
             follower.compared(Some(10), start);
             assert!(!follower.responded(Some(5), start));
 
             // A later comparison does not extend the time.
             follower.compared(Some(20), start + MAX_LAG);
+            assert!(!follower.responded(None, start + MAX_LAG), "a slow response has an old high watermark");
             assert_eq!(follower.responded(reached, start + MAX_LAG), lags);
+        }
+    }
+
+    #[test]
+    fn omitted_partition_is_no_lag_if_it_is_idle_or_the_response_is_throttled() {
+        let start = Instant::now();
+        for (leader_end, is_throttled) in [(10, false), (20, true)] {
+            let mut follower = Follower::new(2, 10, start, Duration::from_secs(300));
+            follower.compared(Some(leader_end), start);
+
+            for _ in 0..3 {
+                if is_throttled {
+                    follower.throttled();
+                }
+                assert!(!follower.responded(None, start + MAX_LAG));
+            }
         }
     }
 

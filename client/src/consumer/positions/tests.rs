@@ -91,7 +91,7 @@ fn preferred_read_replica_is_used_until_it_fails() {
     positions.seek(&name(), SeekTarget::Offset(0));
     let target = fetching(&mut positions, now);
     positions.on_response(1);
-    positions.prefer(&target.requested, Follower::new(2, now, Duration::from_secs(1)));
+    positions.prefer(&target.requested, Follower::new(2, 0, now, Duration::from_secs(1)));
     assert_eq!(due_requests(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [2]);
     positions.on_response(2);
     positions.failed(&target.requested, now, Duration::ZERO);

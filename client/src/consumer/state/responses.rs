@@ -157,7 +157,7 @@ impl State {
             ErrorCode::NONE if is_redirect && target.is_from_follower => {
                 self.return_to_leader(requested, "it names another replica", now);
             }
-            ErrorCode::NONE if is_redirect => self.redirected(requested, preferred, now),
+            ErrorCode::NONE if is_redirect => self.redirected(requested, &part, now),
             ErrorCode::NONE if part.diverging_epoch.end_offset >= 0 => {
                 self.diverged(&target, part.diverging_epoch.end_offset, part.diverging_epoch.epoch, now);
             }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use protocol::ErrorCode;
 use protocol::messages::fetch_response::PartitionData;
@@ -20,14 +20,22 @@ use crate::partition::TopicPartition;
 
 impl State {
     /// Follows the leader to the preferred read replica that it has named.
-    pub(super) fn redirected(&mut self, requested: &RequestedPartition, follower: i32, now: Instant) {
+    pub(super) fn redirected(&mut self, requested: &RequestedPartition, part: &PartitionData, now: Instant) {
+        let follower = part.preferred_read_replica.0;
+
         // Metadata omits a broker while it is down, so it may not have one that has just returned.
         if self.client.metadata().node(follower).is_none() {
             return self.return_to_leader(requested, format_args!("broker {follower} is unknown"), now);
         }
 
         let lease = self.client.config().metadata_max_age;
-        self.positions.prefer(requested, Follower::new(follower, now, lease));
+        self.positions.prefer(requested, Follower::new(follower, part.high_watermark, now, lease));
+    }
+
+    /// Records that a broker has throttled a fetch.
+    pub(in crate::consumer) fn throttled(&mut self, node: &Node, time: Duration) {
+        self.checks.throttle_time += time;
+        self.positions.throttled_by(node.id);
     }
 
     /// Why the follower that has sent this response must be left, if it must. `part` is `None` if an incremental
