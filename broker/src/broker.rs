@@ -724,13 +724,14 @@ async fn catch_up(
 
 /// Makes the `min.insync.replicas` of this broker's file hold. After a failure, the next start tries again.
 async fn apply_minimum_isr(ctx: &Context) {
-    let Some(online) = ctx.replicas.dirs().iter().find(|dir| !dir.is_offline()) else { return };
+    let online = ctx.replicas.dirs().iter().filter(|dir| !dir.is_offline());
+    let online = Vec::from_iter(online.map(|online| online.dir.path()));
     let image = ctx.metadata.image();
     let stored = own_settings::store_minimum_isr(
         &*ctx.controller,
         &ctx.config.properties,
         &image,
-        online.dir.path(),
+        &online,
         ctx.replicas.has_run_before,
     );
     if let Err(why) = stored.await {

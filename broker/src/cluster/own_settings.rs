@@ -5,7 +5,7 @@
 //! replicas, it also stores its own `min.insync.replicas` as the cluster's default. Our controller leaves that to
 //! the first broker whose file has a value.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use metadata::MetadataImage;
 use metadata::config::StaticConfig;
@@ -21,7 +21,7 @@ use super::controller_channel::{ControllerChannel, Origin, send};
 use crate::config::BrokerSettings;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
-/// The file in a log directory with the `min.insync.replicas` that this broker has last started with.
+/// The file in each log directory with the `min.insync.replicas` that this broker has last started with.
 const APPLIED_FILE: &str = "applied-min-insync-replicas";
 /// In a new topic's number of partitions or replicas, this selects the default.
 pub(crate) const DEFAULT: i16 = -1;
@@ -49,7 +49,7 @@ pub(crate) async fn store_minimum_isr(
     controller: &dyn ControllerChannel,
     file: &StaticConfig,
     image: &MetadataImage,
-    log_dir: &Path,
+    log_dirs: &[&Path],
     has_run_before: bool,
 ) -> Result<(), String> {
     let number = |text: &str| text.trim().parse::<i32>().ok();
@@ -58,9 +58,10 @@ pub(crate) async fn store_minimum_isr(
         return Ok(());
     };
 
-    let applied = log_dir.join(APPLIED_FILE);
-    let is_unchanged = std::fs::read_to_string(&applied).is_ok_and(|text| number(&text) == Some(own));
-    let is_edited = has_run_before && !is_unchanged;
+    // A new disk lacks the file, which is no sign of an edit.
+    let mut outdated = Vec::from_iter(log_dirs.iter().map(|dir| dir.join(APPLIED_FILE)));
+    outdated.retain(|file| !std::fs::read_to_string(file).is_ok_and(|text| number(&text) == Some(own)));
+    let is_edited = has_run_before && outdated.len() == log_dirs.len();
     match image.configs.value(&ConfigResource::cluster_default(), MIN_INSYNC_REPLICAS).and_then(number) {
         Some(stored) if stored >= own => {}
         Some(stored) if !is_edited => tracing::warn!(
@@ -74,11 +75,8 @@ pub(crate) async fn store_minimum_isr(
         }
     }
 
-    if is_unchanged {
-        return Ok(());
-    }
-    net::tasks::run_blocking(|| storage::durable::replace(&applied, own.to_string().as_bytes()))
-        .map_err(|error| error.to_string())
+    let write = |file: &PathBuf| storage::durable::replace(file, own.to_string().as_bytes());
+    net::tasks::run_blocking(|| outdated.iter().try_for_each(write)).map_err(|error| error.to_string())
 }
 
 async fn set_default(controller: &dyn ControllerChannel, minimum: i32) -> Result<(), String> {
