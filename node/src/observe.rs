@@ -104,8 +104,10 @@ impl fmt::Display for MetricsListener {
 pub(crate) fn parse_listeners(value: &str) -> Result<Vec<MetricsListener>, ObserveError> {
     let addresses =
         value.split(',').map(str::trim).filter(|address| !address.is_empty() && *address != "off");
-    let parse =
-        |address| MetricsListener::parse(address).ok_or_else(|| ObserveError::Address(value.to_owned()));
+    let parse = |address| {
+        MetricsListener::parse(address)
+            .ok_or_else(|| ObserveError::Address(::text::secrets::shown_value(KEY, value)))
+    };
     addresses.map(parse).collect()
 }
 

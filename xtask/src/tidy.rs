@@ -23,7 +23,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("planted", &[]),
     ("text", &[]),
     ("security", &["protocol", "text"]),
-    ("metadata", &["protocol"]),
+    ("metadata", &["protocol", "text"]),
     ("raft", &["protocol"]),
     ("storage", &["protocol", "text"]),
     ("net", &["protocol", "text", "security", "metadata", "raft", "storage"]),
@@ -31,7 +31,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("coordinator", &["protocol", "metadata", "raft", "storage", "net"]),
     ("broker", &["protocol", "security", "metadata", "raft", "storage", "net", "coordinator"]),
     ("controller", &["protocol", "metadata", "raft", "storage", "net", "zookeeper"]),
-    ("zookeeper", &["security", "storage", "net"]),
+    ("zookeeper", &["text", "security", "storage", "net"]),
     (
         "tools",
         &[

@@ -95,7 +95,9 @@ impl ConfigError {
     }
 
     fn invalid_value(name: &str, value: &str, why: &str) -> Self {
-        let value = ::text::secrets::shown_value(name, value);
+        let mut secrets = ::text::secrets::Secrets::default();
+        secrets.add_property(name, value);
+        let (value, why) = (secrets.hide(value), secrets.hide(why));
         Self::Invalid(format!("Invalid value {value} for configuration {name}: {why}"))
     }
 }

@@ -59,7 +59,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
         }
     };
 
-    screen::out(format!("Connecting to {address}"));
+    screen::out(text::secrets::hide_arguments(format!("Connecting to {address}")));
     match net::tasks::block_on(run_lines(address, &security, lines(command.join(" ")))) {
         Ok(code) => code,
         Err(error) => {

@@ -10,7 +10,7 @@ use crate::server::Settings;
 
 /// A key has an invalid value.
 #[derive(Debug, thiserror::Error)]
-#[error("Invalid value {value:?} for {key}: {reason}")]
+#[error("Invalid value {:?} for {key}: {reason}", ::text::secrets::shown_value(.key, .value))]
 pub struct ConfigError {
     key: String,
     value: String,

@@ -14,6 +14,7 @@ use protocol::{Encodable, ErrorCode, Request, StrBytes, guard};
 use security::jaas::{self, JaasEntry};
 use security::sasl::Mechanism;
 use security::sasl::client::ClientLogin;
+use text::secrets::shown_value;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -117,7 +118,7 @@ impl ClientSecurity {
             "SSL" => (true, false),
             "SASL_PLAINTEXT" => (false, true),
             "SASL_SSL" => (true, true),
-            other => return Err(format!("security.protocol: {other} is unknown")),
+            other => return Err(format!("security.protocol: {} is unknown", shown_value("", other))),
         };
         let tls = has_tls.then(|| read_tls(get, supplied)).transpose()?;
         let sasl = has_sasl.then(|| read_login(get, supplied)).transpose()?;
@@ -192,6 +193,7 @@ fn read_login(get: Lookup<'_>, supplied: &Supplied) -> Result<Login, String> {
 
     let name = get("sasl.mechanism").unwrap_or_else(|| "GSSAPI".to_owned());
     let mechanism = Mechanism::from_name(name.trim()).ok_or_else(|| {
+        let name = shown_value("", &name);
         format!(
             "sasl.mechanism: {name} is not supported. The supported mechanisms are PLAIN, SCRAM-SHA-256, \
              SCRAM-SHA-512 and OAUTHBEARER"

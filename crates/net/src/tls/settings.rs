@@ -316,7 +316,8 @@ fn store_error(store: &str, path: &str, error: &StoreError) -> String {
         }
         _ => String::new(),
     };
-    format!("Failed to load SSL {store} {path}: {error}{remedy}")
+    text::secrets::shown_value("", &format!("Failed to load SSL {store} {path}"))
+        + &format!(": {error}{remedy}")
 }
 
 /// Removes the public CAs of minikafka's container image if the user has mounted other CAs. Anyone can get a
