@@ -204,10 +204,10 @@ async fn print_offsets(options: &Options, rules: &[Rule], at: OffsetAt) -> Throw
 
     let with_internal = !options.has("exclude-internal-topics");
     let topics = admin.list_topics().await?;
-    let topics = topics.iter().filter(|topic| with_internal || !is_internal(&topic.name));
-    let existing = topics.flat_map(|topic| topic.partitions.iter().map(|p| (&*topic.name, p.index)));
+    let existing = topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| (&*topic.name, p.index)));
     let existing: Vec<TopicPartition> = existing.map(TopicPartition::from).collect();
-    let selected = existing.iter().filter(|p| rules.iter().any(|rule| rule.fits(&p.topic, p.partition)));
+    let allowed = existing.iter().filter(|p| with_internal || !is_internal(&p.topic));
+    let selected = allowed.filter(|p| rules.iter().any(|rule| rule.fits(&p.topic, p.partition)));
     let selected: Vec<TopicPartition> = selected.cloned().collect();
     if selected.is_empty() {
         return Err(Exception::terse("Could not match any topic-partitions with the specified filters"));
