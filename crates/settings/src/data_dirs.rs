@@ -44,6 +44,10 @@ pub fn resolve(pairs: &mut Pairs, file: &Path) -> io::Result<Vec<String>> {
 /// file's own directory.
 fn home_of(file: &Path, key: &str) -> io::Result<String> {
     let mut home: PathBuf = std::path::absolute(file)?.with_file_name("").canonicalize()?;
+    if home == Path::new("/dev") || home.starts_with("/dev/fd") || home.starts_with("/proc") {
+        // `/dev/null`, `/dev/stdin` and a shell's `<(…)` belong to no installation.
+        home = std::env::current_dir()?;
+    }
     if home.ends_with("config/kraft") {
         home.pop();
     }
@@ -101,6 +105,16 @@ mod tests {
             let mut pairs = Pairs::from([("log.dirs".to_owned(), "${kafka.home}/x,y".to_owned())]);
             assert_eq!(resolve(&mut pairs, &root.join(file)).unwrap(), [""; 0]);
             assert_eq!(pairs["log.dirs"], format!("{}/x,y", root.display()), "{file}");
+        }
+    }
+
+    #[test]
+    fn home_of_a_device_or_pipe_is_the_working_directory() {
+        for file in ["/dev/null", "/dev/fd/63"] {
+            assert_eq!(
+                home_of(Path::new(file), "log.dir").unwrap(),
+                std::env::current_dir().unwrap().to_str().unwrap()
+            );
         }
     }
 
