@@ -24,7 +24,7 @@ pub fn start(mut properties: BTreeMap<String, String>, stop: CancellationToken) 
     let watcher = start::prepare(&mut properties, None)?;
     let mut config = start::configure(properties)?;
 
-    let (dirs, cluster) = start::join(&mut config)?;
+    let (dirs, cluster) = start::join(&mut config, &start::java_options())?;
     node::run(config, dirs, cluster, watcher, None, Some(stop), None)?;
     Ok(())
 }

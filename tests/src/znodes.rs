@@ -111,13 +111,16 @@ impl Znodes {
         Some((0..count).map(entry).collect())
     }
 
-    /// All znodes below the root, by their paths. A znode that goes meanwhile may be missing.
+    /// All znodes below the root, by their paths. A znode that goes meanwhile may be missing. The ids of log
+    /// directories are left out, because only minikafka stores them.
     pub fn tree(&mut self) -> BTreeMap<String, Znode> {
         let (mut found, mut open) = (BTreeMap::new(), vec![String::new()]);
         while let Some(parent) = open.pop() {
             let path = |child: String| format!("{parent}/{child}");
             for path in self.children(&parent).unwrap_or_default().into_iter().map(path) {
-                if let Some(znode) = self.get(&path) {
+                if !path.ends_with("/cluster/minikafka-directories")
+                    && let Some(znode) = self.get(&path)
+                {
                     found.insert(path.clone(), znode);
                     open.push(path);
                 }

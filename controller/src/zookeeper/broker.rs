@@ -175,6 +175,16 @@ impl ZkBroker {
         Ok(self.retry_unless_rejected(increment).await?.version)
     }
 
+    /// The addresses of the registered brokers other than `id`.
+    pub(crate) async fn other_endpoints(&self, id: i32) -> Vec<Endpoint> {
+        let (ids, _) = self.retry(|client| async move { client.get_children("/brokers/ids").await }).await;
+        let others = ids.iter().filter_map(|other| other.parse().ok()).filter(|other| *other != id);
+
+        let znodes = self.read(others.map(BrokerZnode::path).collect()).await;
+        let brokers = znodes.into_iter().filter_map(|(_, znode)| BrokerZnode::decode(&znode?.data).ok());
+        brokers.flat_map(|broker| broker.listeners).collect()
+    }
+
     /// Reads znodes. This waits until ZooKeeper responds.
     pub async fn read(&self, paths: Vec<String>) -> Znodes {
         self.retry(|client| configs::read_newest(client, paths.clone())).await

@@ -4,7 +4,7 @@
 //!   Joining::connect ─▶ cluster id, broker id ─▶ (the node opens its directories) ─▶ Joining::start
 //! ```
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -96,6 +96,32 @@ impl Joining {
     /// Another process with this id is alive.
     pub fn check_broker_id(&self, id: i32) -> Result<(), JoinError> {
         Ok(self.block_on(self.member.check_predecessor(id))??)
+    }
+
+    /// Reads the hosts that the registered brokers other than `id` advertise. This blocks until ZooKeeper
+    /// responds.
+    ///
+    /// # Errors
+    /// The node is killed meanwhile.
+    pub fn other_hosts(&self, id: i32) -> Result<Vec<String>, JoinError> {
+        Ok(self.block_on(self.member.other_endpoints(id))?.into_iter().map(|end| end.host).collect())
+    }
+
+    /// Reads the ids of the log directories that broker `id` has last run with. This blocks until ZooKeeper
+    /// responds.
+    ///
+    /// # Errors
+    /// An ACL forbids it, or the node is killed meanwhile.
+    pub fn directories(&self, id: i32) -> Result<BTreeSet<String>, JoinError> {
+        Ok(self.block_on(self.member.directories(id))??)
+    }
+
+    /// Stores the ids of the log directories that broker `id` runs with. This blocks until ZooKeeper responds.
+    ///
+    /// # Errors
+    /// An ACL forbids it, or the node is killed meanwhile.
+    pub fn set_directories(&self, id: i32, ids: &BTreeSet<String>) -> Result<(), JoinError> {
+        Ok(self.block_on(self.member.set_directories(id, ids))??)
     }
 
     /// Checks that broker `id`, whose disks have the logs in `found`, would serve no partition as empty. This
@@ -197,10 +223,10 @@ pub enum JoinError {
     Registration(#[from] RegistrationError),
     /// The broker lacks the only in-sync replica of some partitions.
     #[error(
-        "The log directories lack {0}, and no other replica is in sync. If a disk is not mounted, mount it. If \
-         log.dirs has changed, correct it. If the records are gone, start once with --override \
+        "The log directories lack {0}, or have missed this broker's last run, and no other replica is in sync. If a \
+         disk is not mounted, mount it. If log.dirs has changed, correct it. If the records are gone, start once with --override \
          recreate.lost.partitions=true, or in a container with KAFKA_RECREATE_LOST_PARTITIONS=true. Each partition \
-         then continues with the records of its other replicas, or empty"
+         then continues with the records that are left"
     )]
     MissingLogs(#[from] MissingLogs),
     /// A test has killed the node.

@@ -12,7 +12,7 @@
 //! |---|---|---|
 //! | the directory and its parents | when they are created | |
 //! | `bootstrap.checkpoint`, then `meta.properties` | when they are written | without the latter, the directory is not formatted |
-//! | the list of a broker's log directories, a deleted replica's delay | when they are written | the broker checks for lost replicas, or uses its default delay |
+//! | a directory's id in ZooKeeper mode, a deleted replica's delay | when they are written | the broker checks for lost replicas, or uses its default delay |
 //! | offset checkpoints | at each write | rebuilt from the logs |
 //! | `.kafka_cleanshutdown` | after all logs; its removal before the first write | without it, the logs are recovered |
 //! | `partition.metadata` | before the first record | written again |
@@ -22,10 +22,10 @@
 
 mod clean_shutdown;
 mod delete_delay;
-mod dir_list;
 mod lock;
 mod meta_properties;
 mod offset_checkpoint;
+mod own_id;
 mod partition_metadata;
 mod versions;
 

@@ -660,7 +660,12 @@ fn run_node(
         format::if_new(&config, cluster_id, durable)?;
     }
 
-    let (mut dirs, cluster) = start::join(&mut config)?;
+    // The built-in ZooKeeper has neither TLS nor logins, so the user's options for those are not meant for it.
+    let java_options = match member.metadata {
+        Metadata::ZooKeeper { is_built_in: true, .. } => String::new(),
+        _ => start::java_options(),
+    };
+    let (mut dirs, cluster) = start::join(&mut config, &java_options)?;
     dirs.durable = durable;
     node::run(config, dirs, cluster, watcher, slot, slot.map(|slot| slot.stop_signal()), None)?;
     Ok(())

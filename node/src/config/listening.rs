@@ -12,6 +12,8 @@ use text::properties::Pairs;
 const ALL: &str = "";
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
+const CHOICE: &str = "Set listeners=PLAINTEXT://:9092 to let other machines connect, or \
+                      listeners=PLAINTEXT://localhost:9092 to keep them out";
 
 /// The host of a server that advertises nothing.
 pub(crate) fn default_host() -> &'static str {
@@ -23,32 +25,40 @@ pub(crate) fn default_host_of_broker(properties: &Pairs) -> &'static str {
     if names_another_machine(properties, ADVERTISED) { ALL } else { default_host() }
 }
 
-/// Adds `listeners` to the properties of a broker, unless they have it.
+/// Adds `listeners` to the properties of a node, unless they have it. Returns whether the node is on loopback
+/// although its user has named no address at all.
 ///
 /// # Errors
 ///
 /// The broker belongs to a cluster on other machines, and its user has not said who may connect. On loopback,
 /// it would join that cluster without being reachable.
-pub(crate) fn default_for_broker(properties: &mut Pairs) -> Result<(), String> {
-    // A controller has no default listener.
-    let is_controller = properties.get("process.roles").is_some_and(|roles| roles.contains("controller"));
-    let host = default_host_of_broker(properties);
-    if is_controller || host == ALL || properties.contains_key(LISTENERS) {
-        return Ok(());
+pub(crate) fn default_for_broker(properties: &mut Pairs) -> Result<bool, String> {
+    if properties.contains_key(LISTENERS) || default_host_of_broker(properties) == ALL {
+        return Ok(false);
     }
 
+    let is_unaddressed = !has(properties, ADVERTISED);
     let mut peers =
         ["zookeeper.connect", "controller.quorum.voters", "controller.quorum.bootstrap.servers"].into_iter();
-    if !has(properties, ADVERTISED)
-        && let Some(key) = peers.find(|key| names_another_machine(properties, key))
-    {
-        return Err(format!(
-            "listeners is not set, but {key} names a host other than localhost. Set listeners=PLAINTEXT://:9092 to \
-             let other machines connect, or listeners=PLAINTEXT://localhost:9092 to keep them out"
-        ));
+    if is_unaddressed && let Some(key) = peers.find(|key| names_another_machine(properties, key)) {
+        return Err(format!("listeners is not set, but {key} names a host other than localhost. {CHOICE}"));
     }
+
     add(properties, LISTENERS, |host| format!("PLAINTEXT://{host}:9092"));
-    Ok(())
+    Ok(is_unaddressed)
+}
+
+/// Checks the hosts of the other brokers, for a broker whose user has named no address. ZooKeeper on localhost
+/// can be one server of an ensemble.
+///
+/// # Errors
+///
+/// The cluster has a broker that may be on another machine.
+pub(crate) fn check_other_brokers(hosts: &[String]) -> Result<(), String> {
+    match hosts.iter().find(|host| !is_loopback(host)) {
+        Some(host) => Err(format!("listeners is not set, but another broker is at {host}. {CHOICE}")),
+        None => Ok(()),
+    }
 }
 
 /// Adds `listeners` to the properties of a Schema Registry, unless they have it.
@@ -90,7 +100,13 @@ fn add(properties: &mut Pairs, key: &str, value_for: impl Fn(&str) -> String) {
 /// Whether a property, which is a list of addresses, has a host that is not loopback. An empty host stands for
 /// this machine's name in the network.
 fn names_another_machine(properties: &Pairs, key: &str) -> bool {
-    let addresses = properties.get(key).into_iter().flat_map(|list| list.split(','));
+    // The startup resolves the placeholders again, and then reports a failure.
+    let mut resolved = properties.clone();
+    if properties.get(key).is_some_and(|list| list.contains("${")) {
+        let _ = settings::providers::resolve(&mut resolved);
+    }
+
+    let addresses = resolved.get(key).into_iter().flat_map(|list| list.split(','));
     addresses.map(str::trim).filter(|address| !address.is_empty()).map(host_of).any(|host| !is_loopback(host))
 }
 
@@ -116,7 +132,7 @@ mod tests {
 
     fn listeners(lines: &str) -> Result<Option<String>, String> {
         let mut properties = text::properties::read(lines.as_bytes()).unwrap();
-        default_for_broker(&mut properties).map(|()| properties.remove(LISTENERS))
+        default_for_broker(&mut properties).map(|_| properties.remove(LISTENERS))
     }
 
     #[test]
@@ -129,6 +145,8 @@ mod tests {
             loopback
         );
 
+        assert_eq!(listeners("process.roles=controller"), loopback);
+
         assert_eq!(listeners("advertised.listeners=A://localhost:1,B://kafka:2"), Ok(None));
         assert_eq!(listeners("advertised.listeners=A://:1"), Ok(None));
         assert_eq!(listeners("listeners=A://:1"), Ok(Some("A://:1".to_owned())));
@@ -139,5 +157,22 @@ mod tests {
         for line in ["zookeeper.connect=z:2181/kafka", "controller.quorum.bootstrap.servers=10.0.0.1:9093"] {
             assert!(listeners(line).unwrap_err().starts_with("listeners is not set"), "{line}");
         }
+
+        check_other_brokers(&["localhost".to_owned(), "::1".to_owned()]).unwrap();
+        assert!(check_other_brokers(&["kafka-2".to_owned()]).unwrap_err().contains("kafka-2"));
+    }
+
+    #[test]
+    fn advertised_host_is_judged_with_its_placeholder_resolved() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "host=localhost").unwrap();
+        let lines = format!(
+            "config.providers=f\n\
+             config.providers.f.class=org.apache.kafka.common.config.provider.FileConfigProvider\n\
+             advertised.listeners=A://${{f:{}:host}}:1",
+            file.path().display()
+        );
+
+        assert_eq!(listeners(&lines), Ok(Some("PLAINTEXT://localhost:9092".to_owned())));
     }
 }

@@ -4,10 +4,11 @@
 //! The broker gets the cluster id from ZooKeeper, and locks and reads the directories. If it has no broker id
 //! yet, it generates one in ZooKeeper. Only then does it claim the directories by writing both ids to them.
 //!
-//! An empty directory may be new, or the mount point of a disk that is not mounted. So if the directories are
-//! not those of the last run, the broker first asks ZooKeeper whether it lacks records that only it had.
+//! An empty directory may be new, or the mount point of a disk that is not mounted. So each directory gets an
+//! id, and ZooKeeper keeps the ids of the broker's last run. If the directories have other ids, the broker first
+//! asks ZooKeeper whether it lacks records that only it had.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::Path;
 
 use metadata::config::node::NodeConfig;
@@ -17,11 +18,23 @@ use uuid::Uuid;
 
 use super::{OpenDirs, OpenError, reject, replicas_in, verify_ids};
 
+/// Stands for a directory that was unreadable when the ids were first stored. No directory has this id.
+const UNKNOWN_ID: &str = "unknown";
+
 /// The locked directories of a broker that may not know its id yet.
 pub(crate) struct UnclaimedDirs {
     opened: Vec<(LogDir, Option<MetaProperties>)>,
+    /// The id of each opened directory.
+    ids: Vec<OwnId>,
     /// The number of entries in `log.dirs`, including the unreadable ones.
     configured: usize,
+}
+
+/// The id that tells a directory from another one at the same path.
+struct OwnId {
+    text: String,
+    /// Whether the directory has had no id so far.
+    is_new: bool,
 }
 
 /// Locks and reads the directories of `log.dirs`. A directory that cannot be read is left out.
@@ -29,7 +42,7 @@ pub(crate) struct UnclaimedDirs {
 /// # Errors
 ///
 /// A directory is in use by another process or is formatted for KRaft mode, or no directory can be read.
-pub(crate) fn open(config: &NodeConfig) -> Result<UnclaimedDirs, OpenError> {
+pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<UnclaimedDirs, OpenError> {
     let mut opened = Vec::new();
     let mut failure = None;
     for path in &config.log_dirs {
@@ -42,10 +55,15 @@ pub(crate) fn open(config: &NodeConfig) -> Result<UnclaimedDirs, OpenError> {
             Err(e) => return Err(e),
         }
     }
-    match failure {
-        Some(e) if opened.is_empty() => Err(e.into()),
-        _ => Ok(UnclaimedDirs { opened, configured: config.log_dirs.len() }),
+    if let Some(e) = failure.filter(|_| opened.is_empty()) {
+        return Err(e.into());
     }
+
+    let ids = opened.iter().map(|(dir, _)| match dir.own_id() {
+        Some(text) => OwnId { text, is_new: false },
+        None => OwnId { text: protocol::base64_id(random_id()), is_new: true },
+    });
+    Ok(UnclaimedDirs { ids: ids.collect(), opened, configured: config.log_dirs.len() })
 }
 
 fn open_one(path: &str) -> Result<(LogDir, Option<MetaProperties>), OpenError> {
@@ -83,31 +101,43 @@ impl UnclaimedDirs {
         Ok(())
     }
 
-    /// The replicas in the directories, if a directory of the last run may be gone.
+    /// The replicas in the directories, unless these are the directories with the ids of the `last` run.
     ///
-    /// `None` if these are the same directories. A replica without a log is then new: the last run ended
-    /// before it created the log. Also `None` while a directory is unreadable, because the broker then keeps
-    /// every replica that it does not find offline.
-    pub(crate) fn replicas_after_a_change(&self) -> Option<HashSet<TopicPartition>> {
-        let list = self.list();
-        let is_known = |(dir, properties): &(LogDir, Option<_>)| {
-            properties.is_some() && dir.has_dir_list(list.as_deref())
-        };
-        if self.opened.len() < self.configured || self.opened.iter().all(is_known) {
+    /// In the same directories, a replica without a log is new: the last run ended before it created the log.
+    /// The result is also `None` while a directory is unreadable, because the broker then keeps every replica
+    /// that it does not find offline.
+    pub(crate) fn replicas_after_a_change(&self, last: &BTreeSet<String>) -> Option<HashSet<TopicPartition>> {
+        let is_claimed = self.opened.iter().all(|(_, properties)| properties.is_some());
+        if self.has_unreadable() || (is_claimed && self.ids_to_store(last) == *last) {
             return None;
         }
 
+        // A directory that has missed the last run lacks the records of that run. One without an id may come
+        // from Apache Kafka, or the operator has filled it.
+        let is_current = |id: &OwnId| id.is_new || last.is_empty() || last.contains(&id.text);
+        let current = self.opened.iter().zip(&self.ids).filter(|(_, id)| is_current(id));
+
         // A directory that cannot be listed shows no replicas, which is the safe side.
-        Some(self.opened.iter().flat_map(|(dir, _)| replicas_in(dir).unwrap_or_default()).collect())
+        Some(current.flat_map(|((dir, _), _)| replicas_in(dir).unwrap_or_default()).collect())
     }
 
-    /// The list that each directory stores. A single configured directory needs none.
-    fn list(&self) -> Option<Vec<&Path>> {
-        (self.configured > 1).then(|| self.opened.iter().map(|(dir, _)| dir.path()).collect())
+    /// The ids that the next run must find. An unreadable directory still holds its replicas, so it stays.
+    pub(crate) fn ids_to_store(&self, last: &BTreeSet<String>) -> BTreeSet<String> {
+        if self.has_unreadable() && !last.is_empty() {
+            let new = self.ids.iter().filter(|id| id.is_new).map(|id| &id.text);
+            return last.iter().chain(new).cloned().collect();
+        }
+
+        let opened = self.ids.iter().map(|id| id.text.clone());
+        opened.chain(self.has_unreadable().then(|| UNKNOWN_ID.to_owned())).collect()
     }
 
-    /// Writes the cluster id, the broker id and the list of all directories to each [verified](Self::verify)
-    /// directory. ZooKeeper mode stores no directory ids, so `random_id` provides temporary ones, which are
+    fn has_unreadable(&self) -> bool {
+        self.opened.len() < self.configured
+    }
+
+    /// Writes the cluster id, the broker id and the directory's own id to each [verified](Self::verify)
+    /// directory. ZooKeeper mode stores no `directory.id`, so `random_id` provides temporary ones, which are
     /// kept only in memory.
     ///
     /// # Errors
@@ -119,11 +149,10 @@ impl UnclaimedDirs {
         broker_id: i32,
         random_id: impl Fn() -> Uuid,
     ) -> Result<OpenDirs, OpenError> {
-        // A directory that has filled up or become read-only must not fail the startup. With an old list, it
-        // only causes another check.
-        let list = self.list();
-        for (dir, _) in self.opened.iter().filter(|(dir, _)| !dir.has_dir_list(list.as_deref())) {
-            if let Err(error) = dir.write_dir_list(list.as_deref()) {
+        // A directory that has filled up or become read-only must not fail the startup. Without an id, it only
+        // causes another check.
+        for ((dir, _), id) in self.opened.iter().zip(&self.ids).filter(|(_, id)| id.is_new) {
+            if let Err(error) = dir.write_own_id(&id.text) {
                 tracing::warn!("{error}");
             }
         }
@@ -161,6 +190,19 @@ mod tests {
         NodeConfig::new(StaticConfig::new(properties).unwrap()).unwrap()
     }
 
+    fn open(config: &NodeConfig) -> Result<UnclaimedDirs, OpenError> {
+        super::open(config, crate::node::random_id)
+    }
+
+    /// Starts a broker on `dirs`. Returns the number of replicas that it offers for the check, if it needs one.
+    fn start(dirs: &[&Path], last: &mut BTreeSet<String>) -> Option<usize> {
+        let dirs = open(&config(dirs)).unwrap();
+        let found = dirs.replicas_after_a_change(last);
+        *last = dirs.ids_to_store(last);
+        dirs.claim("cluster", 1, Uuid::max).unwrap();
+        found.map(|found| found.len())
+    }
+
     fn claim(config: &NodeConfig, cluster_id: &str, broker_id: i32) -> Result<OpenDirs, OpenError> {
         let dirs = open(config)?;
         dirs.verify(cluster_id, broker_id)?;
@@ -171,17 +213,41 @@ mod tests {
     fn new_emptied_or_removed_directory_is_a_change() {
         let parent = tempfile::tempdir().unwrap();
         let (a, b) = (parent.path().join("a"), parent.path().join("b"));
-        let has_changed = |dirs: &[&Path]| {
-            let has_changed = open(&config(dirs)).unwrap().replicas_after_a_change().is_some();
-            claim(&config(dirs), "cluster", 1).unwrap();
-            has_changed
-        };
+        let mut last = BTreeSet::new();
+        let mut has_changed = |dirs: &[&Path]| start(dirs, &mut last).is_some();
 
         assert!(has_changed(&[&a]) && !has_changed(&[&a]));
         assert!(has_changed(&[&a, &b]) && !has_changed(&[&a, &b]));
         fs::remove_dir_all(&b).unwrap();
         assert!(has_changed(&[&a, &b]));
         assert!(has_changed(&[&a]) && !has_changed(&[&a]));
+    }
+
+    #[test]
+    fn logs_of_a_directory_that_has_missed_a_run_do_not_count() {
+        let parent = tempfile::tempdir().unwrap();
+        let (a, b) = (parent.path().join("a"), parent.path().join("b"));
+        fs::create_dir_all(a.join("t-0")).unwrap();
+        let mut last = BTreeSet::new();
+
+        assert_eq!(start(&[&a], &mut last), Some(1));
+        assert_eq!(start(&[&b], &mut last), Some(0));
+        assert_eq!(start(&[&a], &mut last), Some(0));
+    }
+
+    #[test]
+    fn directory_that_was_unreadable_is_missed_when_it_is_removed() {
+        let parent = tempfile::tempdir().unwrap();
+        let [a, b, c] = ["a", "b", "c"].map(|name| parent.path().join(name));
+        let mut last = BTreeSet::new();
+        start(&[&a, &b, &c], &mut last);
+        fs::remove_dir_all(&c).unwrap();
+        fs::write(&c, "").unwrap();
+
+        for mut last in [last, BTreeSet::new()] {
+            assert_eq!(start(&[&a, &b, &c], &mut last), None);
+            assert_eq!(start(&[&a, &b], &mut last), Some(0));
+        }
     }
 
     #[test]

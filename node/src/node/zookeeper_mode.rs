@@ -61,15 +61,22 @@ pub(crate) struct Session {
     pub(super) security: zookeeper::client::Security,
 }
 
+impl Session {
+    /// The hosts that the running brokers other than `id` advertise.
+    pub(crate) fn other_hosts(&self, id: i32) -> Result<Vec<String>, ClusterError> {
+        Ok(self.joining.other_hosts(id)?)
+    }
+}
+
 /// Connects to ZooKeeper, claims the log directories for that cluster, and sets the broker id in `config`.
 pub(crate) fn join(
     config: &mut NodeConfig,
     zookeeper: &ZooKeeperConfig,
+    java_options: &str,
     random_id: impl Fn() -> Uuid,
 ) -> Result<(Session, OpenDirs), ClusterError> {
     let millis = |ms: u32| Duration::from_millis(ms.into());
-    let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
-    let security = listener_security::zookeeper::read(&config.properties, &java_options, SetAcl::Never);
+    let security = listener_security::zookeeper::read(&config.properties, java_options, SetAcl::Never);
     let security = security.map_err(ClusterError::Security)?;
     let ensemble = Ensemble {
         security: security.clone(),
@@ -89,7 +96,7 @@ pub(crate) fn join(
     let cluster_id = joining.cluster_id(&protocol::base64_id(random_id()))?;
 
     // Prefer the configured broker id, then the one on disk. Generating an id is the last resort.
-    let dirs = log_dirs::zookeeper::open(config)?;
+    let dirs = log_dirs::zookeeper::open(config, &random_id)?;
     let known = zookeeper.broker_id.or(dirs.broker_id());
     let id = match known {
         Some(id) => id,
@@ -107,8 +114,15 @@ pub(crate) fn join(
 
     // Claim the directories only after this check, so that a refused start is refused again.
     let recreates = BrokerSettings::of(&Layers::of(&config.properties)).recreate_lost_partitions;
-    if !recreates && let Some(found) = dirs.replicas_after_a_change() {
+    let last = joining.directories(id)?;
+    if !recreates && let Some(found) = dirs.replicas_after_a_change(&last) {
         joining.check_logs(id, &found)?;
+    }
+
+    // ZooKeeper gets a new id before its directory does, or a crash would make the directory look outdated.
+    let ids = dirs.ids_to_store(&last);
+    if ids != last {
+        joining.set_directories(id, &ids)?;
     }
     let dirs = dirs.claim(&cluster_id, id, random_id)?;
 

@@ -58,6 +58,28 @@ fn zookeeper_broker_does_not_start_without_the_only_copy_of_a_partition() {
 }
 
 #[test]
+fn mount_point_that_the_broker_has_once_used_is_not_taken_for_its_disk() {
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined], Mode::ZOOKEEPER, &[]);
+    let dir = cluster.node(1).data();
+    let mount_point = dir.with_extension("bare");
+    cluster.node_mut(1).stop();
+    unmount(&dir);
+    cluster.start_all();
+    cluster.node_mut(1).stop();
+
+    fs::rename(&dir, &mount_point).unwrap();
+    fs::rename(dir.with_extension("disk"), &dir).unwrap();
+    cluster.start_all();
+    cluster.create_assigned(1, "t", &[&[1]]);
+    cluster.produce("t", 0, "a");
+    cluster.node_mut(1).stop();
+
+    unmount(&dir);
+    fs::rename(&mount_point, &dir).unwrap();
+    assert_refused(cluster.node_mut(1));
+}
+
+#[test]
 fn partitions_of_a_removed_directory_come_back_empty_only_on_request() {
     let (mut cluster, dirs) = with_two_dirs();
     cluster.node(1).set("log.dirs", Some(&dirs[0].display().to_string()));

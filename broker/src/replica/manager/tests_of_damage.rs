@@ -43,8 +43,8 @@ fn create_log(root: &Path) {
 }
 
 #[test]
-fn two_logs_of_a_partition_are_duplicates_unless_their_topic_ids_differ() {
-    for (second_id, is_duplicate) in [(Some(1), true), (None, true), (Some(2), false)] {
+fn empty_second_log_of_a_partition_conflicts_only_if_it_has_no_topic_id() {
+    for (second_id, is_conflict) in [(Some(1), false), (None, true), (Some(2), false)] {
         let root = tempfile::tempdir().unwrap();
         create_log(root.path());
         let second = root.path().join("1/t1-0");
@@ -53,9 +53,9 @@ fn two_logs_of_a_partition_are_duplicates_unless_their_topic_ids_differ() {
 
         let dirs = [0, 1]
             .map(|at| DirState::new(LogDir::open(&root.path().join(at.to_string())).unwrap(), id_of_dir(at)));
-        let loaded = load::load_logs(&dirs, &settings_source().default_topic().log, false);
+        let mut loaded = load::load_logs(&dirs, &settings_source().default_topic().log, false);
 
-        assert_eq!(loaded.duplicate().is_some(), is_duplicate, "{second_id:?}");
+        assert_eq!(loaded.order_duplicates().is_some(), is_conflict, "{second_id:?}");
     }
 }
 

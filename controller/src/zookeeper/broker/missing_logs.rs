@@ -15,10 +15,12 @@ use storage::TopicPartition;
 use tokio::time::Instant;
 use zookeeper::client::{Client, Error};
 
-use super::ZkBroker;
 use super::registration::probe;
+use super::{Unusable, ZkBroker};
 use crate::store::zookeeper::session::reader::Reader;
 
+/// Each child has the ids of one broker's log directories, one on each line. Apache Kafka ignores these znodes.
+const DIRECTORIES_PATH: &str = "/cluster/minikafka-directories";
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An in-sync replica of this broker that is on none of its disks.
@@ -60,6 +62,26 @@ fn judge(missing: &[MissingLog], running: &BTreeSet<i32>) -> Verdict {
 }
 
 impl ZkBroker {
+    /// The ids of the log directories that broker `id` has last run with.
+    pub(crate) async fn directories(&self, id: i32) -> Result<BTreeSet<String>, Unusable> {
+        let path = &format!("{DIRECTORIES_PATH}/{id}");
+        let data = self.retry_unless_rejected(|client| async move {
+            client.sync().await?;
+            match client.get_data(path).await {
+                Err(Error::NoNode) => Ok(Vec::new()),
+                read => read.map(|(data, _)| data),
+            }
+        });
+        Ok(String::from_utf8_lossy(&data.await?).lines().map(str::to_owned).collect())
+    }
+
+    /// Stores the ids of the log directories that broker `id` runs with.
+    pub(crate) async fn set_directories(&self, id: i32, ids: &BTreeSet<String>) -> Result<(), Unusable> {
+        let path = format!("{DIRECTORIES_PATH}/{id}");
+        let lines = Vec::from_iter(ids.iter().map(String::as_str)).join("\n");
+        self.retry_unless_rejected(|_| self.write(&path, lines.as_bytes())).await
+    }
+
     /// Waits until broker `id`, whose disks have the logs in `found`, may join the cluster.
     ///
     /// # Errors
