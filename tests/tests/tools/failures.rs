@@ -19,6 +19,10 @@ fn failing_command_repeats_no_password() {
     for (name, text) in [
         ("joined", "log.cleaner.threads=2 ssl.key.password={}"),
         ("client", "request.timeout.ms=5 ssl.key.password={}"),
+        ("protocol", "security.protocol=SASL_SSL sasl.password={}"),
+        ("mechanism", "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\\\nsasl.password={}"),
+        ("store", "security.protocol=SSL\nssl.truststore.location=/a ssl.truststore.password={}"),
+        ("zoo.cfg", "dataDir=/dev/null\nclientPort=0 ssl.keyStore.password={}"),
         ("pem", "ssl.keystore.key=-----BEGIN\n{}+/=="),
         ("stack.yaml", "users:\n- name: ann\n  password: !{}"),
     ] {
@@ -33,6 +37,9 @@ fn failing_command_repeats_no_password() {
         "kafka-configs {broker} --alter --broker 1 --add-config-file {dir}/joined",
         "kafka-configs {broker} --alter --broker 1 --add-config-file {dir}/pem",
         "kafka-topics {broker} --list --command-config {dir}/client",
+        "kafka-topics {broker} --list --command-config {dir}/protocol",
+        "kafka-topics {broker} --list --command-config {dir}/mechanism",
+        "kafka-topics {broker} --list --command-config {dir}/store",
         "kafka-topics {broker} --create --topic t --config retention.ms=1,ssl.key.password={}",
         "kafka-topics --list --bootstrap-server SASL_SSL://ann:{}@localhost:1",
         "kafka-features {broker} describe --sasl.password={}",
@@ -42,12 +49,18 @@ fn failing_command_repeats_no_password() {
         "apply {broker} {dir}/stack.yaml",
         "cluster health --bootstrap-server ann:{}@localhost:1",
         "health ftp://ann:{}@localhost:1",
+        "zookeeper {dir}/zoo.cfg",
+        "dev --port 0 --metrics http://ann:{}@localhost:1",
+        "dev --port 0 --zookeeper ann:{}@localhost:1",
         "dev ssl.key.password={}",
         "storage format -c {dir}/joined -t id --override ssl.key.password {}",
     ] {
         let filled = line.replace("{dir}", &dir.path().to_string_lossy()).replace("{}", PASSWORD);
         let Ran { code, text } = run(&node, &filled);
-        assert!(code != 0 && !text.is_empty() && !text.contains(PASSWORD), "{line}: {code}: {text}");
+        assert!(
+            code != 0 && !text.is_empty() && !text.to_lowercase().contains(&PASSWORD.to_lowercase()),
+            "{line}: {code}: {text}"
+        );
     }
 }
 
