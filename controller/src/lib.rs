@@ -58,6 +58,8 @@ pub use store::kraft::log::OpenError;
 pub use store::kraft::snapshot_file::SnapshotError;
 pub use store::kraft::stored::{StoredEnd, StoredLog};
 pub use store::zookeeper::session::Ensemble;
-pub use zookeeper::broker::{Known, MissingLogs, Observer, RegistrationError, Unusable, ZkBroker, Znodes};
+pub use zookeeper::broker::{
+    DIRECTORIES_PATH, Known, MissingLogs, Observer, RegistrationError, Unusable, ZkBroker, Znodes,
+};
 pub use zookeeper::channel::ZkChannel;
 pub use zookeeper::start::{JoinError, Joining, ZooKeeperArgs};

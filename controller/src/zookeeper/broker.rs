@@ -40,7 +40,7 @@ use crate::metrics::zookeeper_session::SessionHealth;
 use crate::store::zookeeper::session::writer::WriteError;
 use crate::store::zookeeper::session::{Ensemble, REJECTION_BACKOFF, RETRY_BACKOFF, Sessions, close, create};
 
-pub use self::missing_logs::MissingLogs;
+pub use self::missing_logs::{DIRECTORIES_PATH, MissingLogs};
 pub use self::registration::RegistrationError;
 
 /// The current state of some znodes, by path. `None` means that the znode does not exist.

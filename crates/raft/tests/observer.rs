@@ -92,7 +92,7 @@ fn log_with_three_voters() -> MemoryLog {
     let records = [control::kraft_version(1), control::voters(&voters)];
 
     let mut log = MemoryLog::default();
-    log.append(&control::encode_batch(0, 0, 0, &records)).unwrap();
+    log.append(&control::encode_batch(0, 0, 0, &records)).expect("the log is in memory");
     log
 }
 

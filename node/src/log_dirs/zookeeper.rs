@@ -108,7 +108,9 @@ impl UnclaimedDirs {
     /// that it does not find offline.
     pub(crate) fn replicas_after_a_change(&self, last: &BTreeSet<String>) -> Option<HashSet<TopicPartition>> {
         let is_claimed = self.opened.iter().all(|(_, properties)| properties.is_some());
-        if self.has_unreadable() || (is_claimed && self.ids_to_store(last) == *last) {
+        // Without stored ids, a broker's only directory is known by its `meta.properties`.
+        let is_same = if last.is_empty() { self.configured == 1 } else { self.ids_to_store(last) == *last };
+        if self.has_unreadable() || (is_claimed && is_same) {
             return None;
         }
 

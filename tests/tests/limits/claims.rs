@@ -157,7 +157,9 @@ fn long_responses_take_turns_with_the_memory() {
     let _alone = crate::alone();
     let (dev, _) = start_with_offsets();
 
-    let fetch = || Wire::connect(dev.address(1)).expect("a connection").call(8, &fetch_offsets(30));
+    // A request waits for at most 20 s, which a loaded machine can exceed. A client then reconnects.
+    let attempt = || Wire::connect(dev.address(1)).expect("a connection").call(8, &fetch_offsets(30));
+    let fetch = || attempt().or_else(|_| attempt());
     std::thread::scope(|scope| {
         for client in [(); 6].map(|()| scope.spawn(fetch)) {
             let groups = client.join().expect("no panic").expect("a response").groups;

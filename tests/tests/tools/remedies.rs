@@ -72,7 +72,7 @@ fn anonymous_nodes_that_are_refused_are_told_to_authenticate() {
 }
 
 #[test]
-fn a_follower_names_the_request_that_its_leader_denies() {
+fn a_follower_needs_no_describe_permission_to_find_the_log_start() {
     let keys = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("allow.everyone.if.no.acl.found", "true"),
@@ -82,7 +82,7 @@ fn a_follower_names_the_request_that_its_leader_denies() {
     cluster.node_mut(2).stop();
     cluster.produce("t", 0, "missed");
 
-    // A follower that is below the leader's log start needs ListOffsets, which requires Describe.
+    // A follower that is below the leader's log start needs ListOffsets, which requires Describe of a consumer.
     let partitions = vec![DeleteRecordsPartition::default().with_offset(1)];
     let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(partitions);
     let mut leader = cluster.wire(1);
@@ -95,5 +95,5 @@ fn a_follower_names_the_request_that_its_leader_denies() {
     wait_for("the ACL applies", || leader.log_start("t", 0).is_err());
 
     cluster.node_mut(2).start();
-    logs(cluster.node(2), &["WARN", "t-0", "ListOffsets", "TOPIC_AUTHORIZATION_FAILED"]).unwrap();
+    logs(cluster.node(2), &["t-0", "out of the leader's range 1 to 1"]).unwrap();
 }

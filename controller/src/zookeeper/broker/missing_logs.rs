@@ -20,7 +20,7 @@ use super::{Unusable, ZkBroker};
 use crate::store::zookeeper::session::reader::Reader;
 
 /// Each child has the ids of one broker's log directories, one on each line. Apache Kafka ignores these znodes.
-const DIRECTORIES_PATH: &str = "/cluster/minikafka-directories";
+pub const DIRECTORIES_PATH: &str = "/cluster/minikafka-directories";
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An in-sync replica of this broker that is on none of its disks.

@@ -316,8 +316,12 @@ fn store_error(store: &str, path: &str, error: &StoreError) -> String {
         }
         _ => String::new(),
     };
-    text::secrets::shown_value("", &format!("Failed to load SSL {store} {path}"))
-        + &format!(": {error}{remedy}")
+    format!("{}: {error}{remedy}", failed_to_load(store, path))
+}
+
+/// The start of an error about a store. After a missing line break, its path contains its password.
+fn failed_to_load(store: &str, path: &str) -> String {
+    format!("Failed to load SSL {store} {}", text::secrets::shown_value("", path))
 }
 
 /// Removes the public CAs of minikafka's container image if the user has mounted other CAs. Anyone can get a
@@ -379,7 +383,7 @@ impl KeyStore {
             }
             Self::File { path, is_pem, password, key_password } => {
                 let bytes = read_store(path, allows_pipes)
-                    .map_err(|error| format!("Failed to load SSL keystore {path}: {error}"))?;
+                    .map_err(|error| format!("{}: {error}", failed_to_load("keystore", path)))?;
                 let passwords = Passwords { store: password.as_deref(), key: key_password.as_deref() };
                 match is_pem {
                     true => stores::key_of_pem(&bytes, &bytes, passwords.key).map(|entry| vec![entry]),
@@ -420,7 +424,7 @@ impl TrustStore {
                 .map_err(|error| format!("ssl.truststore.certificates: {error}")),
             Self::File { path, is_pem, password } => {
                 let bytes = read_store(path, allows_pipes)
-                    .map_err(|error| format!("Failed to load SSL truststore {path}: {error}"))?;
+                    .map_err(|error| format!("{}: {error}", failed_to_load("truststore", path)))?;
                 let read = match is_pem {
                     true => stores::certificates_of_pem(&bytes),
                     false => stores::certificates_of_store(&bytes, password.as_deref()),

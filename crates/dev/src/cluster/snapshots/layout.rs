@@ -74,6 +74,12 @@ impl Snapshot {
         for counter in [ControllerEpochZnode::PATH, ProducerIdBlockZnode::PATH] {
             znodes.take_from(now, counter);
         }
+
+        // The restored directories have no ids.
+        for node in &self.manifest.nodes {
+            znodes.renew(&format!("{}/{node}", controller::DIRECTORIES_PATH), Default::default());
+        }
+
         for topic in self.image.topics.iter() {
             for (index, partition) in &topic.partitions {
                 let PartitionRegistration { leader, leader_epoch, isr, leader_recovery_state, .. } =
