@@ -72,16 +72,9 @@ fn check_size<'a>(
     Ok(())
 }
 
-fn grow(
-    view: View<'_>,
-    entropy: &mut Entropy,
-    request: &CreatePartitionsTopic,
-) -> Result<Vec<Record>, ApiError> {
+/// The requested number of partitions, if a topic with `current` partitions can grow to it.
+fn new_count(request: &CreatePartitionsTopic, current: usize) -> Result<usize, ApiError> {
     let name = request.name.as_str();
-    let unknown = || ApiError { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message: None };
-    let topic = view.image.topics.by_name(name).ok_or_else(unknown)?;
-
-    let current = topic.partitions.len();
     let requested = usize::try_from(request.count).unwrap_or(0);
     let reject = |message: String| Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message));
     if requested == current {
@@ -96,6 +89,20 @@ fn grow(
     if !topic_names::fits_directory(name, requested) {
         return reject(format!("With {requested} partitions, the topic's name is too long for a directory."));
     }
+    Ok(requested)
+}
+
+fn grow(
+    view: View<'_>,
+    entropy: &mut Entropy,
+    request: &CreatePartitionsTopic,
+) -> Result<Vec<Record>, ApiError> {
+    let name = request.name.as_str();
+    let unknown = || ApiError { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message: None };
+    let topic = view.image.topics.by_name(name).ok_or_else(unknown)?;
+
+    let current = topic.partitions.len();
+    let requested = new_count(request, current)?;
 
     if COORDINATOR_TOPICS.contains(&name) {
         let message =

@@ -28,8 +28,6 @@ pub mod id;
 pub mod internal_topics;
 #[cfg(feature = "server")]
 pub mod java;
-#[cfg(feature = "server")]
-pub mod long_response;
 pub mod memory;
 pub mod messages;
 pub mod old_versions;
@@ -45,6 +43,8 @@ pub mod wire;
 
 pub use error_code::ErrorCode;
 pub use id::{base64_id, parse_base64_id};
+#[cfg(feature = "server")]
+pub use memory::long_response;
 pub use principal::Principal;
 
 /// The input of [`Decodable`]: `Bytes`, `BytesMut` or a slice.

@@ -11,6 +11,8 @@
 //! Without [`set_limit`], as in a client, no claim fails. Nobody waits for a claim whose owner waits for memory
 //! ([`Retry`]).
 
+#[cfg(feature = "server")]
+pub mod long_response;
 mod retry;
 
 use std::cell::Cell;
