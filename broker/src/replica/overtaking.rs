@@ -5,10 +5,11 @@
 //! leader has not heard of the topic yet, the second one could be appended. No retry of the first would then
 //! ever fit the sequence.
 //!
-//! The broker therefore remembers the batches that it rejected, for each producer and partition. A batch of an
-//! unknown producer is rejected too if it directly follows the last or the furthest one. In a partition that has never had
-//! a record, so is the first attempt of a batch that does not start at sequence 0, because its predecessor may
-//! have gone to another broker. The error is retriable, and the producer sends its batches again in order.
+//! The broker therefore remembers the batches that it rejected, for each producer and partition. A batch of
+//! an unknown producer is rejected too if it directly follows the last or the furthest one. In a partition
+//! that has never had a record, so is the first attempt of a batch that does not start at sequence 0, because
+//! its predecessor may have gone to another broker. The error is retriable, and the producer sends its
+//! batches again in order.
 //!
 //! A batch that comes again without its predecessor is accepted, so a false alarm costs one retry. Requiring
 //! sequence 0 instead would end a librdkafka producer that outlives a recreated topic.
