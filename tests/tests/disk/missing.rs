@@ -114,23 +114,26 @@ fn zookeeper_broker_with_a_new_disk_waits_for_another_in_sync_replica() {
     assert_eq!(cluster.produce("t", 0, "b"), 1);
 }
 
-/// An image formats an empty volume by itself, and the controller has kept its disk.
+/// An image formats an empty volume by itself, and the controller has kept its disk. The follower starts a
+/// new log, because its leader still counts as alive, but gets no record.
 #[test]
 fn partition_stays_offline_if_all_its_brokers_have_new_disks() {
     let roles = [Role::Controller, Role::Broker, Role::Broker];
     let mut cluster = Cluster::start(Target::Ours, &roles, Mode::KRAFT, &[("min.insync.replicas", "2")]);
-    cluster.create_assigned(2, "t", &[&[2, 3]]);
+    cluster.create_assigned(2, "t", &[&[3, 2]]);
     cluster.produce("t", 0, "a");
 
+    cluster.node(3).freeze();
     for id in [2, 3] {
         cluster.node_mut(id).kill();
         unmount(&cluster.node(id).data());
         cluster.format_node(id);
+        cluster.node_mut(id).start();
     }
-    [2, 3].into_iter().for_each(|id| cluster.node_mut(id).start());
     cluster.create_assigned(2, "later", &[&[2, 3]]);
     cluster.produce("later", 0, "a");
-    assert!([2, 3].iter().all(|id| !cluster.node(*id).data().join("t-0").exists()));
+    assert_eq!(cluster.partition(2, "t", 0).unwrap().leader, None);
+    assert!(!cluster.node(3).data().join("t-0").exists());
 
     for id in [2, 3] {
         cluster.node_mut(id).stop();

@@ -11,6 +11,7 @@ use metadata::zookeeper::migration::is_derived_topic_id;
 use storage::dirs::write_partition_metadata;
 use storage::{TopicPartition, is_shortage};
 
+use super::replaceable::is_awaited;
 use super::settings::SettingsOfTopics;
 use super::{ApplyAttempt, DirAssignment, LeadershipChange, ReplicaError, ReplicaManager};
 use crate::config::TopicSettings;
@@ -192,11 +193,21 @@ impl ReplicaManager {
             return;
         }
         let dir = self.dirs[partition.log_dir()].id;
-        if local.state.directory(self.node_id).is_some_and(|assigned| assigned != dir) {
-            let assignment = DirAssignment { topic_id: local.topic_id, partition: local.partition, dir };
-            // The receiver is dropped only at shutdown, and the next startup reports the directory.
-            let _ = self.task_senders.assignments.send(assignment);
+        let state = &local.state;
+        let Some(assigned) = state.directory(self.node_id).filter(|assigned| *assigned != dir) else {
+            return;
+        };
+
+        // A log that replaces one on a missing disk is reported only once it has caught up. Otherwise it would
+        // count as a surviving copy if its leader failed first ([`super::replaceable`]).
+        let is_missing = !directory::is_reserved(assigned) && self.dirs.iter().all(|dir| dir.id != assigned);
+        if is_missing && !state.may_elect(self.node_id) && !is_awaited(state, self.node_id) {
+            return;
         }
+
+        let assignment = DirAssignment { topic_id: local.topic_id, partition: local.partition, dir };
+        // The receiver is dropped only at shutdown, and the next startup reports the directory.
+        let _ = self.task_senders.assignments.send(assignment);
     }
 
     /// Whether the replica is offline although its own directory is online. This happens if the replica was
