@@ -199,7 +199,8 @@ impl Config {
                 || has_tls
                     && (key.starts_with("ssl.") || key.starts_with("listener.name.") && key.contains(".ssl."))
         };
-        let unused: Vec<&str> = supplied.keys().map(String::as_str).filter(|key| !is_used(key)).collect();
+        let unused = supplied.iter().filter(|(key, _)| !is_used(key));
+        let unused: Vec<&str> = unused.map(|(key, value)| text::secrets::shown_key(key, value)).collect();
         warnings.extend(
             (!unused.is_empty())
                 .then(|| format!("Properties that have no effect here: {}", unused.join(", "))),
@@ -381,6 +382,10 @@ mod tests {
         assert_eq!(
             config(&[("listners", "x")]).unwrap().warnings,
             ["Properties that have no effect here: listners"]
+        );
+        assert_eq!(
+            config(&[("swordfish", "")]).unwrap().warnings,
+            ["Properties that have no effect here: [hidden]"]
         );
     }
 

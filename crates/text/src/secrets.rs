@@ -139,6 +139,14 @@ pub fn shown_value(name: &str, value: &str) -> String {
     secrets.hide(value)
 }
 
+/// The name of an unknown property as a message may quote it.
+///
+/// A password or a piece of a private key on a line of its own is read as a name without a value. Base64 ends
+/// with equal signs.
+pub fn shown_key<'a>(name: &'a str, value: &str) -> &'a str {
+    if value.trim_matches(['=', ' ']).is_empty() { HIDDEN } else { name }
+}
+
 /// Compares without regard to case and separators, so that variables and options count too.
 fn has_ending(name: &str, endings: &[&str]) -> bool {
     let name = name.to_ascii_lowercase().replace(['_', '-'], ".");

@@ -8,6 +8,7 @@ pub(super) mod resources;
 mod scram;
 
 use client::Admin;
+use text::secrets::shown_key;
 
 use self::entities::{Entities, Kind};
 use crate::args::jopt::{Exit, Options, Usage};
@@ -132,8 +133,7 @@ impl Changes {
         }
         let is_valid = |key: &str| key.chars().all(|c| c.is_ascii_alphanumeric() || "$._-".contains(c));
         if let Some((key, value)) = added.iter().find(|(key, _)| !is_valid(key)) {
-            // A line of a private key is read as a key, if the line before it lacks its backslash.
-            let key = if value.trim_matches('=').is_empty() { text::secrets::HIDDEN } else { key };
+            let key = shown_key(key, value);
             return Err(Exception::illegal_argument(format!(
                 "Invalid character found for config key: {key}"
             )));
@@ -188,15 +188,15 @@ async fn alter(admin: &Admin, entities: &Entities, changes: &Changes) -> Thrown<
             let is_quota = |key: &String| quotas::is_quota(kind, key);
             let with_scram = entities.kinds == [Kind::User];
 
-            let unexpected = |keys: &mut dyn Iterator<Item = &String>, done: &str| {
-                let keys: Vec<&str> = keys
-                    .filter(|key| !(is_quota(key) || with_scram && is_scram(key)))
-                    .map(String::as_str)
-                    .collect();
-                if keys.is_empty() { Ok(()) } else { Err(quotas::unexpected(&entities.kinds, done, &keys)) }
-            };
-            unexpected(&mut changes.added.keys(), "added")?;
-            unexpected(&mut changes.deleted.iter(), "deleted")?;
+            let is_unexpected = |key: &String| !(is_quota(key) || with_scram && is_scram(key));
+            let added = changes.added.iter().filter(|(key, _)| is_unexpected(key));
+            let added: Vec<&str> = added.map(|(key, value)| shown_key(key, value)).collect();
+            let deleted = changes.deleted.iter().filter(|key| is_unexpected(key));
+            for (done, keys) in [("added", added), ("deleted", deleted.map(String::as_str).collect())] {
+                if !keys.is_empty() {
+                    return Err(quotas::unexpected(&entities.kinds, done, &keys));
+                }
+            }
 
             let credentials =
                 changes.added.keys().chain(&changes.deleted).filter(|key| is_scram(key)).count();
