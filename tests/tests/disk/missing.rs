@@ -95,15 +95,16 @@ fn partitions_of_a_removed_directory_come_back_empty_only_on_request() {
     assert_eq!(offsets, [0, 1]);
 }
 
-/// No controller has seen the brokers die, so both are still in the ISR.
+/// No controller has seen the brokers die, so both are still in the ISR. Broker 1 starts first, and is the
+/// controller.
 #[test]
 fn zookeeper_broker_with_a_new_disk_waits_for_another_in_sync_replica() {
-    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined; 2], Mode::ZOOKEEPER, &[]);
+    let mut cluster = Cluster::prepared(&[Target::Ours; 2], &[Role::Combined; 2], Mode::ZOOKEEPER, &[]);
+    [1, 2].into_iter().for_each(|id| cluster.node_mut(id).start());
     cluster.create_assigned(1, "t", &[&[1, 2]]);
     cluster.produce("t", 0, "a");
-    let controller = cluster.controller();
-    cluster.node(3 - controller).freeze();
-    [controller, 3 - controller].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    cluster.node(2).freeze();
+    [1, 2].into_iter().for_each(|id| cluster.node_mut(id).kill());
     unmount(&cluster.node(1).data());
 
     let from = cluster.node_mut(1).spawn();
