@@ -162,9 +162,6 @@ pub(crate) struct TopicSettings {
     pub(crate) topic: TopicConfig,
     /// The settings for the log.
     pub(crate) log: Arc<LogConfig>,
-    /// Whether a write with acks=1 waits for the sync that `flush.messages` requires. As in Kafka, it does if
-    /// that property is set at any level.
-    pub(crate) acks_1_waits_for_sync: bool,
     /// `replica.lag.time.max.ms`: a follower that lags longer leaves the ISR.
     pub(crate) replica_lag_max_ms: i64,
     /// The replicas whose replication traffic is throttled while they are leaders.
@@ -248,9 +245,7 @@ impl SettingsSource {
     pub(crate) fn describe_syncs(&self, image: &MetadataImage) -> String {
         let defaults = self.with_layers(image, |layers| TopicConfig::of(&NoOverrides, layers));
         match defaults.flush_messages {
-            1 => "Writes with acks=all are synced to disk before they are acknowledged \
-                  (log.flush.interval.messages=1)"
-                .to_owned(),
+            1 => "Writes are synced to disk before they are acknowledged (log.flush.interval.messages=1)".to_owned(),
             records => format!(
                 "Writes are acknowledged before they are synced to disk, so a power loss can lose them \
                  (log.flush.interval.messages={records})"
@@ -265,7 +260,6 @@ impl TopicSettings {
         let broker = BrokerSettings::of(layers);
         Self {
             log: Arc::new(log_config(&topic, &broker)),
-            acks_1_waits_for_sync: !layers.is_topic_default(overrides, "flush.messages"),
             replica_lag_max_ms: broker.replica_lag_time_max_ms,
             leader_throttled: ThrottledReplicas::parse(&topic.leader_replication_throttled_replicas),
             follower_throttled: ThrottledReplicas::parse(&topic.follower_replication_throttled_replicas),
@@ -451,24 +445,6 @@ mod tests {
         assert!(parse(&["*"]).has(7, 1));
         let some = parse(&["0:1", "2:3"]);
         assert!(some.has(0, 1) && some.has(2, 3) && !some.has(0, 3) && !some.has(1, 1));
-    }
-
-    #[test]
-    fn acks_1_waits_for_the_sync_only_if_some_level_sets_flush_messages() {
-        let source = SettingsSource { node_id: 1, properties: Arc::default() };
-        for (resource, key, waits) in [
-            (ConfigResource::topic("t"), "flush.messages", true),
-            (ConfigResource::broker(1), "log.flush.interval.messages", true),
-            (ConfigResource::cluster_default(), "log.flush.interval.messages", true),
-            (ConfigResource::topic("t"), "flush.ms", false),
-            (ConfigResource::cluster_default(), "log.flush.interval.ms", false),
-            (ConfigResource::topic("other"), "flush.messages", false),
-        ] {
-            let mut image = MetadataImage::empty();
-            image.configs.resources.entry(resource).or_default().insert(key.to_owned(), "1".to_owned());
-            let settings = source.topic(&image, "t");
-            assert_eq!((settings.log.flush_messages, settings.acks_1_waits_for_sync), (1, waits), "{key}");
-        }
     }
 
     #[test]

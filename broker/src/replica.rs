@@ -102,5 +102,4 @@ pub(crate) mod reserve;
 pub(crate) mod stale_markers;
 pub(crate) mod stall_detector;
 pub(crate) mod stall_wait;
-pub(crate) mod sync_wait;
 pub(crate) mod waiters;

@@ -25,7 +25,6 @@ use crate::limits::shortage::MemoryWait;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Locked, LockedLog, Partition, PartitionState, ReadBound, Role};
 use crate::replica::stall_wait;
-use crate::replica::sync_wait::wait_for_acknowledged;
 
 pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
@@ -60,10 +59,6 @@ pub(crate) async fn handle(
         (_, 1) => ReadBound::LastStableOffset,
         _ => ReadBound::HighWatermark,
     };
-    if bound != ReadBound::LogEnd {
-        let partitions = seen.iter().filter_map(|(topic, index)| replicas.by_name(topic, *index).ok());
-        wait_for_acknowledged(partitions).await;
-    }
     let lookup = Lookup { replicas, version, bound, any_replica: request.replica_id.0 == DEBUGGING_REPLICA };
 
     // Look up each partition. A duplicated partition gets a single INVALID_REQUEST entry instead.

@@ -6,8 +6,7 @@
 //! to rewrite a batch, the rewritten copy is appended instead.
 //!
 //! With acks=all, the response waits until the high watermark passes the batch, which by default means that
-//! all in-sync replicas have synced it. With acks=1, it waits for the leader's sync only if `flush.messages`
-//! is set explicitly.
+//! all in-sync replicas have synced it. With acks=1, it waits for the leader's sync.
 //!
 //! - Each partition has exactly one batch of magic 2. Before version 3 it may have a message set, which is
 //!   converted to one batch.
@@ -499,15 +498,12 @@ impl Appending<'_> {
         let end = info.last_offset + 1;
         result.ack = match self.acks {
             -1 => partition.await_commit(&state, end, &mut self.ack),
-            1 if state.settings.acks_1_waits_for_sync => partition.await_sync(&state, end, &mut self.ack),
+            1 => partition.await_sync(&state, end, &mut self.ack),
             _ => None,
         };
 
         self.waits_for_followers |=
             self.acks == -1 && result.ack.is_some() && (state.isr.len() > 1 || !state.needs_sync());
-        if result.ack.is_none() && !info.duplicate {
-            state.acknowledge_unsynced();
-        }
         let wakes_followers = state.must_wake_followers();
         drop(state);
 

@@ -34,7 +34,6 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::{Acknowledged, SharePartitionSnapshot, ShareSnapshot};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{LockedLog, Partition};
-use crate::replica::sync_wait::current_end;
 use crate::replica::waiters::Waiters;
 
 use super::in_flight::{ARCHIVING, AcquireLimit, InFlight, Limits, Lock, Write};
@@ -371,11 +370,11 @@ impl SharePartitions {
         epochs: (i32, i32),
     ) -> Result<i64, ErrorCode> {
         let start = match self.group_config(&self.metadata.image(), &key.group).start {
-            ShareStart::Latest => current_end(partition).await,
+            ShareStart::Latest => partition.high_watermark(),
             ShareStart::Earliest => log_start(partition)?,
             ShareStart::Ago(ms) => {
                 let (searched, since_ms) = (partition.clone(), clock::now_ms().saturating_sub(ms));
-                let end = current_end(partition).await;
+                let end = partition.high_watermark();
                 let search = move || {
                     let lock = || searched.lock_unless_offline().map(LockedLog).map_err(|_| SearchFailed);
                     offset_for_timestamp(lock, since_ms)

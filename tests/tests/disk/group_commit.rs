@@ -1,8 +1,6 @@
 //! Tests the syncs of writes: requests share their syncs, and nothing is acknowledged or visible before its sync. The tests
 //! count syncs, hold them or let them fail.
 
-mod acks_1;
-
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;

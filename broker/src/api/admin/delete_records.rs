@@ -6,12 +6,12 @@ use net::tasks::run_blocking;
 use protocol::ErrorCode;
 use protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use crate::metadata_cache::{MetadataCache, is_internal};
-use crate::replica::acks::{AckEntry, PendingAck};
 use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::{Locked, Partition, PartitionState, Role};
+use crate::replica::partition::{Locked, Partition, PartitionState};
+use crate::replica::rules::Role;
 use crate::replica::stall_wait;
 use crate::replica::waiters::{Wait, WaitsFor};
 
@@ -19,17 +19,6 @@ use crate::replica::waiters::{Wait, WaitsFor};
 const HIGH_WATERMARK: i64 = -1;
 /// The low watermark in an error response (`DeleteRecordsResponse.INVALID_LOW_WATERMARK`).
 const INVALID_LOW_WATERMARK: i64 = -1;
-
-/// A valid deletion that has not begun.
-struct Planned {
-    partition: Arc<Partition>,
-    /// The offset in the request.
-    requested: i64,
-    /// The offset that it meant when the request arrived.
-    target: i64,
-    /// Set if records below `target` were acknowledged with acks=1, and are waiting for their sync.
-    sync: Option<AckEntry>,
-}
 
 /// The state of the deletion in one partition of the request.
 enum Deletion {
@@ -48,28 +37,14 @@ pub(crate) async fn handle(
 ) -> DeleteRecordsResponse {
     let deadline = Instant::now() + crate::clock::millis(i64::from(request.timeout_ms));
 
-    // Validate the offsets. If a disk is stalled, first give it a moment to recover.
-    let mut syncs = None;
-    let mut plans = Vec::new();
+    // Advance the log start offsets in memory. If a disk is stalled, first give it a moment to recover.
+    let mut deletions = Vec::new();
     for topic in &request.topics {
         for p in &topic.partitions {
             stall_wait::wait_briefly(&replicas, &topic.name.0, p.partition_index).await;
-            plans.push(plan(&replicas, &topic.name.0, p.partition_index, p.offset, &mut syncs));
+            let begun = begin(&replicas, &topic.name.0, p.partition_index, p.offset);
+            deletions.push(begun.unwrap_or_else(|error| Deletion::Done(Err(error))));
         }
-    }
-
-    // Only records below the high watermark can be deleted, so let it reach the acknowledged ones.
-    if let Some(syncs) = syncs {
-        let _ = timeout_at(deadline, syncs.completed()).await;
-    }
-
-    // Advance the log start offsets in memory.
-    let mut deletions = Vec::new();
-    for planned in plans {
-        if let Ok(planned) = &planned {
-            stall_wait::wait_briefly_for(&replicas, &planned.partition).await;
-        }
-        deletions.push(planned.and_then(begin).unwrap_or_else(|error| Deletion::Done(Err(error))));
     }
 
     // Persist the new offsets before responding. Doing so for all partitions at once takes one write per
@@ -163,43 +138,17 @@ fn low_watermark(metadata: &MetadataCache, partition: &Partition) -> Result<i64,
     }
 }
 
-/// Validates the deletion in one partition. If it needs a sync first, makes `syncs` wait for that.
-fn plan(
-    replicas: &ReplicaManager,
-    topic: &str,
-    index: i32,
-    requested: i64,
-    syncs: &mut Option<Arc<PendingAck>>,
-) -> Result<Planned, ErrorCode> {
+/// Removes the records on this broker.
+fn begin(replicas: &ReplicaManager, topic: &str, index: i32, requested: i64) -> Result<Deletion, ErrorCode> {
     // The coordinators rebuild their state from the internal topics, so clients must not truncate those.
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let partition = replicas.by_name(topic, index)?;
 
-    let state = lock(&partition)?;
-    let target = target(&state, requested, partition.acknowledged_end(&state))?;
-    let sync = partition.await_sync(&state, target, syncs);
-    drop(state);
-
-    Ok(Planned { partition, requested, target, sync })
-}
-
-/// Removes the records on this broker.
-fn begin(planned: Planned) -> Result<Deletion, ErrorCode> {
-    // Without the sync, acknowledged records would stay although the deletion succeeds.
-    if let Some(sync) = &planned.sync {
-        let error = sync.result().unwrap_or(ErrorCode::REQUEST_TIMED_OUT);
-        if error != ErrorCode::NONE {
-            return Err(error);
-        }
-    }
-
-    // Validate the offset again, and hold the lock until the log start has advanced, so that the leadership
-    // cannot change between the two steps. Records that arrived during the wait are kept.
-    let partition = planned.partition;
+    // Hold the lock until the log start has advanced, so that the leadership cannot change in between.
     let mut state = lock(&partition)?;
-    let target = target(&state, planned.requested, partition.high_watermark())?.min(planned.target);
+    let target = target(&state, requested, partition.high_watermark())?;
     state.log.advance_log_start(target);
     drop(state);
 
@@ -215,9 +164,8 @@ fn lock(partition: &Partition) -> Result<Locked<'_>, ErrorCode> {
     partition.lock_unless_hung().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)
 }
 
-/// Validates a request to delete the records below `offset`, and returns the new log start offset, which is
-/// at most `end`.
-fn target(state: &PartitionState, offset: i64, end: i64) -> Result<i64, ErrorCode> {
+/// Validates a request to delete the records below `offset`, and returns the new log start offset.
+fn target(state: &PartitionState, offset: i64, high_watermark: i64) -> Result<i64, ErrorCode> {
     if !state.is_leader() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
@@ -225,8 +173,8 @@ fn target(state: &PartitionState, offset: i64, end: i64) -> Result<i64, ErrorCod
         return Err(ErrorCode::POLICY_VIOLATION);
     }
 
-    let target = if offset == HIGH_WATERMARK { end } else { offset };
-    if target < 0 || target > end {
+    let target = if offset == HIGH_WATERMARK { high_watermark } else { offset };
+    if target < 0 || target > high_watermark {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     Ok(target)

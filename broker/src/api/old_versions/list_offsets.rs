@@ -28,7 +28,6 @@ use crate::metrics::error_codes;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::replica::stall_wait;
-use crate::replica::sync_wait::wait_for_acknowledged;
 use crate::wire::{TopicKey, begin_response};
 
 #[derive(Clone, Copy)]
@@ -123,7 +122,6 @@ async fn find_all(
 
 async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id: i32, query: Query) -> Found {
     stall_wait::wait_briefly_for(replicas, partition).await;
-    wait_for_acknowledged([partition.clone()]).await;
 
     // While holding the partition's lock, only collect the candidate segments. Their files are examined
     // below, without the lock.

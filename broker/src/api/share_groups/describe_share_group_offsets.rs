@@ -24,7 +24,6 @@ use super::share_group_heartbeat::{is_enabled, send_all};
 use crate::api::call::Client;
 use crate::context::Context;
 use crate::replica::manager::ReplicaManager;
-use crate::replica::sync_wait::wait_for_acknowledged;
 use crate::share::{EndOffsets, SharePartitions, TopicPartition};
 
 /// The value reported for an unknown lag. It is also the start offset of a partition that the group has not
@@ -144,9 +143,6 @@ impl Sources {
     /// Looks up the high watermark of each partition that the group has started to read. Failed lookups are
     /// omitted.
     async fn ends(&self, states: &[(TopicPartition, Result<PartitionState, ErrorCode>)]) -> EndOffsets {
-        let local = states.iter().filter_map(|((topic, index), _)| self.replicas.by_id(*topic, *index).ok());
-        wait_for_acknowledged(local).await;
-
         // Read the offsets of partitions that this broker leads, and group the other partitions by leader.
         let mut ends = EndOffsets::new();
         let mut elsewhere: BTreeMap<i32, Vec<(TopicName, i32)>> = BTreeMap::new();

@@ -12,7 +12,6 @@ use uuid::Uuid;
 
 use crate::dev_hooks::changes::ChangeListener;
 use crate::replica::partition::{LockedLog, Partition, ReadBound, Role};
-use crate::replica::sync_wait::wait_for_acknowledged;
 use crate::server::BrokerService;
 
 /// How long to wait for a new leader to learn which records are committed. Until then, its high watermark may
@@ -107,10 +106,6 @@ impl BrokerService {
     /// Returns a handle for the log of each partition. An element is `None` unless this broker leads the
     /// partition and its disk responds.
     pub async fn led_logs(&self, partitions: &[(Uuid, i32)]) -> Vec<Option<LedLog>> {
-        let local =
-            partitions.iter().filter_map(|(topic, index)| self.ctx.replicas.by_id(*topic, *index).ok());
-        wait_for_acknowledged(local).await;
-
         let deadline = Instant::now() + NEW_LEADER_TIMEOUT;
         let mut logs = Vec::with_capacity(partitions.len());
         for (topic, index) in partitions {

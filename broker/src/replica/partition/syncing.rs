@@ -23,7 +23,7 @@
 //! Invariants while a log needs a sync:
 //! - A leader does not advance its high watermark past the synced records. That holds back consumers,
 //!   acks=all, transaction markers and coordinators.
-//! - A request with acks=1 waits for the sync of its batch only if `flush.messages` is set explicitly.
+//! - A request with acks=1 waits for the sync of its batch.
 //! - A follower does not fetch the partition, because the leader treats the fetch offset as an
 //!   acknowledgement.
 
@@ -57,8 +57,6 @@ pub(super) struct SyncState {
     expected_appends: Option<NonZeroU32>,
     /// Followers may fetch the records below this offset without waiting for the next sync to begin.
     released_to: i64,
-    /// The end of the last batch whose producer did not wait for its sync.
-    acknowledged_to: i64,
 }
 
 /// When the next sync of a log begins.
@@ -157,13 +155,6 @@ impl PartitionState {
     pub(crate) fn must_wake_followers(&self) -> bool {
         self.replicas.len() > 1 && !self.holds_back_from(self.log.log_end_offset() - 1)
     }
-
-    /// Records that the last batch is acknowledged without a sync. It has no other copy yet, so the followers
-    /// get it without delay.
-    pub(crate) fn acknowledge_unsynced(&mut self) {
-        self.sync.released_to = self.log.log_end_offset();
-        self.sync.acknowledged_to = self.log.log_end_offset();
-    }
 }
 
 impl Partition {
@@ -209,22 +200,6 @@ impl Partition {
         ack: &mut Option<Arc<PendingAck>>,
     ) -> Option<AckEntry> {
         (state.sync_limit() < offset).then(|| self.enqueue(&self.sync_acks, offset, ack))
-    }
-
-    /// The high watermark, or the end of the records that were acknowledged without a sync if that is higher.
-    pub(crate) fn acknowledged_end(&self, state: &PartitionState) -> i64 {
-        state.sync.acknowledged_to.min(state.log.log_end_offset()).max(self.high_watermark())
-    }
-
-    /// Makes `ack` wait until the records that were acknowledged without a sync are synced. Returns `None` if
-    /// there are none.
-    pub(crate) fn await_acknowledged(&self, ack: &mut Option<Arc<PendingAck>>) -> Option<AckEntry> {
-        if self.high_watermark() == self.log_end_offset() {
-            return None;
-        }
-
-        let state = self.lock_unless_stalled().filter(|state| state.is_leader())?;
-        self.await_sync(&state, self.acknowledged_end(&state), ack)
     }
 
     /// Called just before a sync. Returns the number of appends that share it, or `None` if the log needs no

@@ -388,12 +388,6 @@ impl<'a> Layers<'a> {
         own.or_else(|| self.fallback(key)).or_else(|| default_of(key))
     }
 
-    /// Whether a topic key has its default, because neither `overrides` nor the broker's layers set it.
-    pub fn is_topic_default(&self, overrides: &dyn Overrides, name: &str) -> bool {
-        let Some(key) = self.fixed.topic_key(name) else { return true };
-        overrides.get(name).is_none() && !key.fallbacks.iter().any(|fallback| self.is_set(fallback.name))
-    }
-
     /// The effective value of a topic key, given the topic's `overrides`.
     pub fn topic_value(&self, overrides: &dyn Overrides, name: &str) -> Option<Value> {
         let key = self.fixed.topic_key(name)?;

@@ -43,8 +43,8 @@ const KEYS = [
         .falls_back_to(&[same("log.segment.delete.delay.ms")])
         => file_delete_delay_ms: i64,
     long("flush.messages").or("1").at_least(1)
-        .does("Number of records after which the log is synced to disk. By default, only acks=all waits for \
-               the sync. If the value is set, acks=1 waits too. Kafka's default is 9223372036854775807.")
+        .does("Number of records after which the log is synced to disk. Writes with acks=all and acks=1 wait for \
+               the sync. Kafka's default is 9223372036854775807.")
         .falls_back_to(&[same("log.flush.interval.messages")])
         => flush_messages: i64,
     long("flush.ms").or("9223372036854775807").at_least(0)
