@@ -245,7 +245,8 @@ impl SettingsSource {
     pub(crate) fn describe_syncs(&self, image: &MetadataImage) -> String {
         let defaults = self.with_layers(image, |layers| TopicConfig::of(&NoOverrides, layers));
         match defaults.flush_messages {
-            1 => "Writes are synced to disk before they are acknowledged (log.flush.interval.messages=1)".to_owned(),
+            1 => "Writes are synced to disk before they are acknowledged (log.flush.interval.messages=1)"
+                .to_owned(),
             records => format!(
                 "Writes are acknowledged before they are synced to disk, so a power loss can lose them \
                  (log.flush.interval.messages={records})"

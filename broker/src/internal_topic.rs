@@ -14,6 +14,7 @@ use storage::{AppendOrigin, ProducerArgs};
 
 use crate::clock;
 use crate::replica::manager::ReplicaManager;
+use crate::replica::rules::Acks;
 
 /// Appends to the partitions of an internal topic that this broker leads.
 pub(crate) struct InternalTopic {
@@ -49,36 +50,24 @@ impl TopicLog for InternalTopic {
         let mut state = partition.lock_unless_hung().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
 
         // The coordinator's state is valid only for the leader epoch in which it was loaded.
-        if !state.is_leader() || state.leader_epoch != leader_epoch {
+        if state.leader_epoch != leader_epoch {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        if state.isr.len() < state.min_isr() {
-            return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
-        }
+        partition.writable(&state, Acks::All)?;
         if batch.len() > state.settings.log.max_message_bytes as usize {
             return Err(ErrorCode::MESSAGE_TOO_LARGE);
         }
 
         let appended = partition.append_as_leader(&mut state, &mut batch, by, clock::now_ms());
-        let wakes_followers = state.must_wake_followers();
         drop(state);
 
-        // Wake the waiting fetches. If the append rolled a new segment, sync the previous segment in the
-        // background.
-        match appended {
-            Ok(info) => {
-                partition.waiters.wake_after_append(wakes_followers);
-                if let Some(rolled_at) = info.rolled_at {
-                    self.replicas.flush_later(&partition, rolled_at);
-                }
-                Ok(Appended {
-                    base_offset: info.first_offset,
-                    end_offset: info.last_offset + 1,
-                    high_watermark: partition.high_watermark(),
-                })
-            }
-            Err(error) => Err(self.replicas.append_failed(&partition, &error)),
-        }
+        let appended = appended.map_err(|error| self.replicas.append_failed(&partition, &error))?;
+        partition.waiters.wake_after_append(appended.wakes_followers);
+        Ok(Appended {
+            base_offset: appended.info.first_offset,
+            end_offset: appended.info.last_offset + 1,
+            high_watermark: partition.high_watermark(),
+        })
     }
 
     fn delete_before(&self, partition: i32, offset: i64) {

@@ -23,7 +23,8 @@ use storage::{ReadError, is_shortage};
 
 use crate::limits::shortage::MemoryWait;
 use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::{Locked, LockedLog, Partition, PartitionState, ReadBound, Role};
+use crate::replica::partition::{Locked, LockedLog, Partition, PartitionState, ReadBound};
+use crate::replica::rules::Role;
 use crate::replica::stall_wait;
 
 pub(super) const LATEST: i64 = -1;
@@ -272,12 +273,10 @@ mod tests {
     fn new_leader_tells_its_log_end_to_a_follower_before_it_knows_the_high_watermark() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
-        let mut state = partition.lock();
-        let Role::Leader(leadership) = &mut state.role else { panic!("the replica does not lead") };
-        leadership.epoch_start_offset = 10;
+        let state = partition.lock();
 
-        assert!(knows_end(&state, ReadBound::LogEnd, 5));
-        assert!(!knows_end(&state, ReadBound::HighWatermark, 5));
-        assert!(knows_end(&state, ReadBound::HighWatermark, 10));
+        assert!(knows_end(&state, ReadBound::LogEnd, -1));
+        assert!(!knows_end(&state, ReadBound::HighWatermark, -1));
+        assert!(knows_end(&state, ReadBound::HighWatermark, 0));
     }
 }

@@ -5,8 +5,7 @@
 //! leader epoch into the batch in place, and appends the batch to the file with one write. If validation has
 //! to rewrite a batch, the rewritten copy is appended instead.
 //!
-//! With acks=all, the response waits until the high watermark passes the batch, which by default means that
-//! all in-sync replicas have synced it. With acks=1, it waits for the leader's sync.
+//! The replica's [rules](crate::replica::rules) decide when a batch is acknowledged.
 //!
 //! - Each partition has exactly one batch of magic 2. Before version 3 it may have a message set, which is
 //!   converted to one batch.
@@ -50,8 +49,8 @@ use crate::dev_hooks::results;
 use crate::limits::shortage::produce_error;
 use crate::metrics::{Flow, error_codes};
 use crate::replica::acks::PendingAck;
-use crate::replica::own_append::writable;
-use crate::replica::partition::Partition;
+use crate::replica::partition::{Appended, Partition};
+use crate::replica::rules::{Acks, Input};
 use crate::verification::Protocol;
 use crate::verification::permits::{Permit, Permits};
 use crate::wire::{Leaders, begin_response, put_node_endpoints};
@@ -80,7 +79,7 @@ struct Appending<'a> {
     header: &'a HeaderView,
     request_bytes: usize,
     produced: &'a mut Produced,
-    acks: i16,
+    acks: Acks,
     has_transactional_id: bool,
     /// For each partition, whether its batch may be appended. `None` if all batches may be appended, because
     /// the request has no transactional id and no partition is denied.
@@ -91,8 +90,6 @@ struct Appending<'a> {
     /// Collects the results of the batches that wait for replication or an fsync. `None` until there is such
     /// a batch.
     ack: Option<Arc<PendingAck>>,
-    /// Whether any of those batches waits for a follower.
-    waits_for_followers: bool,
 }
 
 /// Handles a Produce request.
@@ -144,10 +141,16 @@ fn handle(
     let Received { header, frame, mut request, listener } = received;
     let version = header.api_version;
     let correlation_id = header.correlation_id;
-    let acks = request.acks;
+
+    let permits = produced.permits.take().map(Permits::take);
+    let Some(acks) = Acks::of(request.acks) else {
+        let results = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        results.for_each(|result| result.error = ErrorCode::INVALID_REQUIRED_ACKS);
+        encode(&ctx.metadata.leaders(listener), version, correlation_id, &request.topics, out);
+        return RequestOutcome::Responded;
+    };
 
     // Append each partition's batch. The partitions succeed or fail independently.
-    let permits = produced.permits.take().map(Permits::take);
     let has_transactional_id = request.has_transactional_id();
     let mut appending = Appending {
         ctx,
@@ -159,15 +162,14 @@ fn handle(
         permits,
         guard: None,
         ack: None,
-        waits_for_followers: false,
     };
     for TopicResult { topic, partitions } in &mut request.topics {
         partitions.iter_mut().for_each(|result| appending.produce(topic, result, frame));
     }
-    let Appending { ack, waits_for_followers, .. } = appending;
+    let ack = appending.ack;
 
     // With acks=0 there is no response, so closing the connection is the only way to report an error.
-    if acks == 0 {
+    if acks == Acks::None {
         report_results(&request.topics);
         let failed = request.topics.iter().flat_map(|t| &t.partitions).find(|p| p.error != ErrorCode::NONE);
         return match failed {
@@ -192,14 +194,8 @@ fn handle(
     let listener = listener.clone();
     let deadline = tokio::time::Instant::now() + request.timeout;
     RequestOutcome::Pending(Box::pin(async move {
-        if waits_for_followers {
-            // Batches that are still waiting at the deadline get REQUEST_TIMED_OUT.
-            let _ = tokio::time::timeout_at(deadline, ack.completed()).await;
-        } else {
-            // Only the leader's fsync is pending. Wait without a timeout, because in Kafka the request's
-            // timeout applies only to replication. If the disk hangs, the stall detector ends the wait.
-            ack.completed().await;
-        }
+        // Batches that are still waiting at the deadline get REQUEST_TIMED_OUT.
+        ack.completed_or_late(deadline).await;
 
         let mut topics = request.topics;
         topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(PartitionResult::complete);
@@ -264,11 +260,6 @@ impl Appending<'_> {
         let ctx = self.ctx;
         let header = self.header;
         let permit = self.permits.as_mut().and_then(Iterator::next);
-
-        if !(-1..=1).contains(&self.acks) {
-            result.error = ErrorCode::INVALID_REQUIRED_ACKS;
-            return;
-        }
 
         // Authorization comes before the lookup, so that the error does not reveal whether the topic exists.
         if let Some(Permit::Forbidden(error)) = permit {
@@ -458,15 +449,15 @@ impl Appending<'_> {
         // With acks=all, also reject it if a follower that is needed for the commit has no space.
         let reserve = ctx.replicas.reserve_of(partition);
         if reserve.blocks(&partition.name.topic) && state.is_leader() {
-            ctx.replicas.propose_handover(partition, &mut state);
+            partition.step(&mut state, Input::OutOfSpace);
             return result.reject_for_space(ctx.config.node_id);
         }
-        if self.acks == -1
-            && let Some(follower) = state.needed_follower_without_space()
+        if self.acks == Acks::All
+            && let Some(follower) = state.needed_follower_without_space(&state.settings)
         {
             return result.reject_for_space(follower);
         }
-        if let Err(error) = writable(partition, &state, self.acks) {
+        if let Err(error) = partition.writable(&state, self.acks) {
             result.error = error;
             return;
         }
@@ -475,8 +466,9 @@ impl Appending<'_> {
         }
 
         let producer_args = ProducerArgs { origin: AppendOrigin::Client, guard: self.guard };
-        let info = match partition.append_as_leader(&mut state, records, producer_args, now_ms) {
-            Ok(info) => info,
+        let appended = partition.append_as_leader(&mut state, records, producer_args, now_ms);
+        let Appended { info, wakes_followers } = match appended {
+            Ok(appended) => appended,
             Err(error) => {
                 drop(state);
                 result.error = ctx.replicas.append_failed(partition, &error);
@@ -485,26 +477,8 @@ impl Appending<'_> {
             }
         };
 
-        // Count the appended bytes against the free disk space. If followers in the ISR have no space for the
-        // new records, propose to the controller that they leave the ISR. Otherwise one of them could be
-        // elected leader without those records.
         reserve.record_write(info.bytes);
-        if let Some(proposal) = partition.shrink_isr_for_space(&mut state) {
-            ctx.replicas.propose_isr(proposal);
-        }
-
-        // Start waiting for the commit (acks=all) or the sync (acks=1) while the partition is still locked,
-        // so that no commit or leader change is missed.
-        let end = info.last_offset + 1;
-        result.ack = match self.acks {
-            -1 => partition.await_commit(&state, end, &mut self.ack),
-            1 => partition.await_sync(&state, end, &mut self.ack),
-            _ => None,
-        };
-
-        self.waits_for_followers |=
-            self.acks == -1 && result.ack.is_some() && (state.isr.len() > 1 || !state.needs_sync());
-        let wakes_followers = state.must_wake_followers();
+        result.ack = partition.await_write(&state, self.acks, info.last_offset + 1, &mut self.ack);
         drop(state);
 
         // Remember that this partition has waiting fetches. The connection wakes them later, so that
@@ -519,11 +493,6 @@ impl Appending<'_> {
         result.base_offset = info.first_offset;
         result.log_append_time = info.log_append_time;
         result.log_start_offset = info.log_start_offset;
-
-        // If the append rolled a new segment, sync the finished one in the background.
-        if let Some(rolled_at) = info.rolled_at {
-            ctx.replicas.flush_later(partition, rolled_at);
-        }
     }
 }
 

@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use crate::metadata_cache::GROUP_METADATA_TOPIC;
 use crate::replica::dir_state::DirState;
-use crate::replica::partition::Role;
+use crate::replica::rules::Role;
 use crate::server::BrokerService;
 
 impl BrokerService {

@@ -1,11 +1,8 @@
-//! Produce requests with acks=all that are waiting for their records to be committed.
+//! The writes that are waiting for their records to be committed or synced.
 //!
-//! A batch's result is stored as soon as the high watermark passes the batch or the leadership ends. It would
-//! be too late to compute the result when the response is sent: by then the broker may have lost and regained
-//! the leadership, and the log may have other records at the same offsets.
-//!
-//! Each partition has a second queue of the same type for batches that wait only for an fsync, as with acks=1
-//! and `flush.messages`. That queue compares offsets with the synced offset instead of the high watermark.
+//! A batch's result is stored as soon as its wait ends. It would be too late to compute the result when the
+//! response is sent: by then the broker may have lost and regained the leadership, and the log may have other
+//! records at the same offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +12,7 @@ use parking_lot::Mutex;
 use protocol::ErrorCode;
 use smallvec::SmallVec;
 use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 /// The results of the batches of one Produce request, which are filled in as the batches are committed or
 /// fail.
@@ -30,6 +28,8 @@ struct BatchResults {
     by_index: SmallVec<Option<ErrorCode>, 4>,
     /// The number of batches that have no result yet.
     pending: usize,
+    /// Whether the request's timeout applies to any batch.
+    times_out: bool,
 }
 
 impl PendingAck {
@@ -40,8 +40,19 @@ impl PendingAck {
         }
     }
 
-    fn add(&self) -> usize {
+    /// Like [`PendingAck::completed`], but gives up at the deadline if a timeout applies to any batch.
+    pub(crate) async fn completed_or_late(&self, deadline: Instant) {
+        let times_out = self.results.lock().times_out;
+        if times_out {
+            let _ = timeout_at(deadline, self.completed()).await;
+        } else {
+            self.completed().await;
+        }
+    }
+
+    fn add(&self, times_out: bool) -> usize {
         let mut results = self.results.lock();
+        results.times_out |= times_out;
         results.by_index.push(None);
         results.pending += 1;
         results.by_index.len() - 1
@@ -72,15 +83,15 @@ pub(crate) struct AckQueue {
 #[derive(Debug, Default)]
 struct Waiting {
     next: u64,
-    /// The key is the high watermark at which the batch is committed, plus a sequence number that keeps the
+    /// The key is the offset that the batch waits for, plus a sequence number that keeps the
     /// keys unique. The value is the request and the index of the batch in it.
     batches: BTreeMap<(i64, u64), (Arc<PendingAck>, usize)>,
 }
 
 impl AckQueue {
-    /// Adds a batch. It is committed when the high watermark reaches `offset`.
-    pub(crate) fn add(self: &Arc<Self>, offset: i64, ack: &Arc<PendingAck>) -> AckEntry {
-        let index = ack.add();
+    /// Adds a batch. It is complete when `offset` is reached.
+    pub(crate) fn add(self: &Arc<Self>, offset: i64, times_out: bool, ack: &Arc<PendingAck>) -> AckEntry {
+        let index = ack.add(times_out);
 
         let mut waiting = self.waiting.lock();
         let key = (offset, waiting.next);
@@ -91,8 +102,8 @@ impl AckQueue {
         AckEntry { queue: self.clone(), key, ack: ack.clone(), index }
     }
 
-    /// Completes the batches that a high watermark of `offset` commits.
-    pub(crate) fn committed(&self, offset: i64) {
+    /// Completes the batches that wait for `offset` or a lower one.
+    pub(crate) fn reached(&self, offset: i64) {
         if self.len.load(Ordering::Acquire) > 0 {
             self.complete(offset, ErrorCode::NONE);
         }
@@ -155,15 +166,16 @@ mod tests {
     fn produce_result_of_a_batch_is_not_changed_by_later_leader_changes() {
         let (slow, moving) = (Arc::new(AckQueue::default()), Arc::new(AckQueue::default()));
         let ack = Arc::new(PendingAck::default());
-        let (first, second, third) = (slow.add(5, &ack), moving.add(7, &ack), moving.add(9, &ack));
-        moving.committed(8);
+        let (first, second, third) =
+            (slow.add(5, true, &ack), moving.add(7, true, &ack), moving.add(9, true, &ack));
+        moving.reached(8);
         assert_eq!((second.result(), third.result()), (Some(ErrorCode::NONE), None));
         // While the first partition still waits, the second one loses its
         // leadership and gets it back. Its offsets then belong to other records.
         moving.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        moving.committed(20);
+        moving.reached(20);
         assert!(!is_settled(&ack));
-        slow.committed(5);
+        slow.reached(5);
         assert!(is_settled(&ack));
         let verdicts = [&first, &second, &third].map(|entry| entry.result());
         assert_eq!(
@@ -176,13 +188,13 @@ mod tests {
     fn dropped_request_is_removed_from_the_queue() {
         let queue = Arc::new(AckQueue::default());
         let (early, late) = (Arc::new(PendingAck::default()), Arc::new(PendingAck::default()));
-        let places = [queue.add(3, &early), queue.add(3, &late)];
+        let places = [queue.add(3, true, &early), queue.add(3, true, &late)];
         assert_eq!(queue.len.load(Ordering::Relaxed), 2);
         let [first, second] = places;
         drop(first);
-        queue.committed(2);
+        queue.reached(2);
         assert_eq!((second.result(), queue.len.load(Ordering::Relaxed)), (None, 1));
-        queue.committed(3);
+        queue.reached(3);
         assert!(is_settled(&late) && !is_settled(&early));
         assert_eq!(queue.len.load(Ordering::Relaxed), 0);
     }

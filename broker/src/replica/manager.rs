@@ -52,8 +52,9 @@ use self::older_metadata::Announcement;
 use self::settings::SettingsOfTopics;
 use self::stall_probe::StallProbe;
 use self::stray_folders::Strays;
-use self::task_channels::TaskSenders;
-pub(crate) use self::task_channels::{DirAssignment, FlushRequest, Removal, TaskReceivers, channels};
+pub(crate) use self::task_channels::{
+    DirAssignment, FlushRequest, Removal, TaskReceivers, TaskSenders, channels,
+};
 use self::unavailable::Unavailable;
 pub(crate) use self::unclaimed::UnclaimedLog;
 use self::unopened::Unopened;
@@ -67,7 +68,7 @@ use crate::replica::dir_state::NameClash;
 use crate::replica::followed_leader::FollowRequest;
 use crate::replica::leader_contacts::LeaderContacts;
 use crate::replica::overtaking::RejectedBatches;
-use crate::replica::partition::{FoundLog, NodeShared, Partition, PartitionState, ReplicaSet};
+use crate::replica::partition::{FoundLog, NodeShared, Partition, ReplicaSet};
 use crate::replica::reserve::Reserve;
 use crate::replica::stale_markers::MarkerConnections;
 use crate::replica::stall_detector::StallDetector;
@@ -126,7 +127,7 @@ pub(crate) struct ReplicaManager {
     shared: NodeShared,
     pub(super) settings: Arc<SettingsSource>,
     checkpoints: Checkpoints,
-    pub(super) task_senders: TaskSenders,
+    pub(super) task_senders: Arc<TaskSenders>,
     /// The future logs that were found on disk at startup. Each is the partial copy from an interrupted move
     /// between directories.
     pub(super) future_logs: Mutex<HashMap<TopicPartition, ClosedLog>>,
@@ -220,7 +221,7 @@ impl ReplicaManager {
             checkpoints,
             latest_attempt: AtomicU64::new(0),
             changes: Mutex::default(),
-            task_senders,
+            task_senders: Arc::new(task_senders),
             elsewhere: Traffic::default(),
             rejected_batches: RejectedBatches::default(),
             used_producer_ids: watch::Sender::default(),
@@ -237,15 +238,6 @@ impl ReplicaManager {
     /// The reserved space of the replica's log directory.
     pub(crate) fn reserve_of(&self, partition: &Partition) -> &Reserve {
         &self.dirs[partition.log_dir()].reserve
-    }
-
-    /// Called when a leader has rejected a write for lack of disk space. Proposes moving the leadership to a
-    /// follower, if the followers can accept writes without this replica.
-    #[cold]
-    pub(crate) fn propose_handover(&self, partition: &Arc<Partition>, state: &mut PartitionState) {
-        if let Some(proposal) = partition.handover(state) {
-            self.propose_isr(proposal);
-        }
     }
 
     /// The detector that tracks which log directories are stalled.

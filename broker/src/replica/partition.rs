@@ -1,103 +1,60 @@
 //! One replica of a partition on this node: its log, its role, and the requests that wait for it.
 //!
-//! One lock protects the log, the role and the epochs, because they change together. It is held briefly, and
-//! never across an await. The high watermark and the log end offset can also be read without it.
+//! This is the shell around the replica's [rules](super::rules). It has the lock, the log and the queues, and
+//! [`effects`] carries out what the rules decide.
 //!
-//! Invariants:
-//! - log start <= last stable offset <= high watermark <= log end.
-//! - Only a leader appends for clients.
-//! - A leader advances its high watermark only while the ISR has at least `min.insync.replicas` members
-//!   (KIP-966).
-//! - A leader never advances its high watermark past records that are waiting for an fsync ([`syncing`]).
+//! One lock protects the log and the rules' state, because they change together. It is held briefly, and never
+//! across an await. The high watermark and the log end offset can also be read without it.
 //!
-//! Debug builds, which include the simulation, check the order of the offsets after each append, truncation
-//! and change of role ([`Partition::debug_check_offsets`]). Offline replicas are not checked, because the
-//! failed disk operation may have left their offsets inconsistent.
+//! Invariant: log start <= last stable offset <= high watermark <= log end. Debug builds, which include the
+//! simulation, check that after each input. Offline replicas are not checked, because the failed disk operation
+//! may have left their offsets inconsistent.
 
 mod activity;
+mod effects;
 mod following;
 mod injected_faults;
-mod isr;
 mod lock;
 mod reading;
-mod recovering;
 mod repair;
 mod roles;
 mod set;
 mod syncing;
+mod writing;
 
-use std::io;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use net::monotonic_ms;
 use parking_lot::{Condvar, Mutex};
-use protocol::ErrorCode;
-use protocol::batch::BatchHeader;
-use smallvec::SmallVec;
-use storage::{
-    AppendArgs, AppendError, AppendInfo, AppendOrigin, Log, LogSlice, ProducerArgs, ReadError, StorageError,
-    TopicPartition,
-};
+use storage::{Log, LogSlice, ReadError, StorageError, TopicPartition};
 use uuid::Uuid;
 
-use self::activity::{Activity, Membership};
-use self::syncing::SyncState;
+use self::activity::{Activity, TaskHandles};
 use crate::config::TopicSettings;
 use crate::metadata_cache::MetadataCache;
-use crate::metrics::{Flow, Traffic};
-use crate::replica::acks::{AckEntry, AckQueue, PendingAck};
-use crate::replica::leader::Leadership;
+use crate::metrics::Traffic;
+use crate::replica::acks::AckQueue;
 use crate::replica::loss::Loss;
+use crate::replica::rules::{Input, LogView, Replica};
 use crate::replica::stall_detector::StallDetector;
 use crate::replica::waiters::Waiters;
 
+pub(crate) use effects::IsrProposal;
 pub(crate) use following::{LeaderOffsets, Truncation, append_copied};
-pub(crate) use isr::{CommittedIsr, IsrProposal};
 pub(crate) use lock::{Locked, LockedLog};
 pub(crate) use reading::Reader;
-pub(crate) use recovering::{Recovery, RecoveryStep};
 pub(crate) use repair::Repair;
-pub(crate) use roles::Applied;
+pub(crate) use roles::RecoveryStep;
 pub(crate) use set::ReplicaSet;
-pub(crate) use syncing::NextSync;
+pub(crate) use writing::Appended;
 
-/// The role of this replica.
-#[derive(Debug)]
-pub(crate) enum Role {
-    /// The role is not known yet, or the partition has no leader.
-    None,
-    Leader(Leadership),
-    /// The replica was elected, but does not serve clients until it knows that no other replica has more
-    /// records.
-    Recovering(Recovery),
-    Follower,
-}
-
-/// A list of broker ids. Up to four are stored without an allocation.
-type Brokers = SmallVec<i32, 4>;
-
-/// The mutable part of a partition.
+/// The mutable part of a partition. It gives read access to the fields of [`Replica`].
 pub(crate) struct PartitionState {
     pub(crate) log: Log,
-    pub(crate) role: Role,
-    pub(crate) leader: i32,
-    pub(crate) leader_epoch: i32,
-    pub(crate) partition_epoch: i32,
-    pub(crate) isr: Brokers,
-    /// Whether the controller may elect this replica: it is in the ISR or is an eligible leader replica.
-    may_be_elected: bool,
-    /// Whether a reassignment is adding this replica.
-    is_being_added: bool,
-    /// Whether a reassignment is still copying the partition to this replica. It is set if the replica is
-    /// outside the ISR during a reassignment, and cleared when the replica joins the ISR.
-    ///
-    /// This differs from `is_being_added` if the reassignment is given a new target before the replica has
-    /// caught up. The metadata then lists the replica as an original one instead of one being added, and the
-    /// reassignment can complete without it. `is_copy` stays set in that case.
-    pub(crate) is_copy: bool,
-    pub(crate) replicas: Brokers,
+    replica: Replica,
     pub(crate) settings: Arc<TopicSettings>,
     /// The number of truncations so far. Code that reads records without the lock compares this before and
     /// after the read, to detect that the records may have been truncated meanwhile.
@@ -107,18 +64,6 @@ pub(crate) struct PartitionState {
     pub(crate) last_matched_epoch: i32,
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
-    sync: SyncState,
-    /// The offset up to which the log must be synced because of fetched tombstones or transaction markers
-    /// that the cleaner may remove soon ([`syncing`]). It is the end of the last batch that contains any.
-    expiring_end: i64,
-    /// Whether the first records of each leader epoch must be synced ([`syncing`]).
-    syncs_epochs: bool,
-    /// The records that the log may have lost. Cleared when the replica leads, or has caught up as a
-    /// follower.
-    loss: Loss,
-    /// Whether this follower has caught up and rejoined the ISR after losing records. The flag is reset when
-    /// `loss` is cleared.
-    has_rejoined: bool,
     /// How many times the log was truncated to repair a hole, which is a range of missing or damaged records
     /// ([`repair`]).
     pub(crate) repairs: u32,
@@ -185,19 +130,18 @@ pub(crate) struct Partition {
     /// The base offset of the last segment whose corruption was logged. -1 if there was none.
     logged_damage: AtomicI64,
     pub(crate) waiters: Arc<Waiters>,
-    acks: Arc<AckQueue>,
-    /// The Produce requests with acks=1 and the replica fetchers that are waiting for an fsync. Unlike the
-    /// entries of `acks`, they do not wait for replication.
-    sync_acks: Arc<AckQueue>,
+    /// The writes that wait for the high watermark.
+    awaiting_commit: Arc<AckQueue>,
+    /// The writes and the replica fetchers that wait only for a sync.
+    awaiting_sync: Arc<AckQueue>,
     /// Ends the wait of a sync for more appends ([`Partition::linger`]).
     enough_appends: Condvar,
     /// The replica's traffic counters, such as bytes in and messages in.
     pub(crate) traffic: Traffic,
     /// Called after each change of the high watermark. Set only for the topics of coordinators.
     on_commit: OnceLock<OnCommit>,
-    /// Lets the replica add itself to the set of active replicas and to the sync queue. Set when the node
-    /// begins to host the replica.
-    membership: OnceLock<Membership>,
+    /// Set when the node begins to host the replica.
+    handles: OnceLock<TaskHandles>,
 }
 
 type OnCommit = Box<dyn Fn(i64) + Send + Sync>;
@@ -232,7 +176,7 @@ impl Partition {
 
         // The checkpoint is written only periodically, so its high watermark may be outside the log.
         let high_watermark = high_watermark.clamp(log.log_start_offset(), log.log_end_offset());
-        let flushed_at_ms = monotonic_ms();
+        let replica = Replica::new(shared.node_id, high_watermark, loss);
 
         Self {
             name,
@@ -254,35 +198,22 @@ impl Partition {
             logged_damage: AtomicI64::new(-1),
             state: Mutex::new(PartitionState {
                 log,
-                role: Role::None,
-                leader: -1,
-                leader_epoch: -1,
-                partition_epoch: -1,
-                isr: Brokers::new(),
-                may_be_elected: false,
-                is_being_added: false,
-                is_copy: false,
-                replicas: Brokers::new(),
+                replica,
                 settings,
                 truncations: 0,
                 last_matched_epoch: -1,
-                flushed_at_ms,
-                sync: SyncState::default(),
-                expiring_end: 0,
-                syncs_epochs: false,
-                loss,
-                has_rejoined: false,
+                flushed_at_ms: monotonic_ms(),
                 repairs: 0,
                 unreported_commit: None,
                 activity: Activity::Used,
             }),
             waiters: Arc::new(Waiters::default()),
-            acks: Arc::default(),
-            sync_acks: Arc::default(),
+            awaiting_commit: Arc::default(),
+            awaiting_sync: Arc::default(),
             enough_appends: Condvar::new(),
             traffic: Traffic::default(),
             on_commit: OnceLock::new(),
-            membership: OnceLock::new(),
+            handles: OnceLock::new(),
         }
     }
 
@@ -322,33 +253,6 @@ impl Partition {
         let _ = self.on_commit.set(Box::new(on_commit));
     }
 
-    /// Takes the replica out of service, because its directory has failed.
-    pub(crate) fn set_offline(&self) {
-        self.offline.store(true, Ordering::Release);
-        self.fail_acks(ErrorCode::KAFKA_STORAGE_ERROR);
-        self.waiters.wake_all();
-    }
-
-    /// Marks the replica as deleted from this node.
-    ///
-    /// This also removes the replica's role, but not if its directory is stalled. To be sure that appends
-    /// have stopped, the caller must call [`Partition::lose_role`] before it removes the files.
-    ///
-    /// Delayed requests are not completed here. That happens once the deletion is visible in the metadata
-    /// cache ([`Partition::complete_delayed_requests`]).
-    pub(crate) fn mark_deleted(&self) {
-        self.is_marked_deleted.store(true, Ordering::Release);
-        if let Some(mut state) = self.lock_unless_stalled() {
-            state.role = Role::None;
-        }
-    }
-
-    /// Completes all delayed requests of a deleted replica.
-    pub(crate) fn complete_delayed_requests(&self) {
-        self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        self.waiters.wake_all();
-    }
-
     /// Whether the replica was deleted from this node. If so, an IO error on its files is not a disk failure.
     pub(crate) fn is_deleted(&self) -> bool {
         self.is_marked_deleted.load(Ordering::Acquire)
@@ -359,21 +263,6 @@ impl Partition {
     /// log.
     pub(crate) fn is_new_damage(&self, segment: i64) -> bool {
         self.logged_damage.swap(segment, Ordering::Relaxed) != segment
-    }
-
-    /// Gives up the role, fails pending acknowledgements, and wakes all delayed requests.
-    pub(crate) fn resign(&self) {
-        self.lose_role();
-        self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        self.waiters.wake_all();
-    }
-
-    /// Gives up the leader or follower role, which stops appends. Does nothing if the lock's holder is hung
-    /// on a failed disk, because nobody can append then anyway.
-    pub(crate) fn lose_role(&self) {
-        if let Ok(mut state) = self.lock_unless_offline() {
-            state.role = Role::None;
-        }
     }
 
     /// Whether the replica's log directory has failed.
@@ -393,130 +282,6 @@ impl Partition {
         self.commit();
     }
 
-    /// Appends validated batches as the leader, and advances the high watermark if possible.
-    ///
-    /// This does not wake delayed fetches. That must happen after the partition's lock has been released,
-    /// normally with [`Waiters::appended`]. Produce instead wakes them in `BrokerService::turn_ended`, once
-    /// the connection has handled its buffered requests.
-    pub(crate) fn append_as_leader(
-        &self,
-        state: &mut Locked<'_>,
-        records: &mut [u8],
-        by: impl Into<ProducerArgs>,
-        now_ms: i64,
-    ) -> Result<AppendInfo, AppendError> {
-        debug_assert!(state.is_leader(), "{}: only a leader appends for clients", self.name);
-        let ProducerArgs { origin, guard } = by.into();
-        let args = AppendArgs { leader_epoch: state.leader_epoch, now_ms, origin, guard };
-        let is_marker = origin != AppendOrigin::Client
-            && BatchHeader::parse(records).is_ok_and(|header| header.is_control());
-
-        self.before_write()?;
-        state.prepare_append(records, now_ms);
-        let write = || state.log.append_as_leader(records, args);
-        let info = self.shared.stall_detector.write_inside(self.log_dir(), write)?;
-
-        // A duplicate batch from an idempotent producer succeeds without being appended.
-        let has_grown = state.log.log_end_offset() > self.log_end_offset();
-        if has_grown {
-            if let Role::Leader(leadership) = &mut state.role {
-                leadership.appended((!is_marker).then_some(info.last_offset + 1));
-            }
-            self.sync_appended(state);
-        }
-
-        // Fail the append if the directory went offline while the write was blocked. Another replica may be
-        // the leader by now and lack this batch, so the batch must not be acknowledged.
-        if self.is_offline() {
-            let reason = io::Error::other("the log directory was taken offline during the write");
-            return Err(StorageError::of("append to", self.name.to_string())(reason).into());
-        }
-        if !has_grown {
-            return Ok(info);
-        }
-
-        // Publish the new log end offset. If no follower has to acknowledge the batch, it is committed right
-        // here.
-        self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
-        if self.advance_high_watermark(state) {
-            // Report how many bytes have become readable for waiting consumers. That is the size of this
-            // batch only if a client wrote it and there are no followers. Otherwise the number is unknown: a
-            // transaction marker, for example, makes earlier records readable too.
-            let is_size_known = state.replicas.len() <= 1 && origin == AppendOrigin::Client;
-            self.waiters.readable_soon(if is_size_known { info.bytes as i64 } else { i64::MAX });
-        }
-
-        // These counters may be updated only under the partition's lock.
-        self.traffic.add_locked(Flow::BytesIn, info.bytes as u64);
-        let messages = info.last_offset - info.first_offset + 1;
-        self.traffic.add_locked(Flow::MessagesIn, messages.cast_unsigned());
-
-        self.debug_check_offsets(state);
-        Ok(info)
-    }
-
-    /// Makes `ack` wait until the high watermark reaches `offset`, the end of a batch that was just appended.
-    /// Returns `None` if the high watermark is there already.
-    ///
-    /// `_appended` is not used. It only proves that the caller still holds the partition's lock.
-    pub(crate) fn await_commit(
-        &self,
-        _appended: &PartitionState,
-        offset: i64,
-        ack: &mut Option<Arc<PendingAck>>,
-    ) -> Option<AckEntry> {
-        (self.high_watermark() < offset).then(|| self.enqueue(&self.acks, offset, ack))
-    }
-
-    fn enqueue(&self, queue: &Arc<AckQueue>, offset: i64, ack: &mut Option<Arc<PendingAck>>) -> AckEntry {
-        let entry = queue.add(offset, ack.get_or_insert_default());
-
-        // Check for an offline replica after adding the entry. `set_offline` does not take the partition's
-        // lock, so it may have failed all entries just before this one was added.
-        if self.is_offline() {
-            self.fail_acks(ErrorCode::KAFKA_STORAGE_ERROR);
-        }
-        entry
-    }
-
-    /// Advances a leader's high watermark as far as the followers' log end offsets allow. Returns whether it
-    /// has moved.
-    fn advance_high_watermark(&self, state: &mut PartitionState) -> bool {
-        let min_isr = state.min_isr();
-        let Role::Leader(leadership) = &state.role else { return false };
-
-        // The high watermark does not advance while the ISR is smaller than `min.insync.replicas`, not even
-        // for records written with acks=1 (KIP-966).
-        if state.isr.len() < min_isr {
-            return false;
-        }
-
-        let leader_end = state.log.log_end_offset();
-        let replicated = if state.replicas.len() == 1 {
-            // Without followers, there is no need to pay for reading the clock.
-            leader_end
-        } else {
-            let now_ms = monotonic_ms();
-            let lag_max_ms = state.settings.replica_lag_max_ms;
-            let may_join = |id, epoch| self.may_join_isr(id, epoch);
-            leadership.compute_high_watermark(&state.isr, leader_end, now_ms, lag_max_ms, may_join)
-        };
-
-        // Stop at records that are waiting for an fsync, and never move backwards.
-        let committed = replicated.min(state.sync_limit());
-        if committed <= self.high_watermark() {
-            return false;
-        }
-
-        // Complete the waiting acks=all batches now. The `on_commit` callback must wait until the lock is
-        // released.
-        self.high_watermark.store(committed, Ordering::Release);
-        state.log.set_high_watermark(committed);
-        self.acks.committed(committed);
-        state.unreported_commit = Some(committed);
-        true
-    }
-
     /// Applies the latest topic settings, and tries to advance the high watermark. A change of the live
     /// brokers or of `min.insync.replicas` may have made that possible.
     ///
@@ -530,19 +295,14 @@ impl Partition {
             state.settings = settings;
         }
 
-        // Do not mark the replica as active. An idle replica has no uncommitted records, so `try_commit` does
-        // not change its offsets.
-        self.try_commit(state.without_activating());
+        // Do not mark the replica as active. An idle replica has no uncommitted records, so its offsets stay.
+        self.step(state.without_activating(), Input::Changed);
     }
 
-    /// Tries to advance the high watermark over records that were appended earlier. If the high watermark
-    /// moves, this wakes the delayed fetches.
-    fn try_commit(&self, state: &mut PartitionState) {
-        // A change of role or of `flush.messages` may have made a sync necessary.
-        self.request_sync(state);
-
-        if self.advance_high_watermark(state) {
-            self.waiters.readable(i64::MAX);
+    /// Proposes an ISR without the followers that lag.
+    pub(crate) fn check_lag(&self) {
+        if let Some(mut state) = self.lock_unless_stalled().filter(|_| !self.is_offline()) {
+            self.step(state.without_activating(), Input::LagCheck);
         }
     }
 
@@ -554,19 +314,6 @@ impl Partition {
             last_stable: state.log.first_unstable_offset().map_or(high_watermark, |o| o.min(high_watermark)),
             high_watermark,
             log_end: state.log.log_end_offset(),
-        }
-    }
-
-    /// Asserts the invariants of the offsets, in debug builds.
-    fn debug_check_offsets(&self, state: &PartitionState) {
-        if cfg!(debug_assertions) && !self.is_offline() {
-            let offsets @ Offsets { log_start, last_stable, high_watermark, log_end } = self.offsets(state);
-            debug_assert!(
-                [log_start, last_stable, high_watermark, log_end].is_sorted(),
-                "{}: {offsets:?}",
-                self.name
-            );
-            debug_assert_eq!(self.log_end_offset(), log_end, "{}: the copy of the log end", self.name);
         }
     }
 
@@ -618,9 +365,11 @@ impl Partition {
     }
 }
 
-impl Role {
-    pub(crate) fn is_follower(&self) -> bool {
-        matches!(self, Self::Follower)
+impl Deref for PartitionState {
+    type Target = Replica;
+
+    fn deref(&self) -> &Replica {
+        &self.replica
     }
 }
 
@@ -630,30 +379,19 @@ impl PartitionState {
         recovery_point(&self.log, self.loss, self.may_be_elected)
     }
 
-    /// `min.insync.replicas`, but not more than the number of replicas.
+    /// See [`Replica::required_isr`].
     pub(crate) fn min_isr(&self) -> usize {
-        self.settings.min_insync_replicas().min(self.replicas.len().max(1))
+        self.required_isr(&self.settings)
     }
 
-    /// Whether this node leads the partition.
-    pub(crate) fn is_leader(&self) -> bool {
-        matches!(self.role, Role::Leader(_))
+    /// See [`Replica::must_sync`].
+    pub(crate) fn needs_sync(&self) -> bool {
+        self.must_sync(&self.view())
     }
 
-    /// Whether this node leads the partition, or will lead it after its recovery.
-    pub(crate) fn is_elected(&self) -> bool {
-        matches!(self.role, Role::Leader(_) | Role::Recovering(_))
-    }
-
-    /// Checks the leader epoch that a client has sent. An epoch of -1 skips the check (KIP-320).
-    pub(crate) fn check_epoch(&self, current_leader_epoch: i32) -> Result<(), ErrorCode> {
-        if current_leader_epoch == -1 || current_leader_epoch == self.leader_epoch {
-            Ok(())
-        } else if current_leader_epoch < self.leader_epoch {
-            Err(ErrorCode::FENCED_LEADER_EPOCH)
-        } else {
-            Err(ErrorCode::UNKNOWN_LEADER_EPOCH)
-        }
+    /// The log, as the rules see it.
+    pub(crate) fn view(&self) -> LogView<'_> {
+        effects::view(&self.log, &self.settings)
     }
 }
 
@@ -683,9 +421,12 @@ impl Offsets {
 #[cfg(test)]
 pub(crate) mod tests {
     use metadata::partition::PartitionRegistration;
+    use protocol::ErrorCode;
+    use storage::{AppendError, AppendOrigin};
 
     use super::*;
     use crate::config::{BrokerConfig, SettingsSource};
+    use crate::replica::rules::{Acks, Applied};
 
     /// The settings of node 1. It does not sync, because these tests run no sync task.
     pub(crate) fn settings_source() -> SettingsSource {
@@ -740,7 +481,7 @@ pub(crate) mod tests {
         partition
     }
 
-    pub(crate) fn append(partition: &Partition, state: &mut Locked<'_>) -> Result<AppendInfo, AppendError> {
+    pub(crate) fn append(partition: &Partition, state: &mut Locked<'_>) -> Result<Appended, AppendError> {
         let mut batch = protocol::batch::BatchBuilder::new(0);
         batch.push_pair(0, None, Some(b"v"));
         partition.append_as_leader(state, &mut batch.build(), AppendOrigin::Client, 0)
@@ -752,15 +493,15 @@ pub(crate) mod tests {
         let partition = partition(&dir.path().join("t-0"), 1);
         let produce = || {
             let mut state = partition.lock();
-            let end = append(&partition, &mut state).unwrap().last_offset + 1;
-            partition.await_sync(&state, end, &mut None).unwrap()
+            let end = append(&partition, &mut state).unwrap().info.last_offset + 1;
+            partition.await_write(&state, Acks::Leader, end, &mut None).unwrap()
         };
         let early = produce();
         let job = partition.lock().log.prepare_flush(i64::MAX).unwrap().unwrap();
         let late = produce();
         assert_eq!((partition.high_watermark(), early.result()), (0, None));
         partition.lock().log.complete_flush(job, Ok(())).unwrap();
-        assert_ne!(partition.end_sync(1, std::time::Duration::ZERO), NextSync::None);
+        partition.notify(Input::Synced(std::time::Duration::ZERO));
         assert_eq!((partition.high_watermark(), early.result()), (1, Some(ErrorCode::NONE)));
         partition.resign();
         assert_eq!(late.result(), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));

@@ -22,7 +22,11 @@
 //!
 //! Source: KIP-704 defines the "recovering" state, but not what a leader does in it.
 
+use std::ops::Range;
+
 use storage::Log;
+
+use crate::replica::loss::Loss;
 
 /// How long a recovering leader waits for the fetch of a replica whose broker is alive. If the leader knows
 /// that its own log is missing records, it waits this long for the replicas on dead brokers too.
@@ -51,14 +55,6 @@ pub(crate) struct OwnLog<'a> {
 }
 
 impl OwnLog<'_> {
-    pub(crate) fn missing(&self) -> MissingRecords {
-        match self.lost_from {
-            None => MissingRecords::Nothing,
-            Some(_) if self.log.log_end_offset() > self.log.log_start_offset() => MissingRecords::Some,
-            Some(_) => MissingRecords::Everything,
-        }
-    }
-
     /// Whether the leader's log lacks records that may be committed. The caller has found a follower whose
     /// log ends at `offset` in `epoch`, which is later than the last epoch in the leader's log.
     fn lacks_epoch(&self, epoch: i32, offset: i64) -> bool {
@@ -157,6 +153,17 @@ pub(crate) enum MissingRecords {
     Nothing,
     Some,
     Everything,
+}
+
+impl MissingRecords {
+    /// For a log with these offsets.
+    pub(crate) fn of(loss: Loss, log: Range<i64>) -> Self {
+        match (loss.is_known(), log.is_empty()) {
+            (false, _) => Self::Nothing,
+            (true, false) => Self::Some,
+            (true, true) => Self::Everything,
+        }
+    }
 }
 
 /// The next step of the leader.
@@ -352,14 +359,9 @@ mod tests {
 
     #[test]
     fn leader_has_lost_everything_only_if_its_log_is_empty_after_a_loss() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut log = log(&dir.path().join("t-0"));
-        let missing = |log: &Log, lost_from| OwnLog { log, lost_from, was_last_in_sync: false }.missing();
-        assert_eq!(missing(&log, Some(20)), MissingRecords::Some);
-
-        log.truncate_fully_and_start_at(20).unwrap().remove().unwrap();
-        assert_eq!(missing(&log, Some(20)), MissingRecords::Everything);
-        assert_eq!(missing(&log, None), MissingRecords::Nothing);
+        assert_eq!(MissingRecords::of(Loss::Tail, 0..20), MissingRecords::Some);
+        assert_eq!(MissingRecords::of(Loss::Tail, 20..20), MissingRecords::Everything);
+        assert_eq!(MissingRecords::of(Loss::Possible, 20..20), MissingRecords::Nothing);
     }
 
     /// A follower that is missing its first records reports offset 0, although it has later ones.

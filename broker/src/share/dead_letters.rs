@@ -35,6 +35,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;
 use crate::replica::partition::ReadBound;
+use crate::replica::rules::Input;
 
 /// The approximate maximum number of bytes that one call of [`DeadLetterQueues::write`] reads or writes.
 const ROUND_BYTES: usize = 1 << 20;
@@ -235,7 +236,7 @@ impl DeadLetterQueues {
         // Dead-letter records must not use the disk's reserved space. The error makes the caller retry.
         if self.replicas.reserve_of(&partition).blocks(queue) {
             if let Some(mut state) = partition.lock_unless_stalled() {
-                self.replicas.propose_handover(&partition, &mut state);
+                partition.step(&mut state, Input::OutOfSpace);
             }
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         }

@@ -1,4 +1,4 @@
-//! Runs the syncs that `flush.messages` requires. The rules are in `replica/partition/syncing.rs`.
+//! Runs the syncs that `flush.messages` requires. The rules are in `replica/rules/syncs.rs`.
 //!
 //! Each log directory has a queue of the partitions that need a sync, and blocking threads that take turns at
 //! it. A thread completes the waiting requests itself, so a synced write changes threads only twice. It ends
@@ -17,8 +17,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::{NextSync, Partition};
-use crate::tasks::maintenance;
+use crate::replica::partition::Partition;
+use crate::replica::rules::{Acks, NextSync};
 
 /// The maximum number of concurrent syncs in one log directory. The file system lets concurrent syncs share
 /// their journal commits and cache flushes.
@@ -80,7 +80,7 @@ pub(crate) async fn wait_for_syncs(replicas: &ReplicaManager) {
     let mut ack = None;
     let wait = |partition: &Arc<Partition>| {
         let state = partition.lock_unless_stalled()?;
-        partition.await_sync(&state, state.log.log_end_offset(), &mut ack)
+        partition.await_write(&state, Acks::Leader, state.log.log_end_offset(), &mut ack)
     };
     let _registrations: Vec<_> =
         replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();
@@ -153,18 +153,12 @@ impl GroupCommit {
             return false;
         }
 
-        let appends = partition.begin_sync();
-        let began = Instant::now();
-        if appends.is_some()
-            && let Err(error) = maintenance::sync_log(&self.replicas, partition, i64::MAX)
-        {
-            partition.fail_acks(error);
+        let Ok(next) = partition.sync_requested(&self.replicas) else {
             std::thread::sleep(RETRY_BACKOFF);
             return true;
-        }
+        };
 
         // If other partitions are queued, this one waits behind them anyway.
-        let next = partition.end_sync(appends.unwrap_or(0), began.elapsed());
         if let NextSync::Linger(timeout) = next
             && self.queues[log_dir].lock().waiting.is_empty()
         {

@@ -20,7 +20,8 @@ use crate::blocking::blocking;
 use crate::clock::millis;
 use crate::cluster::request_queue::Queued;
 use crate::context::Context;
-use crate::replica::partition::{CommittedIsr, IsrProposal};
+use crate::replica::partition::IsrProposal;
+use crate::replica::rules::{CommittedIsr, Input, IsrChange};
 
 /// The number of checks for lagging followers per `replica.lag.time.max.ms`.
 const CHECKS_PER_LAG: i64 = 4;
@@ -36,14 +37,7 @@ pub(crate) async fn watch_lag(ctx: Arc<Context>, cancel: CancellationToken) {
         }
 
         let replicas = ctx.replicas.clone();
-        let shrunk = blocking(move || {
-            replicas.active().iter().filter_map(|partition| partition.shrink_isr()).collect::<Vec<_>>()
-        });
-
-        for proposal in shrunk.await {
-            tracing::info!("{}: shrinking the ISR to {:?}", proposal.partition.name, proposal.isr);
-            ctx.replicas.propose_isr(proposal);
-        }
+        blocking(move || replicas.active().iter().for_each(|partition| partition.check_lag())).await;
     }
 }
 
@@ -58,7 +52,7 @@ impl Queued for IsrProposal {
     fn request(node_id: i32, epoch_of_broker: i64, batch: &[Self]) -> AlterPartitionRequest {
         let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
         for proposal in batch {
-            let isr = proposal.isr.iter().map(|(id, epoch)| {
+            let isr = proposal.change.isr.iter().map(|(id, epoch)| {
                 // Use this broker's current epoch, because it may have registered again since the proposal.
                 let broker_epoch = if *id == node_id { epoch_of_broker } else { *epoch };
                 BrokerState::default().with_broker_id(BrokerId(*id)).with_broker_epoch(broker_epoch)
@@ -66,12 +60,12 @@ impl Queued for IsrProposal {
 
             let data = PartitionData::default()
                 .with_partition_index(proposal.partition.name.partition)
-                .with_leader_epoch(proposal.leader_epoch)
+                .with_leader_epoch(proposal.change.leader_epoch)
                 .with_new_isr_with_epochs(isr.collect())
                 // This is always `Recovered`, because a leader that was elected from outside the ISR proposes
                 // nothing before it has recovered.
                 .with_leader_recovery_state(LeaderRecoveryState::Recovered.code())
-                .with_partition_epoch(proposal.partition_epoch);
+                .with_partition_epoch(proposal.change.partition_epoch);
             topics.entry(proposal.partition.topic_id).or_default().push(data);
         }
 
@@ -112,7 +106,7 @@ impl Queued for IsrProposal {
 /// Passes the controller's result to the partition. Returns false if the proposal must be sent again.
 fn handle_result(proposal: &IsrProposal, result: &PartitionResponse) -> bool {
     let partition = &proposal.partition;
-    let epoch = proposal.leader_epoch;
+    let IsrChange { leader_epoch, partition_epoch, .. } = proposal.change;
     if partition.is_stalled() {
         // The log directory is stalled, so locking the partition could block. Retry later, or drop the
         // proposal if the directory has gone offline.
@@ -125,13 +119,17 @@ fn handle_result(proposal: &IsrProposal, result: &PartitionResponse) -> bool {
                 isr: result.isr.iter().map(|id| id.0).collect(),
                 partition_epoch: result.partition_epoch,
             };
-            partition.handle_isr_response(epoch, proposal.partition_epoch, Some(committed));
+            partition.notify(Input::IsrResponse {
+                leader_epoch,
+                partition_epoch,
+                committed: Some(committed),
+            });
             true
         }
         // The controller rejected the change. The committed ISR stays, and the follower can try to join
         // again.
         ErrorCode::OPERATION_NOT_ATTEMPTED | ErrorCode::INELIGIBLE_REPLICA => {
-            partition.handle_isr_response(epoch, proposal.partition_epoch, None);
+            partition.notify(Input::IsrResponse { leader_epoch, partition_epoch, committed: None });
             true
         }
         // The change was committed. The metadata with the new leader will arrive soon.

@@ -13,7 +13,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::ErrorCode;
 use storage::dirs::{Checkpoint, remove_dir};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
@@ -184,46 +183,8 @@ async fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
 pub(crate) fn flush(replicas: &ReplicaManager, request: &FlushRequest) {
     if !request.partition.is_stalled() {
         // No request waits for the result.
-        let _ = sync_log(replicas, &request.partition, request.up_to);
+        let _ = request.partition.sync_log(replicas, request.up_to);
     }
-}
-
-/// Syncs the log below `up_to`, without holding the partition's lock during the sync. An IO error may take
-/// the directory offline.
-pub(crate) fn sync_log(
-    replicas: &ReplicaManager,
-    partition: &Partition,
-    up_to: i64,
-) -> Result<(), ErrorCode> {
-    let _only_sync = partition.syncing.lock();
-    if partition.is_offline() {
-        // Do not sync an offline log. If an earlier sync has failed, a new one would report success, although
-        // writes were lost.
-        return Err(ErrorCode::KAFKA_STORAGE_ERROR);
-    }
-
-    // Prepare the job under the partition's lock.
-    let (log_dir, syncs_always, job) = {
-        let mut state = partition.lock_unless_offline()?;
-        state.flushed_at_ms = net::monotonic_ms();
-        (partition.log_dir(), state.settings.log.flush_messages == 1, state.log.prepare_flush(up_to))
-    };
-    let failed = |error| replicas.storage_failed_in(log_dir, partition, &error);
-    let Some(job) = job.map_err(failed)? else { return Ok(()) };
-
-    // If the log syncs only now and then, the kernel has probably written most of these bytes already.
-    let dirty_bytes = if syncs_always { job.bytes() } else { 0 };
-
-    // Run the job without the lock, so that appends and reads can continue.
-    let began = std::time::Instant::now();
-    let work = replicas.stall_detector().work_of_size(log_dir, dirty_bytes);
-    let result = job.run_with_progress(|| work.record_progress());
-    drop(work);
-    partition.traffic.flushed(began);
-
-    // Record the result. It has no effect if the replica has moved to another directory in the meantime.
-    let completed = partition.lock_unless_offline()?.log.complete_flush(job, result);
-    completed.map_err(failed)
 }
 
 fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {

@@ -7,6 +7,7 @@ use storage::{ExpiredSegments, PendingDeletion, StorageError};
 use crate::clock;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Locked, Partition};
+use crate::replica::rules::Input;
 
 /// Removes old segments of every log.
 pub(crate) fn apply_to_all(replicas: &ReplicaManager) {
@@ -110,7 +111,7 @@ fn delete(
         // Wake the delayed requests, so that they see the new log start offset. The start of the oldest
         // leader epoch has moved too. If none of its remaining records are synced, the log may need a sync.
         partition.waiters.wake_all();
-        partition.request_sync(&mut state);
+        partition.step(&mut state, Input::Changed);
         if !has_more {
             return Ok(());
         }

@@ -13,7 +13,8 @@
 use crate::api::fetch::read::{Limits, preferred, reader};
 use crate::context::Context;
 use crate::fetch_session::{FetchContext, UnchangedPartition};
-use crate::replica::partition::{Partition, PartitionState, Role};
+use crate::replica::partition::{Partition, PartitionState};
+use crate::replica::rules::{Input, Role};
 use crate::replica::waiters::{IdleRegistration, WaitsFor};
 
 /// Marks partitions as idle, so that later requests of the session skip them. `quiet` lists the partitions
@@ -56,14 +57,11 @@ pub(crate) fn register(
         return None;
     }
 
-    let is_idle = match (&mut state.role, limits.follower) {
-        // For a follower, the partition is idle only if all records are committed and the follower is in the
-        // ISR. Until then, the leader needs its fetches to advance the high watermark or to expand the ISR.
-        (Role::Leader(leadership), Some(follower)) => {
-            let follower_log = request.log_start_offset..offsets.log_end;
-            offsets.high_watermark == offsets.log_end
-                && state.isr.contains(&follower.id)
-                && leadership.set_idle(follower.id, follower_log, &session.last_fetch_ms)
+    let is_idle = match (&state.role, limits.follower) {
+        (Role::Leader(_), Some(follower)) => {
+            let log = request.log_start_offset..offsets.log_end;
+            let input = Input::FollowerIdle { id: follower.id, log, last_fetch_ms: &session.last_fetch_ms };
+            !partition.step(state, input).is_rejected
         }
         // For a consumer with a rack, the partition is idle only once every ISR member has fetched from this
         // leader. Until then, the consumer's preferred read replica may change, because a follower's first

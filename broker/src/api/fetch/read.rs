@@ -10,10 +10,11 @@ use storage::{ColdPart, LogSlice, StorageError};
 use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
 use crate::metrics::Flow;
-use crate::replica::leader::FollowerFetch;
 use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::{Offsets, Partition, PartitionState, ReadBound, Reader, Role};
+use crate::replica::partition::{Offsets, Partition, PartitionState, ReadBound, Reader};
 use crate::replica::reserve::{FETCH_BYTES_WITHOUT_SPACE, MARKER_BYTES};
+use crate::replica::rules::leadership::FollowerFetch;
+use crate::replica::rules::{Input, Role};
 use crate::wire::PartitionKey;
 
 /// The limits of a whole request.
@@ -260,13 +261,14 @@ pub(crate) fn reader(request: &PartitionRequest, limits: &Limits) -> Reader {
 /// Checks whether this replica may serve the request. If this replica is a recovering leader, it first
 /// records the follower's log end offset, because recovery needs that offset even if the request is rejected.
 fn admit(
+    partition: &Partition,
     state: &mut PartitionState,
     request: &PartitionRequest,
     limits: &Limits,
 ) -> Result<Reader, ErrorCode> {
     let reader = reader(request, limits);
     if let Some(follower) = limits.follower.filter(|_| limits.wants_records) {
-        state.record_follower_end(&reader, follower.broker_epoch);
+        partition.record_follower_end(state, &reader, follower.broker_epoch);
     }
     state.check_reader(&reader)?;
     Ok(reader)
@@ -318,7 +320,7 @@ fn read_one(
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
 
-    let reader = admit(&mut state, request, limits)?;
+    let reader = admit(partition, &mut state, request, limits)?;
 
     // Three kinds of result have offsets but no records: a redirect to a preferred read replica, a diverging
     // epoch, and the result for a follower that waits only for the high watermark.
@@ -357,7 +359,7 @@ fn read_one(
     // A follower's fetch can advance the high watermark, so record it before reading the offsets for the
     // response.
     if let Some(follower) = limits.follower.filter(|_| options.pass == ReadPass::First) {
-        record_follower_fetch(ctx, partition, &mut state, request, follower)?;
+        record_follower_fetch(partition, &mut state, request, follower)?;
     }
     result.set_offsets(&partition.offsets(&state));
 
@@ -396,7 +398,7 @@ fn read_one(
     result.owner = (slice.len > 0).then(|| Owner::of(partition, &ctx.replicas));
     result.slice = Some(slice);
     result.to_follower = limits.follower.is_some();
-    result.is_held_back = result.to_follower && state.holds_back_from(request.fetch_offset);
+    result.is_held_back = result.to_follower && state.holds_back(request.fetch_offset, &state.view());
     Ok(result)
 }
 
@@ -424,8 +426,7 @@ fn is_over_the_rate(ctx: &Context) -> bool {
 /// Records a follower's fetch offset. This may advance the high watermark, or propose to the controller that
 /// the follower join the ISR.
 fn record_follower_fetch(
-    ctx: &Context,
-    partition: &Arc<Partition>,
+    partition: &Partition,
     state: &mut PartitionState,
     request: &PartitionRequest,
     follower: FollowerId,
@@ -437,10 +438,8 @@ fn record_follower_fetch(
         broker_epoch: follower.broker_epoch,
         has_space: request.max_bytes != FETCH_BYTES_WITHOUT_SPACE,
     };
-    if let Some(proposal) = partition.follower_fetched(state, fetch)? {
-        ctx.replicas.propose_isr(proposal);
-    }
-    Ok(())
+    let effects = partition.step(state, Input::FollowerFetched(fetch));
+    if effects.is_rejected { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) }
 }
 
 /// The preferred read replica for a consumer. Only the leader selects one.

@@ -36,7 +36,7 @@ use crate::context::Context;
 use crate::replica::acks::{AckEntry, PendingAck};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;
-use crate::replica::partition::Role;
+use crate::replica::rules::Role;
 use crate::replica::stale_markers::MarkerConnection;
 
 /// Fails if the request's connection is too old to be trusted with one of its markers. Closing it makes the

@@ -11,7 +11,8 @@ use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 use crate::dev_hooks::changes::ChangeListener;
-use crate::replica::partition::{LockedLog, Partition, ReadBound, Role};
+use crate::replica::partition::{LockedLog, Partition, ReadBound};
+use crate::replica::rules::Role;
 use crate::server::BrokerService;
 
 /// How long to wait for a new leader to learn which records are committed. Until then, its high watermark may

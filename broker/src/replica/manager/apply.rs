@@ -16,7 +16,8 @@ use super::settings::SettingsOfTopics;
 use super::{ApplyAttempt, DirAssignment, LeadershipChange, ReplicaError, ReplicaManager};
 use crate::config::TopicSettings;
 use crate::replica::followed_leader::FollowRequest;
-use crate::replica::partition::{Applied, FoundLog, Partition};
+use crate::replica::partition::{FoundLog, Partition};
+use crate::replica::rules::{Applied, Input};
 
 impl ReplicaManager {
     /// Updates the replicas to match the metadata. This blocks on file operations.
@@ -136,7 +137,7 @@ impl ReplicaManager {
         }
 
         if is_missing {
-            partition.forget_epochs();
+            partition.notify(Input::Unregistered);
             self.follow(&partition, Applied::Resigned, &local.state);
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
@@ -144,7 +145,7 @@ impl ReplicaManager {
         // If the metadata was restored from a backup and is older than the log, request a higher leader epoch
         // from the controller. The replica neither leads nor follows until the epoch has been raised.
         if let Some(epoch) = self.awaited_epoch(&partition, &local.state) {
-            partition.assume_lost_tail();
+            partition.notify(Input::MetadataRestored);
             self.report_epoch(partition, epoch);
             return Ok(None);
         }

@@ -22,6 +22,7 @@ use uuid::Uuid;
 use super::{ApplyAttempt, DELETE, LeadershipChange, ReplicaManager, random_uuid};
 use crate::replica::followed_leader::FollowRequest;
 use crate::replica::partition::Partition;
+use crate::replica::rules::Input;
 
 /// A partition directory that must be renamed.
 pub(super) enum PendingRename {
@@ -255,7 +256,7 @@ impl ReplicaManager {
         // Remove the replica's role and detach its log. After that, nothing can append to the log or move it
         // to another directory.
         let _operation = self.begin_file_operation(written_dir, [name], attempt);
-        partition.lose_role();
+        partition.notify(Input::Resign);
         if let Ok(mut state) = partition.lock_unless_offline() {
             state.log.detach();
         }

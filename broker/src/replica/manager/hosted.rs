@@ -144,7 +144,7 @@ impl ReplicaManager {
         }
 
         let partition = Arc::new(partition);
-        partition.track_activity(&self.active, &self.task_senders.syncs);
+        partition.attach(&self.active, &self.task_senders);
         self.update_sets(&partition);
 
         self.record_ages(&partition);

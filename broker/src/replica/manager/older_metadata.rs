@@ -29,6 +29,7 @@ use super::load::Loaded;
 use super::{DirState, ReplicaManager};
 use crate::replica::loss::Loss;
 use crate::replica::partition::{FoundLog, IsrProposal, Partition};
+use crate::replica::rules::IsrChange;
 
 /// The number of producer ids in each block that the controller allocates.
 const PRODUCER_ID_BLOCK_SIZE: i64 = 1_000;
@@ -120,12 +121,9 @@ impl ReplicaManager {
     /// `leader_epoch`. This is needed if `leader_epoch` may already have been used, but the metadata has a
     /// lower epoch.
     pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
-        self.propose_isr(IsrProposal {
-            partition,
-            leader_epoch,
-            partition_epoch: -1,
-            isr: vec![(self.node_id, -1)],
-        });
+        let change = IsrChange { leader_epoch, partition_epoch: -1, isr: vec![(self.node_id, -1)] };
+        // The receiver is dropped only at shutdown.
+        let _ = self.task_senders.isr_proposals.send(IsrProposal { partition, change });
     }
 
     /// Allows the signal file of a restore to be removed. Called when the startup has finished, and the

@@ -117,15 +117,4 @@ impl ReplicaManager {
         let _ = self.task_senders.removed.send(Removal::AllNow(done));
         let _ = is_done.await;
     }
-
-    /// Schedules a background sync of the records below `up_to`. The request is dropped if the queue is full.
-    pub(crate) fn flush_later(&self, partition: &Arc<Partition>, up_to: i64) {
-        let _ = self.task_senders.flushes.try_send(FlushRequest { partition: partition.clone(), up_to });
-    }
-
-    /// Sends a new ISR to the controller.
-    pub(crate) fn propose_isr(&self, proposal: IsrProposal) {
-        // The receiver is dropped only at shutdown. The next leader sends its own proposals.
-        let _ = self.task_senders.isr_proposals.send(proposal);
-    }
 }

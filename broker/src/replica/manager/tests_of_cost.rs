@@ -16,8 +16,9 @@ use storage::dirs::{Checkpoint, LogDir};
 use super::load::OPENED_AT_ONCE;
 use super::tests::{apply, id_of_dir, manager, topic};
 use super::*;
-use crate::replica::leader::FollowerFetch;
 use crate::replica::partition::tests::settings_source;
+use crate::replica::rules::Input;
+use crate::replica::rules::leadership::FollowerFetch;
 
 fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap())
@@ -40,7 +41,11 @@ fn append(partition: &Partition) -> i64 {
     let mut batch = BatchBuilder::new(0);
     batch.push_pair(0, None, Some(b"v"));
     let mut state = partition.lock();
-    partition.append_as_leader(&mut state, &mut batch.build(), AppendOrigin::Client, 0).unwrap().first_offset
+    partition
+        .append_as_leader(&mut state, &mut batch.build(), AppendOrigin::Client, 0)
+        .unwrap()
+        .info
+        .first_offset
 }
 
 /// Returns the number of replicas that stay active.
@@ -97,7 +102,7 @@ fn leader_does_not_become_idle_until_its_followers_have_caught_up() {
     for offset in 0..2 {
         assert_eq!(settle(&replicas), 1, "the follower may have to leave the ISR");
         let fetch = FollowerFetch { id: 2, offset, log_start_offset: 0, broker_epoch: -1, has_space: true };
-        partition.follower_fetched(&mut partition.lock(), fetch).unwrap();
+        partition.notify(Input::FollowerFetched(fetch));
         assert_eq!(settle(&replicas), 0);
         append(&partition);
     }

@@ -20,9 +20,10 @@
 use std::sync::{Arc, Weak};
 
 use storage::StorageError;
-use tokio::sync::mpsc::UnboundedSender;
 
-use super::{Partition, PartitionState, ReplicaSet, Role};
+use super::{Partition, PartitionState, ReplicaSet};
+use crate::replica::manager::TaskSenders;
+use crate::replica::rules::Role;
 
 /// A replica with a large active segment takes longer to become idle: it must stay unused for one extra
 /// periodic check per this many bytes of the segment. The reason is that an idle log must reload the
@@ -39,42 +40,38 @@ pub(super) enum Activity {
     Idle,
 }
 
-/// The handles with which a replica adds itself to the active set and to the queue of the sync task.
-pub(super) struct Membership {
+/// The handles with which a replica adds itself to the active set and to the queues of background tasks.
+pub(super) struct TaskHandles {
     active: Arc<ReplicaSet<Partition>>,
-    syncs: UnboundedSender<Arc<Partition>>,
+    senders: Arc<TaskSenders>,
     replica: Weak<Partition>,
 }
 
-impl Membership {
+impl TaskHandles {
     #[cold]
-    pub(super) fn join(&self) {
+    pub(super) fn activate(&self) {
         self.active.set(&self.replica, true);
-    }
-
-    pub(super) fn start_syncs(&self) {
-        if let Some(replica) = self.replica.upgrade() {
-            // The receiver is dropped only at shutdown, which syncs every log anyway.
-            let _ = self.syncs.send(replica);
-        }
     }
 }
 
 impl Partition {
-    /// Adds a new replica to the set `active`. The replica keeps a handle to the set, so that it can add
-    /// itself again when it is used after being idle.
-    pub(crate) fn track_activity(
-        self: &Arc<Self>,
-        active: &Arc<ReplicaSet<Self>>,
-        syncs: &UnboundedSender<Arc<Self>>,
-    ) {
-        self.membership
-            .get_or_init(|| Membership {
-                active: active.clone(),
-                syncs: syncs.clone(),
-                replica: Arc::downgrade(self),
-            })
-            .join();
+    /// Connects a new replica to the background tasks, and adds it to the set `active`.
+    pub(crate) fn attach(self: &Arc<Self>, active: &Arc<ReplicaSet<Self>>, senders: &Arc<TaskSenders>) {
+        let handles = || TaskHandles {
+            active: active.clone(),
+            senders: senders.clone(),
+            replica: Arc::downgrade(self),
+        };
+        self.handles.get_or_init(handles).activate();
+    }
+
+    /// Lets `send` pass this replica to a background task.
+    pub(super) fn send(&self, send: impl FnOnce(&TaskSenders, Arc<Self>)) {
+        if let Some(handles) = self.handles.get()
+            && let Some(replica) = handles.replica.upgrade()
+        {
+            send(&handles.senders, replica);
+        }
     }
 
     /// Runs the periodic check of an active replica, and returns whether it may become idle.
@@ -95,7 +92,7 @@ impl Partition {
             Role::Leader(leadership) => {
                 // Check whether any record is uncommitted, or any member of the maximal ISR is behind.
                 self.high_watermark() < end
-                    || leadership.compute_high_watermark(&state.isr, end, 0, 0, |_, _| false) < end
+                    || leadership.replicated_end(&state.isr, end, 0, 0, |_, _| false) < end
             }
             Role::Recovering(_) => true,
             Role::Follower | Role::None => false,
@@ -114,7 +111,7 @@ impl Partition {
         state.log.release()?;
 
         state.activity = Activity::Idle;
-        if let Some(Membership { active, replica, .. }) = self.membership.get() {
+        if let Some(TaskHandles { active, replica, .. }) = self.handles.get() {
             active.set(replica, false);
         }
         Ok(())

@@ -1,9 +1,6 @@
 //! The follower role: appending the leader's records, and truncating records that the leader does not have.
 //!
 //! Invariants:
-//! - The high watermark is never above the log end offset, and never advances past the high watermark that
-//!   the leader has sent. It may still be above that of a newly elected leader, because only a truncation
-//!   lowers it.
 //! - The log start offset follows the leader's, but never passes the high watermark.
 //! - If a new leader's log starts above this replica's high watermark, the records in between cannot be
 //!   compared with the leader's. They are not served to consumers, and their producer state is discarded.
@@ -16,6 +13,7 @@ use storage::{AppendError, AppendInfo, Log, PendingDeletion, StorageError};
 use super::{Partition, PartitionState};
 use crate::metrics::Flow;
 use crate::replica::loss::Loss;
+use crate::replica::rules::{Input, expiring_end};
 
 /// The leader's offsets in a fetch response.
 #[derive(Clone, Copy, Debug)]
@@ -59,7 +57,7 @@ impl Partition {
         records: &[u8],
         leader: LeaderOffsets,
         now_ms: i64,
-    ) -> Result<Option<AppendInfo>, AppendError> {
+    ) -> Result<(), AppendError> {
         let is_new_leader = state.last_matched_epoch != state.leader_epoch;
         let has_unverified_records = is_new_leader && leader.log_start > self.high_watermark();
         state.last_matched_epoch = state.leader_epoch;
@@ -84,16 +82,12 @@ impl Partition {
 
         // Append the records. If they need a sync, the fetcher does not acknowledge them to the leader until
         // the sync has finished.
-        let mut appended = None;
         if !records.is_empty() {
             self.before_write()?;
             state.log.set_leader_high_watermark(leader.high_watermark);
             let write = || append_copied(&mut state.log, records, now_ms);
-            appended = Some(self.shared.stall_detector.write_inside(self.log_dir(), write)?);
-
-            state.record_expiring(records, now_ms);
-            self.request_sync(state);
-            self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
+            let info = self.shared.stall_detector.write_inside(self.log_dir(), write)?;
+            self.flush_rolled(info.rolled_at);
 
             // This counter may be updated only under the partition's lock.
             self.traffic.add_locked(Flow::ReplicationBytesIn, records.len() as u64);
@@ -102,7 +96,13 @@ impl Partition {
         let lag = leader.high_watermark.saturating_sub(state.log.log_end_offset());
         self.lag.store(lag.max(0), Ordering::Relaxed);
 
-        self.follow_high_watermark(state, leader.high_watermark);
+        let expiring_end =
+            state.settings.log.cleanup_compact.then(|| expiring_end(records, now_ms)).flatten();
+        self.step(state, Input::Copied { leader_high_watermark: leader.high_watermark, expiring_end });
+
+        // Pass the high watermark to the log even if it has not changed. `append_copied` may have restarted
+        // an empty log at a lower offset, which also lowers the high watermark that the log stores.
+        state.log.set_high_watermark(self.high_watermark());
 
         // Adopt the leader's log start offset, but not beyond this replica's high watermark. Later fetches
         // advance it further.
@@ -118,23 +118,7 @@ impl Partition {
             let forget = || state.log.forget_producers_below_start();
             self.shared.stall_detector.write_inside(self.log_dir(), forget)?;
         }
-
-        self.debug_check_offsets(state);
-        Ok(appended)
-    }
-
-    /// Advances the high watermark to the leader's, but not past the end of this log. The leader must have
-    /// confirmed that the two logs do not diverge.
-    pub(crate) fn follow_high_watermark(&self, state: &mut PartitionState, leader_high_watermark: i64) {
-        let committed = leader_high_watermark.min(state.log.log_end_offset());
-        if committed > self.high_watermark() {
-            self.high_watermark.store(committed, Ordering::Release);
-            self.waiters.readable(i64::MAX);
-        }
-
-        // Pass the high watermark to the log even if it has not changed. `append_copied` may have restarted
-        // an empty log at a lower offset, which also lowers the high watermark that the log stores.
-        state.log.set_high_watermark(self.high_watermark());
+        Ok(())
     }
 
     /// How many committed records the replica was missing at its last fetch. 0 if it is not a follower.
@@ -171,22 +155,10 @@ impl Partition {
             self.unwritten_truncations.fetch_add(1, Ordering::AcqRel);
         }
 
-        // If the truncation has removed the hole (the range of missing or damaged records), only the tail of
-        // the log is missing now.
-        if let Loss::Hole(hole) = state.loss
-            && (hole >= state.log.log_end_offset() || matches!(truncation, Truncation::FullyAndStartAt(_)))
-        {
-            state.loss = Loss::Tail;
-            state.repairs += 1;
-        }
-        state.clear_loss_if_rejoined()?;
-
-        // Clamp the high watermark to the truncated log, and make the waiting fetches check their offsets
-        // again.
-        self.high_watermark.store(state.log.set_high_watermark(self.high_watermark()), Ordering::Release);
-        self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
-        self.debug_check_offsets(state);
-        self.waiters.wake_all();
+        let had_hole = state.hole().is_some();
+        let is_full = matches!(truncation, Truncation::FullyAndStartAt(_));
+        self.step_with_files(state, Input::Truncated { is_full })?;
+        state.repairs += u32::from(had_hole && state.hole().is_none());
         Ok(deleted_files)
     }
 }
@@ -218,7 +190,7 @@ mod tests {
         batch.push_pair(0, None, Some(b"v"));
         let mut state = partition.lock();
         let origin = AppendOrigin::Client;
-        let info = partition.append_as_leader(&mut state, &mut batch.build(), origin, 0).unwrap();
+        let info = partition.append_as_leader(&mut state, &mut batch.build(), origin, 0).unwrap().info;
         (info.duplicate, info.first_offset)
     }
 
@@ -314,19 +286,5 @@ mod tests {
         assert_eq!((state.log.log_start_offset(), partition.log_start_on_disk(&state)), (9, 0));
         partition.log_start_written(Some(9));
         assert_eq!(partition.log_start_on_disk(&state), 9);
-    }
-
-    #[test]
-    fn high_watermark_of_a_follower_does_not_pass_its_log_end() {
-        let dir = tempfile::tempdir().unwrap();
-        let partition = partition(&dir.path().join("t-0"), i64::MAX);
-        lead(&partition, 1, 1);
-        assert_eq!(produce(&partition, 7), (false, 0));
-        lead(&partition, 2, 2);
-
-        let leader = LeaderOffsets { high_watermark: 5, log_start: 0 };
-        partition.append_as_follower(&mut partition.lock(), &[], leader, 0).unwrap();
-
-        assert_eq!(partition.high_watermark(), 1);
     }
 }

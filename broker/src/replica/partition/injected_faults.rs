@@ -23,13 +23,6 @@ impl Partition {
         StorageError::of(operation, self.name.to_string())(error)
     }
 
-    /// Whether the replica on broker `id` may join the ISR: its broker is eligible, and fault injection does
-    /// not exclude it. The high watermark waits for a follower outside the ISR only if that follower may
-    /// join.
-    pub(super) fn may_join_isr(&self, id: i32, epoch: i64) -> bool {
-        self.shared.metadata.may_join_isr(id, epoch) && !self.is_kept_out(id)
-    }
-
     /// Whether fault injection has paused this follower. The pause takes effect only once the follower has
     /// left the ISR, because until then the high watermark waits for it.
     pub(crate) fn is_paused(&self) -> bool {

@@ -74,9 +74,9 @@ impl DerefMut for Locked<'_> {
     /// Mutable access marks the replica as active, so the periodic tasks miss no change.
     fn deref_mut(&mut self) -> &mut PartitionState {
         if std::mem::replace(&mut self.state.activity, Activity::Used) == Activity::Idle
-            && let Some(membership) = self.partition.membership.get()
+            && let Some(handles) = self.partition.handles.get()
         {
-            membership.join();
+            handles.activate();
         }
         &mut self.state
     }

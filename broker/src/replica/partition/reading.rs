@@ -6,7 +6,9 @@
 
 use protocol::ErrorCode;
 
-use super::PartitionState;
+use super::{Partition, PartitionState};
+use crate::replica::recovery::{Comparison, LogEnd, OwnLog};
+use crate::replica::rules::{Input, Role};
 
 /// The sender of a fetch, and its position in one partition.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +48,25 @@ impl PartitionState {
         if may_serve { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
+    /// Whether this leader should serve `reader` although it is still recovering. The only such reader is a
+    /// follower that has the records which the leader has lost, but lacks the leader's newest records. That
+    /// follower must fetch the newest records before it can take over the leadership.
+    fn is_catching_up_to_lead(&self, reader: &Reader) -> bool {
+        let end = LogEnd { epoch: reader.last_fetched_epoch, offset: reader.fetch_offset };
+        reader.follower.is_some() && self.compare(end) == Some(Comparison::CanFillHole)
+    }
+
+    /// Compares a follower's log with this one. `None` unless this replica is recovering.
+    fn compare(&self, end: LogEnd) -> Option<Comparison> {
+        let Role::Recovering(recovery) = &self.role else { return None };
+        let lost_from = self.loss.first_offset(self.log.log_end_offset());
+        Some(end.compare(&OwnLog {
+            log: &self.log,
+            lost_from,
+            was_last_in_sync: !recovery.is_marked_recovering,
+        }))
+    }
+
     /// The epoch and the end offset where the reader's log diverges from this log. `None` if it does not
     /// diverge.
     pub(crate) fn diverging(&self, reader: &Reader) -> Result<Option<(i32, i64)>, ErrorCode> {
@@ -65,5 +86,23 @@ impl PartitionState {
             return Ok(None);
         }
         Ok(Some((epoch, end)))
+    }
+}
+
+impl Partition {
+    /// Records where a follower's log ends, if this replica is recovering.
+    pub(crate) fn record_follower_end(&self, state: &mut PartitionState, reader: &Reader, broker_epoch: i64) {
+        let end = match reader.last_fetched_epoch {
+            // The follower reports a leader epoch that does not exist yet, so its log is corrupt. Treat it as
+            // empty.
+            epoch if epoch > state.leader_epoch => LogEnd { epoch: -1, offset: 0 },
+            epoch => LogEnd { epoch, offset: reader.fetch_offset },
+        };
+
+        if let Some(id) = reader.follower.filter(|_| reader.current_leader_epoch == state.leader_epoch)
+            && let Some(comparison) = state.compare(end)
+        {
+            self.step(state, Input::FollowerReported { id, broker_epoch, end, comparison });
+        }
     }
 }

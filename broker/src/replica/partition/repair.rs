@@ -15,7 +15,7 @@ use protocol::batch::batches;
 use storage::StorageError;
 
 use super::{LeaderOffsets, Partition, PartitionState, Truncation};
-use crate::replica::loss::Loss;
+use crate::replica::rules::Input;
 
 /// The action that a follower takes on a hole in its log, which is a range of missing or damaged records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,32 +28,6 @@ pub(crate) enum Repair {
 }
 
 impl PartitionState {
-    /// The first offset that is missing or damaged, if the log has records after it.
-    pub(crate) fn hole(&self) -> Option<i64> {
-        match self.loss {
-            Loss::Hole(offset) => Some(offset),
-            _ => None,
-        }
-    }
-
-    /// Records whether a reassignment is adding this replica.
-    ///
-    /// A leader keeps tombstones and transaction markers only for its assigned replicas. If a compacted log has
-    /// records when this broker learns that it is being added, it may be from before the replica was moved
-    /// away, and may have missed some for good. So all of it counts as a hole.
-    pub(super) fn set_being_added(&mut self, is_being_added: bool) {
-        let is_news = is_being_added && !self.is_being_added;
-        let start = self.log.log_start_offset();
-        if is_news
-            && !self.may_be_elected
-            && self.settings.log.cleanup_compact
-            && start < self.log.log_end_offset()
-        {
-            self.loss = Loss::Hole(start);
-        }
-        self.is_being_added = is_being_added;
-    }
-
     /// Decides how the follower on broker `me` repairs the hole that starts at offset `hole`. `records` is
     /// what the leader has returned for a fetch at that offset.
     pub(crate) fn choose_repair(&self, me: i32, hole: i64, leader: LeaderOffsets, records: &[u8]) -> Repair {
@@ -64,7 +38,7 @@ impl PartitionState {
             return Repair::Wait;
         }
 
-        // See `set_being_added`.
+        // See `Replica::track_reassignment`.
         let is_compacted = self.settings.log.cleanup_compact;
         if is_compacted && hole <= self.log.log_start_offset() && self.is_being_added {
             return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));
@@ -96,16 +70,6 @@ impl PartitionState {
         }
         Repair::Truncate(Truncation::To(hole))
     }
-
-    /// Marks the log as complete again, if the replica has rejoined the ISR and the log has no hole.
-    pub(super) fn clear_loss_if_rejoined(&mut self) -> Result<(), StorageError> {
-        if self.has_rejoined && self.hole().is_none() {
-            self.log.forget_missing()?;
-            self.loss = Loss::None;
-            self.has_rejoined = false;
-        }
-        Ok(())
-    }
 }
 
 impl Partition {
@@ -116,8 +80,7 @@ impl Partition {
             Repair::Wait => Ok(()),
             Repair::Accept => {
                 tracing::warn!("{}: keeping the log, because the leader lacks the same records", self.name);
-                state.loss = Loss::Tail;
-                state.clear_loss_if_rejoined()
+                self.step_with_files(state, Input::HoleAccepted).map(drop)
             }
             Repair::Truncate(truncation) => {
                 self.quarantine_possible_last_copy(state, truncation)?;
@@ -164,5 +127,77 @@ impl Partition {
 
         self.lock_unless_offline()
             .is_ok_and(|state| state.role.is_follower() && state.loss.is_known() && !state.has_rejoined)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use protocol::batch::BatchBuilder;
+
+    use super::super::tests::{partition, settings_source};
+    use super::*;
+    use crate::replica::loss::Loss;
+    use crate::replica::rules::Replica;
+
+    fn registration(replicas: &[i32], isr: &[i32], leader_epoch: i32) -> PartitionRegistration {
+        PartitionRegistration {
+            replicas: replicas.to_vec(),
+            isr: isr.to_vec(),
+            leader: 2,
+            leader_epoch,
+            partition_epoch: leader_epoch,
+            ..PartitionRegistration::default()
+        }
+    }
+
+    /// A compacted log with five records that has lost everything from `lost_from` on, and follows broker 2.
+    fn following_after_loss(dir: &std::path::Path, lost_from: i64) -> Partition {
+        let partition = partition(&dir.join("t-0"), i64::MAX);
+        let mut settings = settings_source().default_topic();
+        Arc::make_mut(&mut settings.log).cleanup_compact = true;
+        partition.set_settings(&Arc::new(settings));
+        let mut state = partition.lock();
+        for offset in 0..5 {
+            let mut batch = BatchBuilder::new(offset).leader_epoch(0);
+            batch.push_pair(0, Some(b"key"), Some(b"value"));
+            state.log.append_as_follower(&batch.build(), 0).unwrap();
+        }
+        state.replica = Replica::new(1, 0, Loss::Hole(lost_from));
+        drop(state);
+        partition.apply(&registration(&[2, 1], &[2], 1)).unwrap();
+        partition
+    }
+
+    fn repair_at_3(partition: &Partition, high_watermark: i64) -> Repair {
+        partition.lock().choose_repair(1, 3, LeaderOffsets { high_watermark, log_start: 0 }, &[])
+    }
+
+    /// It keeps the records before the damage if the damage starts at the high watermark, or if it has
+    /// rejoined the ISR.
+    #[test]
+    fn follower_refetches_a_damaged_compacted_log_from_the_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = following_after_loss(dir.path(), 3);
+        assert_eq!(repair_at_3(&partition, 4), Repair::Truncate(Truncation::FullyAndStartAt(0)));
+        assert_eq!(repair_at_3(&partition, 3), Repair::Truncate(Truncation::To(3)));
+
+        partition.apply(&registration(&[2, 1], &[2, 1], 2)).unwrap();
+        assert_eq!(partition.lock().log.log_end_offset(), 5, "the leader has not responded");
+        let repair = repair_at_3(&partition, 4);
+        partition.repair(&mut partition.lock(), repair).unwrap();
+        assert_eq!((partition.log_end_offset(), partition.lock().loss), (3, Loss::None));
+    }
+
+    #[test]
+    fn follower_with_a_damaged_log_does_not_truncate_until_it_has_left_the_isr() {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = following_after_loss(dir.path(), 3);
+        partition.lock().replica.isr.push(1);
+        assert_eq!(repair_at_3(&partition, 5), Repair::Wait);
+
+        partition.repair(&mut partition.lock(), Repair::Wait).unwrap();
+        assert_eq!(partition.lock().log.log_end_offset(), 5);
     }
 }

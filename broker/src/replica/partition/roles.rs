@@ -1,49 +1,24 @@
-//! Applies a partition's state from the metadata, which makes the replica a leader, a follower or neither.
+//! Changes of a replica's role: by the metadata, by a recovery, or because the replica goes out of service.
 
-use metadata::partition::{NO_LEADER, PartitionRegistration};
-use net::monotonic_ms;
+use std::sync::atomic::Ordering;
+
+use metadata::partition::PartitionRegistration;
 use protocol::ErrorCode;
-use storage::{StorageError, is_shortage};
+use storage::StorageError;
 
-use super::{Brokers, Partition, PartitionState, Recovery, Role};
+use super::{Partition, PartitionState};
 use crate::metrics::Flow;
-use crate::replica::leader::Leadership;
-use crate::replica::loss::Loss;
+use crate::replica::rules::{Applied, Effects, Input, Role};
 
-/// Which of a partition's two epochs a metadata update has changed. If it has changed both the leader epoch
-/// and the partition epoch, the value is `Leader`.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum NewEpoch {
-    None,
-    Partition,
-    Leader,
-}
-
-/// The effect of a new registration on the replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Applied {
-    Unchanged,
-    /// This node leads the partition in a new epoch.
-    Leads,
-    /// This node was elected, but it does not lead yet.
-    Recovers,
-    /// This node has stopped leading the partition.
-    Resigned,
-    /// The leader that this node follows has changed, or has a new epoch.
-    Follows,
-}
-
-impl Applied {
-    /// Returns `Some(Some((leader, epoch)))` if the replica must now follow that leader, `Some(None)` if it
-    /// must stop fetching, and `None` if nothing changes.
-    pub(crate) fn leader_to_follow(self, registration: &PartitionRegistration) -> Option<Option<(i32, i32)>> {
-        match self {
-            Self::Leads | Self::Recovers => Some(None),
-            _ if registration.leader < 0 => Some(None),
-            Self::Follows | Self::Resigned => Some(Some((registration.leader, registration.leader_epoch))),
-            Self::Unchanged => None,
-        }
-    }
+/// The next task for a leader in recovery.
+pub(crate) enum RecoveryStep {
+    /// The replica is not recovering.
+    Over,
+    Wait,
+    /// The replica has just started leading.
+    Lead,
+    /// Report this replica to the controller as lost, so that the controller elects the chosen successor.
+    Leave,
 }
 
 impl Partition {
@@ -52,177 +27,78 @@ impl Partition {
         let Ok(mut state) = self.lock_unless_offline() else {
             // The lock's holder is hung on a failed disk, so the state cannot be updated. The replica is out
             // of service in any case.
-            return Ok(if registration.leader == self.shared.node_id {
-                Applied::Unchanged
-            } else {
-                Applied::Resigned
-            });
-        };
-        let state = &mut *state;
-
-        // Ignore a stale registration. The response to AlterPartition can bring a newer partition epoch
-        // before the metadata does.
-        if registration.partition_epoch < state.partition_epoch {
-            return Ok(Applied::Unchanged);
-        }
-
-        let is_new_partition_epoch = registration.partition_epoch > state.partition_epoch;
-        state.partition_epoch = registration.partition_epoch;
-        state.replicas = Brokers::from(&registration.replicas[..]);
-
-        // Update the ISR metrics and call `joins_isr` now, before `state.isr` is overwritten. Both need the
-        // previous ISR to compare the new one with.
-        if state.is_leader() && registration.leader == self.shared.node_id {
-            let has_shrunk = state.isr.iter().any(|id| !registration.isr.contains(id));
-            let has_expanded = registration.isr.iter().any(|id| !state.isr.contains(id));
-            self.traffic.add(Flow::IsrShrinks, has_shrunk.into());
-            self.traffic.add(Flow::IsrExpands, has_expanded.into());
-        }
-        let has_caught_up = state.joins_isr(registration, self.shared.node_id);
-        state.isr = Brokers::from(&registration.isr[..]);
-        state.may_be_elected = registration.may_elect(self.shared.node_id);
-        state.set_being_added(registration.adding_replicas.contains(&self.shared.node_id));
-        let is_reassigned =
-            !registration.adding_replicas.is_empty() || !registration.removing_replicas.is_empty();
-        state.is_copy = (state.is_copy || is_reassigned) && !state.isr.contains(&self.shared.node_id);
-        state.syncs_epochs = state.replicas.len() > 1 && !self.shared.metadata.has_elr();
-
-        // The new epochs decide below whether the replica changes its role, or only updates its followers.
-        let new_epoch = if registration.leader_epoch != state.leader_epoch {
-            NewEpoch::Leader
-        } else if is_new_partition_epoch {
-            NewEpoch::Partition
-        } else {
-            NewEpoch::None
-        };
-        state.leader_epoch = registration.leader_epoch;
-        state.leader = registration.leader;
-
-        // Once a follower has rejoined the ISR, it has refetched any records that it lost at the end of its
-        // log. So its log can be marked as complete again.
-        state.has_rejoined = has_caught_up || (state.has_rejoined && state.may_be_elected);
-        state.clear_loss_if_rejoined()?;
-
-        let applied = if registration.leader == self.shared.node_id {
-            self.lead(state, registration, new_epoch)?
-        } else {
-            self.follow(state, registration.leader, new_epoch)
+            let leads = registration.leader == self.shared.node_id;
+            return Ok(if leads { Applied::Unchanged } else { Applied::Resigned });
         };
 
-        // A smaller ISR may allow the high watermark to advance.
-        self.try_commit(state);
-        self.debug_check_offsets(state);
-        if new_epoch != NewEpoch::None || applied != Applied::Unchanged {
-            self.waiters.wake_all();
+        let led_isr = state.is_leader().then(|| state.isr.clone());
+        let effects = self.change_role(&mut state, Input::Registration(registration))?;
+
+        if let Some(before) = led_isr.filter(|_| state.is_elected()) {
+            self.traffic.add(Flow::IsrShrinks, before.iter().any(|id| !state.isr.contains(id)).into());
+            self.traffic.add(Flow::IsrExpands, state.isr.iter().any(|id| !before.contains(id)).into());
         }
-        Ok(applied)
+        Ok(effects.applied)
     }
 
-    /// Stops leading or following and resets the leader and partition epochs, so that the next partition
-    /// state is applied even if its epochs are lower.
-    pub(crate) fn forget_epochs(&self) {
-        let Ok(mut state) = self.lock_unless_offline() else { return };
-        self.follow(&mut state, NO_LEADER, NewEpoch::Leader);
-        (state.leader, state.leader_epoch, state.partition_epoch) = (NO_LEADER, -1, -1);
+    /// Takes the next step of a recovery.
+    pub(crate) fn recover(&self) -> Result<RecoveryStep, StorageError> {
+        let Some(mut state) = self.lock_unless_stalled() else {
+            return Ok(if self.is_offline() { RecoveryStep::Over } else { RecoveryStep::Wait });
+        };
+
+        let effects = self.change_role(&mut state, Input::RecoveryCheck)?;
+        Ok(match state.role {
+            Role::Recovering(_) if effects.report_lost => RecoveryStep::Leave,
+            Role::Recovering(_) => RecoveryStep::Wait,
+            _ if effects.applied == Applied::Leads => RecoveryStep::Lead,
+            _ => RecoveryStep::Over,
+        })
+    }
+
+    /// If the log cannot be prepared for the new role, the replica has none until the metadata is applied again.
+    fn change_role(&self, state: &mut PartitionState, input: Input<'_>) -> Result<Effects, StorageError> {
+        self.step_with_files(state, input).inspect_err(|_| drop(self.step(state, Input::Resign)))
+    }
+
+    /// Passes an input to the rules. Does nothing if the lock's holder is hung on a failed disk, because the
+    /// replica is out of service then.
+    pub(crate) fn notify(&self, input: Input<'_>) {
+        if let Ok(mut state) = self.lock_unless_offline() {
+            self.step(&mut state, input);
+        }
+    }
+
+    /// Gives up the role, fails the waiting writes, and wakes all delayed requests.
+    pub(crate) fn resign(&self) {
+        self.notify(Input::Resign);
+        self.complete_delayed_requests();
+    }
+
+    /// Completes all delayed requests of a replica that has no role any more.
+    pub(crate) fn complete_delayed_requests(&self) {
+        self.fail_writes(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.waiters.wake_all();
     }
 
-    /// Marks the log as possibly lacking its last records, because the ISR in the metadata cannot be trusted.
-    /// The replica then compares its log with those of the other replicas before it leads.
-    pub(crate) fn assume_lost_tail(&self) {
-        if let Ok(mut state) = self.lock_unless_offline()
-            && !state.loss.is_known()
-        {
-            state.loss = Loss::Tail;
-        }
+    /// Takes the replica out of service, because its directory has failed.
+    pub(crate) fn set_offline(&self) {
+        self.offline.store(true, Ordering::Release);
+        self.fail_writes(ErrorCode::KAFKA_STORAGE_ERROR);
+        self.waiters.wake_all();
     }
 
-    /// Applies a registration that names another broker as the leader, or none.
-    fn follow(&self, state: &mut PartitionState, leader: i32, new_epoch: NewEpoch) -> Applied {
-        let was_leader = state.is_leader();
-        if was_leader {
-            // Fail the Produce requests that wait for a commit. Their records will be truncated if the next
-            // leader does not have them.
-            self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    /// Marks the replica as deleted from this node.
+    ///
+    /// This also removes the replica's role, but not if its directory is stalled. To be sure that appends
+    /// have stopped, the caller must pass [`Input::Resign`] before it removes the files.
+    ///
+    /// Delayed requests are not completed here. That happens once the deletion is visible in the metadata
+    /// cache ([`Partition::complete_delayed_requests`]).
+    pub(crate) fn mark_deleted(&self) {
+        self.is_marked_deleted.store(true, Ordering::Release);
+        if let Some(mut state) = self.lock_unless_stalled() {
+            self.step(&mut state, Input::Resign);
         }
-
-        // A replica that was not a follower needs a fetcher even if the leader epoch is unchanged. In
-        // ZooKeeper mode, that happens when a stopped replica resumes.
-        let needs_fetcher = new_epoch == NewEpoch::Leader || !state.role.is_follower();
-        state.role = if leader < 0 { Role::None } else { Role::Follower };
-
-        if was_leader {
-            Applied::Resigned
-        } else if state.role.is_follower() && needs_fetcher {
-            Applied::Follows
-        } else {
-            Applied::Unchanged
-        }
-    }
-
-    /// Applies a registration that names this broker as the leader.
-    fn lead(
-        &self,
-        state: &mut PartitionState,
-        registration: &PartitionRegistration,
-        new_epoch: NewEpoch,
-    ) -> Result<Applied, StorageError> {
-        let now_ms = monotonic_ms();
-        state.has_rejoined = false;
-
-        match &mut state.role {
-            // This replica is handing the leadership over, and has already added its successor to the ISR. It
-            // stays in recovery until the successor is elected.
-            Role::Recovering(_) if state.isr.len() > 1 => Ok(Applied::Unchanged),
-            Role::Recovering(recovery)
-                if new_epoch != NewEpoch::Leader && recovery.continues(registration) =>
-            {
-                Ok(Applied::Unchanged)
-            }
-            Role::Leader(leadership) if new_epoch != NewEpoch::Leader => {
-                if new_epoch == NewEpoch::Partition {
-                    leadership.reassigned(&state.replicas, &state.isr, now_ms);
-                }
-                Ok(Applied::Unchanged)
-            }
-            // The replica was just elected, or the controller has confirmed the end of its recovery.
-            _ => {
-                let is_zookeeper_mode = self.shared.metadata.is_zookeeper_mode();
-                if let Some(recovery) = Recovery::needed(registration, state.loss, is_zookeeper_mode, now_ms)
-                {
-                    self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-                    state.role = Role::Recovering(recovery);
-                    return Ok(Applied::Recovers);
-                }
-
-                self.begin_to_lead(state, now_ms)?;
-                Ok(Applied::Leads)
-            }
-        }
-    }
-
-    /// Starts the current leader epoch at the log end, and takes the leader role.
-    pub(super) fn begin_to_lead(&self, state: &mut PartitionState, now_ms: i64) -> Result<(), StorageError> {
-        let start = state.log.log_end_offset();
-        if state.replicas.len() == 1 {
-            // With a single replica, record the epoch only in memory, and write it to disk with the next
-            // append. An epoch without records matters only when several replicas compare their logs after a
-            // crash.
-            state.log.record_leader_epoch(state.leader_epoch, start);
-        } else if let Err(error) = state.log.assign_leader_epoch(state.leader_epoch, start)
-            && !is_shortage(&error)
-        {
-            // Only a disk failure is fatal. After a shortage of file descriptors or memory, the next append
-            // retries the write.
-            return Err(error);
-        }
-
-        // The leader's log is authoritative, so records that are missing from it are lost for good. Stop
-        // tracking them.
-        state.log.forget_missing()?;
-        let leadership = Leadership::new(self.shared.node_id, start, &state.replicas, &state.isr, now_ms);
-        state.role = Role::Leader(leadership);
-        state.loss = Loss::None;
-        Ok(())
     }
 }

@@ -29,6 +29,7 @@ use crate::clock::millis;
 use crate::context::Context;
 use crate::replica::acks::{AckEntry, PendingAck};
 use crate::replica::partition::Partition;
+use crate::replica::rules::{self, Acks};
 use crate::replica::waiters::{IdlePartitions, IdleRegistration, WaitsFor};
 use crate::wire::TopicKey;
 
@@ -500,9 +501,9 @@ impl Followed {
         // Do not fetch before a required sync: the leader takes the fetch offset as an acknowledgement of all
         // earlier records.
         if state.needs_sync() {
-            partition.request_sync(&mut state);
+            partition.step(&mut state, rules::Input::Changed);
             if self.sync.is_none() {
-                self.sync = partition.await_sync(&state, state.log.log_end_offset(), syncs);
+                self.sync = partition.await_write(&state, Acks::Leader, state.log.log_end_offset(), syncs);
             }
             return NextFetch::Paused(now_ms + STALL_PAUSE_MS);
         }

@@ -35,6 +35,7 @@ use crate::context::Context;
 use crate::fetch_session::FINAL_EPOCH;
 use crate::replica::awaited_commits::Partitions;
 use crate::replica::partition::Partition;
+use crate::replica::rules::Input;
 
 /// The suffix of the client id in these requests.
 pub const HIGH_WATERMARK_CLIENT: &str = "high-watermarks";
@@ -213,6 +214,7 @@ fn follow_high_watermark(partition: &Partition, position: &Position, data: &Part
 
     // Cap the high watermark at the requested offset. The leader has checked for divergence only below that
     // offset.
-    partition.follow_high_watermark(&mut state, data.high_watermark.min(position.offset));
+    let leader_high_watermark = data.high_watermark.min(position.offset);
+    partition.step(&mut state, Input::Copied { leader_high_watermark, expiring_end: None });
     data.high_watermark >= position.offset
 }

@@ -249,25 +249,19 @@ fn append(
 
     let now_ms = clock::now_ms();
     state.prepare_append(records, now_ms);
-    let appended = match partition.append_as_follower(&mut state, records, leader_offsets(data), now_ms) {
-        Ok(appended) => appended,
-        Err(error) => {
-            drop(state);
-            return after_failed_append(ctx, partition, &error);
-        }
-    };
+    if let Err(error) = partition.append_as_follower(&mut state, records, leader_offsets(data), now_ms) {
+        drop(state);
+        return after_failed_append(ctx, partition, &error);
+    }
     ctx.awaited_commits.record_change(partition, &state);
     let is_throttled = state.settings.follower_throttled.has(partition.name.partition, ctx.config.node_id);
     let is_trimmed = state.log.log_start_offset() > partition.log_start_on_disk(&state);
     drop(state);
 
-    // Account for the written bytes, and flush the previous segment if the log has rolled.
+    // Account for the written bytes.
     ctx.replicas.reserve_of(partition).record_write(records.len());
     if is_throttled && !records.is_empty() {
         ctx.throttles.follower.record(records.len(), monotonic_ms());
-    }
-    if let Some(rolled_at) = appended.and_then(|info| info.rolled_at) {
-        ctx.replicas.flush_later(partition, rolled_at);
     }
 
     if is_trimmed || must_wait {

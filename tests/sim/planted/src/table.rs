@@ -124,7 +124,7 @@ bugs! {
     /// A follower joins the ISR before it has all committed records.
     EarlyIsrExpansion = "early-isr-expansion" [
         instead(
-            "broker/src/replica/leader.rs",
+            "broker/src/replica/rules/leadership.rs",
             "has_committed_records && has_log_start && !is_stuck",
             "true",
         ),
@@ -133,7 +133,7 @@ bugs! {
     /// The high watermark does not wait for replicas that are proposed for the ISR or will soon be.
     MinimalIsrCommits = "minimal-isr-commits" [
         before(
-            "broker/src/replica/leader.rs",
+            "broker/src/replica/rules/leadership.rs",
             "let mut high_watermark = leader_end;",
             "return self.followers.iter().filter(|(id, _)| isr.contains(id)).map(|(_, f)| \
              f.log_end_offset).fold(leader_end, i64::min);",
@@ -143,7 +143,7 @@ bugs! {
     /// The high watermark does not wait for the slowest member of the ISR.
     HighWatermarkPastIsr = "high-watermark-past-isr" [
         before(
-            "broker/src/replica/leader.rs",
+            "broker/src/replica/rules/leadership.rs",
             "let mut high_watermark = leader_end;",
             "return self.followers.iter().filter(|(id, _)| isr.contains(id)).map(|(_, f)| \
              f.log_end_offset).max().unwrap_or(leader_end);",
@@ -152,7 +152,7 @@ bugs! {
 
     /// The high watermark rises while the ISR is smaller than `min.insync.replicas`.
     CommitBelowMinIsr = "commit-below-min-isr" [
-        instead("broker/src/replica/partition.rs", "state.isr.len() < min_isr", "false"),
+        instead("broker/src/replica/rules/commit.rs", "self.isr.len() < self.required_isr(log.settings)", "false"),
     ]
 
     /// A starting broker applies old metadata to its replicas before it applies the newest.
@@ -168,8 +168,8 @@ bugs! {
     TruncateToHighWatermark = "truncate-to-high-watermark" [
         before(
             "broker/src/replica/partition/roles.rs",
-            "self.try_commit(state); self.debug_check_offsets(state);",
-            "if matches!(applied, Applied::Follows | Applied::Resigned) { self.truncate(state, \
+            "Ok(effects.applied)",
+            "if matches!(effects.applied, Applied::Follows | Applied::Resigned) { self.truncate(&mut state, \
              super::Truncation::To(self.high_watermark()))?.remove().ok(); }",
         ),
     ]
@@ -185,15 +185,15 @@ bugs! {
 
     /// The response to an old ISR proposal of a leader also cancels its newer proposal.
     StaleIsrAnswer = "stale-isr-answer" [
-        instead("broker/src/replica/partition/isr.rs", "state.partition_epoch != partition_epoch", "false"),
+        instead("broker/src/replica/rules/isr.rs", "self.partition_epoch != partition_epoch", "false"),
     ]
 
     /// A leader does not resign when the metadata names another leader.
     LeaderForEver = "leader-for-ever" [
         before(
-            "broker/src/replica/partition/roles.rs",
-            "let new_epoch =",
-            "if state.is_leader() { return Ok(Applied::Unchanged); }",
+            "broker/src/replica/rules/roles.rs",
+            "let has_caught_up =",
+            "if self.is_leader() { return; }",
         ),
     ]
 
@@ -210,7 +210,7 @@ bugs! {
     /// other replicas have all records.
     TailAfterDamage = "tail-after-damage" [
         before(
-            "broker/src/replica/partition/repair.rs",
+            "broker/src/replica/rules.rs",
             "match self.loss { Loss::Hole(offset)",
             "return None;",
         ),
@@ -218,7 +218,7 @@ bugs! {
 
     /// A leader that was elected from outside the in-sync set serves clients before it has compared its log with the others.
     LeaderUnheard = "leader-unheard" [
-        instead("broker/src/replica/partition/recovering.rs", "registration.replicas.len() <= 1", "true"),
+        instead("broker/src/replica/rules/recovering.rs", "registration.replicas.len() <= 1", "true"),
     ]
 
     /// A broker that lost records after a clean stop registers as if it still had them.
@@ -258,9 +258,9 @@ bugs! {
     /// serves consumers up to there.
     HighWatermarkBeyondLog = "high-watermark-beyond-log" [
         instead(
-            "broker/src/replica/partition/following.rs",
-            "leader_high_watermark.min(state.log.log_end_offset())",
-            "leader_high_watermark",
+            "broker/src/replica/rules/commit.rs",
+            "of_leader.min(step.log.end)",
+            "of_leader",
         ),
     ]
 

@@ -1,7 +1,7 @@
 //! A leader's view of its followers, from which it derives the high watermark and changes to the ISR.
 //!
 //! The code is pure: the caller passes in the time, the leader's offsets, and whether a broker may join the
-//! ISR. The partition holds the committed ISR. This module holds a proposed ISR until the controller
+//! ISR. The replica holds the committed ISR. This module holds a proposed ISR until the controller
 //! responds.
 //!
 //! The high watermark is computed from the union of the committed and the proposed ISR, which Kafka calls the
@@ -36,7 +36,7 @@ pub(crate) struct Follower {
     fetched_at_ms: i64,
     /// The epoch of the follower's broker registration. -1 if it is unknown.
     pub(crate) broker_epoch: i64,
-    /// False if the follower's log directory is down to its [reserved space](super::reserve). The follower
+    /// False if the follower's log directory is down to its [reserved space](crate::replica::reserve). The follower
     /// then appends only transaction markers.
     has_space: bool,
 }
@@ -203,7 +203,7 @@ impl Leadership {
 
     /// Returns the lowest log end offset among the leader, the maximal ISR, and followers that are about to
     /// join it.
-    pub(crate) fn compute_high_watermark(
+    pub(crate) fn replicated_end(
         &self,
         isr: &[i32],
         leader_end: i64,
@@ -392,7 +392,7 @@ mod tests {
     }
 
     fn high_watermark(leadership: &Leadership, isr: &[i32], leader_end: i64, now_ms: i64) -> i64 {
-        leadership.compute_high_watermark(isr, leader_end, now_ms, LAG, |_, _| true)
+        leadership.replicated_end(isr, leader_end, now_ms, LAG, |_, _| true)
     }
 
     #[test]
@@ -408,7 +408,7 @@ mod tests {
             20,
             "2 has left the ISR, but it is caught up and will join again"
         );
-        assert_eq!(l.compute_high_watermark(&[1], 25, NOW + 1, LAG, |id, _| id != 2), 25, "2 is fenced");
+        assert_eq!(l.replicated_end(&[1], 25, NOW + 1, LAG, |id, _| id != 2), 25, "2 is fenced");
     }
 
     #[test]
@@ -418,11 +418,7 @@ mod tests {
         l.fetched(fetch(3, 20), 20, NOW);
         assert_eq!(l.expand(&[1, 2], 3, &(0..20), |_, _| true), Some(vec![1, 2, 3]));
         l.fetched(fetch(2, 22), 22, NOW + 1);
-        assert_eq!(
-            l.compute_high_watermark(&[1, 2], 22, NOW + 1, 0, |_, _| false),
-            20,
-            "3 is proposed and has 20"
-        );
+        assert_eq!(l.replicated_end(&[1, 2], 22, NOW + 1, 0, |_, _| false), 20, "3 is proposed and has 20");
         assert_eq!(l.shrink(&[1, 2], 22, LATER, LAG), None, "one proposal at a time");
         l.clear_pending_isr();
         assert_eq!(l.shrink(&[1, 2, 3], 22, LATER, LAG), Some(vec![1, 2]));

@@ -1,0 +1,116 @@
+//! When a write is committed, and when it is acknowledged.
+//!
+//! A record is **committed** once the high watermark has passed it. Only then do consumers see it. A leader
+//! moves its high watermark past a record when all of these hold:
+//!
+//! 1. The record is on the leader's disk.
+//! 2. Every follower in the ISR has fetched beyond the record. A follower does that only after its own sync.
+//! 3. The ISR has at least `min.insync.replicas` members (KIP-966).
+//!
+//! | A write with | is **acknowledged** when |
+//! |---|---|
+//! | `acks=all` | it is committed. So are the writes of coordinators, and transaction markers |
+//! | `acks=1` | it is on the leader's disk |
+//! | `acks=0` | never |
+//!
+//! If `flush.messages` turns syncs off, a record counts as being on the disk once it is appended
+//! ([`super::syncs`]). A write that is still waiting when the leadership ends gets NOT_LEADER_OR_FOLLOWER.
+
+use protocol::ErrorCode;
+
+use super::{LogView, Replica, Role, Step};
+use crate::config::TopicSettings;
+
+/// The `acks` of a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Acks {
+    None,
+    Leader,
+    All,
+}
+
+impl Acks {
+    /// From the field of a Produce request.
+    pub(crate) fn of(acks: i16) -> Option<Self> {
+        match acks {
+            0 => Some(Self::None),
+            1 => Some(Self::Leader),
+            -1 => Some(Self::All),
+            _ => None,
+        }
+    }
+}
+
+/// What a write must wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Awaited {
+    /// The records below this offset must be on this replica's disk.
+    Sync(i64),
+    /// The high watermark must reach `offset`. As in Kafka, a request's timeout applies only to replication. If
+    /// the leader's own disk hangs, the stall detector ends the wait.
+    Commit { offset: i64, times_out: bool },
+}
+
+impl Replica {
+    /// Checks that this replica accepts a write with these `acks`.
+    pub(crate) fn check_write(&self, acks: Acks, settings: &TopicSettings) -> Result<(), ErrorCode> {
+        if !self.is_leader() {
+            Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+        } else if acks == Acks::All && self.isr.len() < self.required_isr(settings) {
+            Err(ErrorCode::NOT_ENOUGH_REPLICAS)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// What the write that ends at `end` must wait for. `None` if the write is complete.
+    pub(crate) fn awaited(&self, acks: Acks, end: i64, log: &LogView<'_>) -> Option<Awaited> {
+        match acks {
+            Acks::None => None,
+            Acks::Leader => (self.durable_end(log) < end).then_some(Awaited::Sync(end)),
+            Acks::All => (self.high_watermark < end).then(|| {
+                let times_out = self.isr.len() > 1 || !self.must_sync(log);
+                Awaited::Commit { offset: end, times_out }
+            }),
+        }
+    }
+
+    /// Advances a leader's high watermark as far as its disk and its followers allow.
+    pub(super) fn advance_high_watermark(&mut self, step: &mut Step<'_>) {
+        let Step { log, cluster, now_ms, effects } = step;
+        let Role::Leader(leadership) = &self.role else { return };
+        if self.high_watermark == log.end || self.isr.len() < self.required_isr(log.settings) {
+            return;
+        }
+
+        let may_join = |id, epoch| cluster.may_join_isr(id, epoch);
+        let lag_max_ms = log.settings.replica_lag_max_ms;
+        let replicated = leadership.replicated_end(&self.isr, log.end, *now_ms, lag_max_ms, may_join);
+
+        let committed = replicated.min(self.durable_end(log));
+        if committed > self.high_watermark {
+            self.high_watermark = committed;
+            effects.high_watermark = Some(committed);
+        }
+    }
+
+    /// Advances a follower's high watermark to the leader's, but not past the end of its own log. It can stay
+    /// above that of a newly elected leader, because only a truncation lowers it.
+    pub(super) fn follow_high_watermark(&mut self, of_leader: i64, step: &mut Step<'_>) {
+        let committed = of_leader.min(step.log.end);
+        if committed > self.high_watermark {
+            self.high_watermark = committed;
+            step.effects.high_watermark = Some(committed);
+        }
+    }
+
+    /// The offset below which the records count as being on this replica's disk.
+    pub(super) fn durable_end(&self, log: &LogView<'_>) -> i64 {
+        if self.must_sync(log) { log.synced } else { log.end }
+    }
+
+    /// `min.insync.replicas`, but not more than the number of replicas.
+    pub(crate) fn required_isr(&self, settings: &TopicSettings) -> usize {
+        settings.min_insync_replicas().min(self.replicas.len().max(1))
+    }
+}
