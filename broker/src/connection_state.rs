@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use coordinator::dev::Connected;
-use net::reach::lifeline::Lifeline;
+use net::lifeline::Lifeline;
 use net::{ConnectionInfo, RetainedMemory};
 use protocol::{ErrorCode, Principal};
 

@@ -53,8 +53,8 @@ use std::time::Instant;
 use metadata::change_log::Author;
 use metadata::loader::Loader;
 use metadata::{MetadataDelta, MetadataImage};
+use net::lifeline::EndedProcesses;
 use net::monotonic_ms;
-use net::reach::lifeline::EndedProcesses;
 use protocol::ErrorCode;
 use protocol::messages::ControllerRegistrationRequest;
 use protocol::records::Record;
@@ -246,7 +246,7 @@ enum Wake {
     Command(Command),
     Ping(oneshot::Sender<()>),
     /// A process has ended, or a broker's last connection has closed.
-    Departure,
+    Evidence,
     Timer,
     NoMoreCommands,
 }
@@ -284,8 +284,8 @@ impl<S: MetadataStore> Controller<S> {
                     command.map_or(Wake::NoMoreCommands, Wake::Command)
                 }
                 Some(reply) = self.setup.pings.recv() => Wake::Ping(reply),
-                Ok(()) = endings.changed() => Wake::Departure,
-                () = self.setup.brokers.last_closed() => Wake::Departure,
+                Ok(()) = endings.changed() => Wake::Evidence,
+                () = self.setup.brokers.last_closed() => Wake::Evidence,
                 () = wait_until(deadline, now_ms) => Wake::Timer,
             };
 
@@ -306,7 +306,7 @@ impl<S: MetadataStore> Controller<S> {
                 Wake::Command(command) => self.on_commands(command)?,
                 // Responding fails only if the health check has stopped waiting, which is harmless.
                 Wake::Ping(reply) => drop(reply.send(())),
-                Wake::Departure => self.suspect_ended_brokers()?,
+                Wake::Evidence => self.check_lifelines()?,
                 Wake::Timer => {}
                 Wake::NoMoreCommands => commands_open = false,
             }
@@ -419,7 +419,7 @@ impl<S: MetadataStore> Controller<S> {
 
                 if let Record::RegisterBroker(record) = record {
                     // Give the newly registered broker a fresh session. Otherwise it would inherit the
-                    // shortened session of a previous process that was suspected dead.
+                    // shortened session of a previous process that has ended.
                     active.liveness.update(LivenessUpdate::Register(record.broker_id), now_ms, offset);
                 }
 
@@ -491,7 +491,7 @@ impl<S: MetadataStore> Controller<S> {
         self.register_itself()?;
 
         // Some brokers may have died together with the previous controller.
-        self.suspect_ended_brokers()?;
+        self.check_lifelines()?;
 
         // Handle the requests that arrived during startup, such as the registration of this node's broker.
         // Their records then share one flush with the activation records.

@@ -90,7 +90,7 @@ pub fn decide(view: View<'_>, entropy: &mut Entropy, event: &Event) -> Decision 
         Event::Request { version, request } => decide_request(view, entropy, *version, request),
         Event::SessionsDue => heartbeat::fence_one_silent_broker(view),
         Event::SessionExpired { broker, epoch } => heartbeat::expire(view, *broker, *epoch),
-        Event::BrokerUnreachable { broker, epoch } => heartbeat::suspect(view, *broker, *epoch),
+        Event::ProcessEnded { broker, epoch } => heartbeat::process_ended(view, *broker, *epoch),
         Event::ReplicasReported { broker, epoch, offline, online } => {
             directories::report(view, (*broker, *epoch), offline, online)
         }

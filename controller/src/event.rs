@@ -52,7 +52,7 @@ pub enum Event {
         epoch: i64,
     },
     /// A broker's process has ended ([`crate::liveness`]).
-    BrokerUnreachable {
+    ProcessEnded {
         /// Broker id.
         broker: i32,
         /// The epoch of that process's registration.

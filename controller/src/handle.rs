@@ -14,7 +14,7 @@ use metadata::config::node::NodeConfig;
 use metadata::config::{BrokerConfig, StaticConfig};
 use metadata::tokens::TokenLogins;
 use net::client::ClientLimits;
-use net::reach::lifeline::{EndedProcesses, Lifeline};
+use net::lifeline::{EndedProcesses, Lifeline};
 use net::tcp::Handshake;
 use parking_lot::Mutex;
 use protocol::ErrorCode;

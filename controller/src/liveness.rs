@@ -4,8 +4,7 @@
 //! the caller passes the time.
 //!
 //! As in Apache Kafka, a broker that stops sending heartbeats is fenced when its session expires. If there is
-//! [proof](net::reach::lifeline) that its process has ended, or a new process has taken its place, the broker
-//! is *suspected*, and its session is shortened to 0.2 s. That keeps the ISRs whole if all nodes are killed
+//! [`evidence`] that its process has ended, its session is shortened to 0.2 s. That keeps the ISRs whole if all nodes are killed
 //! together. If the broker is alive after all, its next accepted heartbeat restores the full timeout. It
 //! sends that heartbeat as soon as it loses its connection or learns of a new controller (see
 //! `connection_lost` in `channel.rs`).
@@ -17,7 +16,8 @@
 //! 1. **The heartbeats stop.** Each heartbeat renews the broker's session ([`LivenessUpdate::Touch`]). The
 //!    controller's loop sets its timer for the earliest session end (`Controller::next_deadline`, which calls
 //!    [`Liveness::next_expiry`]).
-//! 2. **The session expires.** `Controller::on_timer` passes `Event::SessionsDue` to `Controller::decide`. In
+//! 2. **The session expires.** That takes the whole timeout, unless `Controller::check_lifelines` has passed
+//!    `Event::ProcessEnded`. `Controller::on_timer` passes `Event::SessionsDue` to `Controller::decide`. In
 //!    `decide/heartbeat.rs`, `fence_one_silent_broker` finds the broker, and `expire` calls `fence`.
 //! 3. **New leaders are elected.** `fence` calls `leader_and_isr_updates`, which builds the records that
 //!    remove the broker from the ISRs and move its leaderships. The record that fences the broker comes last.
@@ -25,20 +25,21 @@
 //!    committed, `Controller::on_committed` publishes them as a delta. Brokers on other nodes get the same
 //!    records by fetching the metadata log.
 //! 5. **The replicas change roles.** On each broker, `applier::apply` passes the delta to
-//!    `ReplicaManager::apply`, which calls `Partition::apply` for each changed local replica. That calls
+//!    `ReplicaManager::apply`, which calls `Partition::apply` for each changed local replica. Its rules call
 //!    `lead` on the new leader, and `follow` on the others. The applier then publishes the new image, so that
 //!    clients can find the new leader.
 
 pub(crate) mod connections;
+pub(crate) mod evidence;
 
 use std::collections::BTreeMap;
 
 use metadata::MetadataImage;
 use metadata::image::BrokerRegistration;
-use net::reach::lifeline::Incarnation;
+use net::lifeline::Incarnation;
 
-/// How long a broker that looks dead has to send a heartbeat, in milliseconds.
-pub const SUSPECT_TIMEOUT_MS: i64 = 200;
+/// How long a broker's session lasts after its process has ended, in milliseconds.
+pub const ENDED_SESSION_MS: i64 = 200;
 
 /// The process that has made a registration.
 pub(crate) fn incarnation(broker: &BrokerRegistration) -> Incarnation {
@@ -62,19 +63,19 @@ struct Contact {
     /// Set during a controlled shutdown, to the offset of the last record that moved this broker's
     /// leaderships away. The broker may stop when all other active brokers have applied this offset.
     shutdown_offset: Option<i64>,
-    /// When the broker was first suspected dead. A heartbeat clears this.
-    suspected_at: Option<i64>,
+    /// When the end of the broker's process was first noticed. A heartbeat clears this.
+    ended_at: Option<i64>,
 }
 
 impl Contact {
     fn new(now_ms: i64) -> Self {
-        Self { last_contact_ms: now_ms, metadata_offset: -1, shutdown_offset: None, suspected_at: None }
+        Self { last_contact_ms: now_ms, metadata_offset: -1, shutdown_offset: None, ended_at: None }
     }
 
     /// The last time, in ms, at which the broker's session is still valid.
     fn session_end(&self, session_timeout_ms: i64) -> i64 {
         let whole = self.last_contact_ms.saturating_add(session_timeout_ms);
-        self.suspected_at.map_or(whole, |at| whole.min(at + SUSPECT_TIMEOUT_MS))
+        self.ended_at.map_or(whole, |at| whole.min(at + ENDED_SESSION_MS))
     }
 }
 
@@ -97,8 +98,8 @@ pub enum LivenessUpdate {
     Register(i32),
     /// The broker is fenced because its session has expired.
     Expire(i32),
-    /// The broker looks dead: it has [`SUSPECT_TIMEOUT_MS`] to send a heartbeat.
-    Suspect(i32),
+    /// The broker's process has ended, so its session lasts only for [`ENDED_SESSION_MS`].
+    ProcessEnded(i32),
 }
 
 /// The sessions of all registered brokers.
@@ -122,7 +123,7 @@ impl Liveness {
                 let contact = self.contacts.entry(broker).or_insert(fresh);
                 contact.last_contact_ms = now_ms;
                 contact.metadata_offset = metadata_offset;
-                contact.suspected_at = None;
+                contact.ended_at = None;
                 if fenced {
                     contact.shutdown_offset = None;
                 }
@@ -139,9 +140,9 @@ impl Liveness {
                     contact.shutdown_offset = None;
                 }
             }
-            LivenessUpdate::Suspect(broker) => {
+            LivenessUpdate::ProcessEnded(broker) => {
                 if let Some(contact) = self.contacts.get_mut(&broker) {
-                    contact.suspected_at.get_or_insert(now_ms);
+                    contact.ended_at.get_or_insert(now_ms);
                 }
             }
         }
@@ -158,7 +159,7 @@ impl Liveness {
         for (id, contact) in &mut self.contacts {
             if contact.last_contact_ms < at_ms && is_alive(*id) {
                 contact.last_contact_ms = at_ms;
-                contact.suspected_at = None;
+                contact.ended_at = None;
             }
         }
     }
@@ -191,8 +192,8 @@ impl Liveness {
     }
 
     /// Whether the broker's session was shortened, because its process seems to have ended.
-    pub fn is_suspected(&self, broker: i32) -> bool {
-        self.contacts.get(&broker).is_some_and(|contact| contact.suspected_at.is_some())
+    pub fn has_ended(&self, broker: i32) -> bool {
+        self.contacts.get(&broker).is_some_and(|contact| contact.ended_at.is_some())
     }
 
     /// The last metadata offset that the broker has applied; -1 if it has not reported one.

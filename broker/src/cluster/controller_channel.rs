@@ -65,7 +65,7 @@ pub trait ControllerChannel: Send + Sync + 'static {
 
     /// Where the other brokers' lifelines report. Only a channel in ZooKeeper mode has this, because only
     /// there does a controller use the broker's listeners.
-    fn ended_processes(&self) -> Option<&net::reach::lifeline::EndedProcesses> {
+    fn ended_processes(&self) -> Option<&net::lifeline::EndedProcesses> {
         None
     }
 

@@ -6,6 +6,7 @@ use protocol::messages::BrokerRegistrationRequest;
 
 use super::Controller;
 use crate::event::{Event, Request};
+use crate::liveness::evidence::Evidence;
 use crate::liveness::{Liveness, incarnation};
 use crate::store::MetadataStore;
 
@@ -26,28 +27,37 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    /// Acts on the [lifelines](net::reach::lifeline) that have closed.
-    pub(super) fn suspect_ended_brokers(&mut self) -> Result<(), String> {
+    /// Acts on the [lifelines](net::lifeline) that have closed.
+    pub(super) fn check_lifelines(&mut self) -> Result<(), String> {
         let Some(active) = &self.active else { return Ok(()) };
         let brokers = active.tip.image().cluster.brokers.values();
-        let ended = brokers.filter(|broker| !broker.fenced && self.setup.ended.contains(incarnation(broker)));
-        let ended: Vec<(i32, i64)> = ended.map(|broker| (broker.id, broker.epoch)).collect();
+        let live = brokers.filter(|broker| !broker.fenced);
+        let ended: Vec<(i32, i64)> = live
+            .filter(|broker| self.evidence(broker).has_ended())
+            .map(|broker| (broker.id, broker.epoch))
+            .collect();
 
         ended
             .into_iter()
-            .try_for_each(|(id, epoch)| self.suspect(id, epoch, "its host has closed its lifeline"))
+            .try_for_each(|(id, epoch)| self.process_ended(id, epoch, "its host has closed its lifeline"))
     }
 
-    /// Shortens the session of a broker that looks dead. While it has a connection to this controller, its
-    /// last heartbeat may still arrive, which would restore the session.
-    fn suspect(&mut self, broker: i32, epoch: i64, evidence: &str) -> Result<(), String> {
-        let is_suspected = self.active.as_ref().is_some_and(|active| active.liveness.is_suspected(broker));
-        if is_suspected || self.setup.brokers.has(broker) {
+    fn evidence(&self, broker: &BrokerRegistration) -> Evidence {
+        Evidence {
+            is_lifeline_closed: self.setup.ended.contains(incarnation(broker)),
+            may_be_connected: self.setup.brokers.has(broker.id),
+            ..Evidence::default()
+        }
+    }
+
+    /// Shortens the broker's session, once.
+    fn process_ended(&mut self, broker: i32, epoch: i64, reason: &str) -> Result<(), String> {
+        if self.active.as_ref().is_some_and(|active| active.liveness.has_ended(broker)) {
             return Ok(());
         }
 
-        tracing::info!(broker, epoch, "The broker looks dead: {evidence}");
-        self.decide(&Event::BrokerUnreachable { broker, epoch })
+        tracing::info!(broker, epoch, "The broker's process has ended: {reason}");
+        self.decide(&Event::ProcessEnded { broker, epoch })
     }
 
     /// Speeds up the registration of a broker that has restarted.
@@ -61,10 +71,12 @@ impl<S: MetadataStore> Controller<S> {
         };
 
         let Some(previous) = active.tip.image().cluster.broker(request.broker_id.0) else { return Ok(()) };
-        if previous.fenced || previous.id == self.setup.rules.node_id || !is_restart(previous, request) {
+        let is_replaced = previous.id != self.setup.rules.node_id && is_restart(previous, request);
+        let evidence = Evidence { is_replaced, ..self.evidence(previous) };
+        if previous.fenced || !evidence.has_ended() {
             return Ok(());
         }
-        self.suspect(previous.id, previous.epoch, "a new process has its log directories or listeners")
+        self.process_ended(previous.id, previous.epoch, "a new process has its log directories or listeners")
     }
 }
 
@@ -80,7 +92,7 @@ fn is_restart(previous: &BrokerRegistration, request: &BrokerRegistrationRequest
 
 /// Logs why a broker has been fenced. Call this before its session is updated.
 pub(super) fn log_expiry(liveness: &Liveness, broker: i32, session_timeout_ms: i64, now_ms: i64) {
-    if liveness.is_suspected(broker) {
+    if liveness.has_ended(broker) {
         tracing::info!("Fencing broker {broker}, because its process has ended");
         return;
     }

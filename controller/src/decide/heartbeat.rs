@@ -267,11 +267,11 @@ fn cordon(view: View<'_>, broker: &BrokerRegistration, reported: Option<Vec<Uuid
     }))
 }
 
-/// Shortens the session of a broker that looks dead, unless it is fenced or has registered again.
-pub(super) fn suspect(view: View<'_>, broker: i32, epoch: i64) -> Decision {
+/// Shortens the session of a broker whose process has ended, unless it is fenced or has registered again.
+pub(super) fn process_ended(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     match view.broker_with_epoch(broker, epoch) {
         Ok(registered) if !registered.fenced => {
-            Decision { liveness: vec![LivenessUpdate::Suspect(broker)], ..Decision::default() }
+            Decision { liveness: vec![LivenessUpdate::ProcessEnded(broker)], ..Decision::default() }
         }
         _ => Decision::default(),
     }

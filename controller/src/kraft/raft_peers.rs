@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use net::LogPause;
 use net::client::{Backoff, ClientError, ClientLimits, Connection, Connector, Traffic};
-use net::reach::lifeline::{self, EndedProcesses};
+use net::lifeline::{self, EndedProcesses};
 use protocol::ErrorCode;
 use protocol::Principal;
 use protocol::features::KRAFT_VERSION;
@@ -33,6 +33,7 @@ use tokio::time::Instant;
 
 use crate::api::AUTHENTICATE_NODES;
 use crate::api::{begin_quorum_epoch, end_quorum_epoch, fetch, fetch_snapshot, raft_voters, vote};
+use crate::liveness::evidence::Evidence;
 use crate::store::kraft::quorum::Peers;
 
 /// The range of the reconnect backoff. A longer backoff would only extend the time without a leader.
@@ -272,7 +273,7 @@ impl Link {
             match error {
                 ClientError::UnsupportedVersion { .. } => SendError::UnsupportedVersion,
                 ClientError::TimedOut => SendError::TimedOut,
-                _ if error.is_refused() && self.trusts_refusal() => SendError::Refused,
+                _ if self.has_ended(error.is_refused()) => SendError::Refused,
                 _ => SendError::Disconnected,
             }
         })
@@ -280,10 +281,10 @@ impl Link {
 
     /// A proxy refuses connections for a live peer too. So a controller, which would start an election, needs
     /// proof. A broker only looks for another leader.
-    fn trusts_refusal(&self) -> bool {
-        let has_ended =
-            |ended: &EndedProcesses| matches!(self.peer, Peer::Node(id) if ended.contains_node(id));
-        self.ended.as_ref().is_none_or(has_ended)
+    fn has_ended(&self, is_refused: bool) -> bool {
+        let Some(ended) = &self.ended else { return is_refused };
+        let is_lifeline_closed = matches!(self.peer, Peer::Node(id) if ended.contains_node(id));
+        Evidence { is_lifeline_closed, may_be_connected: !is_refused, ..Evidence::default() }.has_ended()
     }
 
     /// Closes the connection if it has owed a response for an election timeout.

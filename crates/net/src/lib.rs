@@ -22,6 +22,8 @@ mod dns;
 #[cfg(feature = "oauth")]
 pub mod http;
 #[cfg(feature = "server")]
+pub mod lifeline;
+#[cfg(feature = "server")]
 mod listener;
 pub mod logging;
 #[cfg(feature = "server")]
@@ -32,10 +34,9 @@ mod outbox;
 mod platform;
 #[cfg(feature = "tls")]
 mod pool;
+pub mod probe;
 #[cfg(feature = "server")]
 mod quotas;
-#[cfg(feature = "server")]
-pub mod reach;
 #[cfg(feature = "server")]
 mod read_buffer;
 #[cfg(feature = "server")]

@@ -16,7 +16,7 @@ use metadata::authorizer::Requester;
 use metadata::config::StaticConfig;
 use metadata::image::ConfigResource;
 use net::dev::Leniency;
-use net::reach::lifeline::Lifeline;
+use net::lifeline::Lifeline;
 use net::tasks::Tasks;
 use net::tcp::Handshake;
 use net::{ConnectionInfo, ConnectionSetup, Outbox, RequestOutcome, RetainedMemory, Service};

@@ -23,7 +23,7 @@ use dev::Slot;
 use metadata::config::node::NodeConfig;
 use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
-use net::reach::lifeline::EndedProcesses;
+use net::lifeline::EndedProcesses;
 use protocol::ErrorCode;
 use tokio::runtime::Handle;
 use tokio::sync::watch;

@@ -109,7 +109,7 @@ fn a_frozen_broker_fails_over_when_its_session_expires(mode: Mode) {
     };
     wait_for_line(&cluster, controller, cause);
     wait_for_line(&cluster, victim, own_view);
-    assert!(!cluster.node(controller).output().text(0).contains("looks dead"));
+    assert!(!cluster.node(controller).output().text(0).contains("process has ended"));
 }
 
 fn wait_for_line(cluster: &Cluster, id: usize, text: &str) {
@@ -199,7 +199,7 @@ fn a_broker_behind_a_proxy_fails_over_only_when_its_session_expires(mode: Mode) 
     assert_eq!(cluster.produce("orders", 0, "last"), 2);
     for id in [1, 2] {
         let log = cluster.node(id).output().text(0);
-        assert!(!log.contains("looks dead") && !log.contains("process has ended"), "{log}");
+        assert!(!log.contains("process has ended"), "{log}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Lets a candidate replace a dead controller quickly. ZooKeeper itself deletes `/controller` only when the
 //! controller's session expires, which takes 18 s by default.
 //!
-//! The candidate deletes the znode if it has [proof](net::reach::lifeline) that the controller's process has
+//! The candidate deletes the znode if it has [evidence](crate::liveness::evidence) that the controller's process has
 //! ended. A controller that is silent or unreachable keeps its role until its session expires.
 //!
 //! If `/controller` names the candidate's own broker id, an earlier process of this broker left it behind.
@@ -9,10 +9,11 @@
 //! gone.
 
 use metadata::zookeeper::znode::BrokerZnode;
-use net::reach::lifeline::EndedProcesses;
+use net::lifeline::EndedProcesses;
 use tokio::sync::watch;
 use zookeeper::client::{Client, Error};
 
+use crate::liveness::evidence::Evidence;
 use crate::liveness::incarnation_of_epoch;
 use crate::store::zookeeper::session::Sessions;
 
@@ -42,22 +43,24 @@ pub(super) async fn until_dead(client: &Client, candidate: &Candidate, controlle
 }
 
 async fn monitor(client: &Client, candidate: &Candidate, controller: i32) -> Result<(), Error> {
-    if controller == candidate.broker_id {
-        // This fails only if the sender is gone, in which case the node is shutting down.
-        let _ = candidate.broker_epoch.clone().wait_for(|epoch| *epoch >= 0).await;
-        return Ok(());
-    }
-
     let mut endings = candidate.ended.subscribe();
+    let mut own_epoch = candidate.broker_epoch.clone();
     loop {
-        if candidate.ended.contains_node(controller) {
+        let is_replaced = controller == candidate.broker_id && *own_epoch.borrow_and_update() >= 0;
+        let is_lifeline_closed = candidate.ended.contains_node(controller) && {
             let registration = client.exists(&BrokerZnode::path(controller)).await?;
-            let process = registration.map(|stat| incarnation_of_epoch(controller, stat.czxid));
-            if process.is_some_and(|process| candidate.ended.contains(process)) {
-                return Ok(());
-            }
+            registration
+                .is_some_and(|stat| candidate.ended.contains(incarnation_of_epoch(controller, stat.czxid)))
+        };
+        let evidence = Evidence { is_lifeline_closed, is_replaced, ..Evidence::default() };
+        if evidence.has_ended() {
+            return Ok(());
         }
-        // This cannot fail, because `candidate` has the sender.
-        let _ = endings.changed().await;
+
+        // The first branch cannot fail, because `candidate` has the sender.
+        tokio::select! {
+            _ = endings.changed() => {}
+            Ok(()) = own_epoch.changed() => {}
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps a [lifeline](net::reach::lifeline) to every other broker, because each of them can become the
+//! Keeps a [lifeline](net::lifeline) to every other broker, because each of them can become the
 //! controller.
 
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::select_all;
 use metadata::zookeeper::znode::BrokerZnode;
 use net::client::ClientLimits;
-use net::reach::lifeline::{Peers, keep_open};
+use net::lifeline::{Peers, keep_open};
 use tokio::sync::watch;
 use zookeeper::client::{Client, Error, Watcher};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use metadata::zookeeper::znode::{BrokerZnode, PartitionStateZnode, TopicZnode};
 use net::LogPause;
-use net::reach::Reach;
+use net::probe::Reach;
 use storage::TopicPartition;
 use tokio::time::Instant;
 use zookeeper::client::{Client, Error};

@@ -12,10 +12,11 @@
 
 use std::time::Duration;
 
+use crate::liveness::evidence::Evidence;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::image::Endpoint;
 use metadata::zookeeper::znode::BrokerZnode;
-use net::reach::{Reach, look_at, look_at_tls};
+use net::probe::{Reach, look_at, look_at_tls};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use zookeeper::client::{Client, CreateMode, Error, MultiError, Operation, Stat, Watcher};
@@ -112,7 +113,8 @@ pub(super) async fn check_predecessor(
         Ok(true) => Ok(Err(taken(id, &data))),
         Ok(false) => {
             let is_hung = reached.iter().all(|reach| *reach == Reach::Silent);
-            Ok(Ok(if is_hung { None } else { Some(stat.czxid) }))
+            let evidence = Evidence { has_ignored_ping: !is_hung, ..Evidence::default() };
+            Ok(Ok(evidence.has_ended().then_some(stat.czxid)))
         }
         Err(Error::NoNode) => Ok(Ok(None)),
         Err(error) => Err(error),

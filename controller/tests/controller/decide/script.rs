@@ -166,7 +166,7 @@ impl World {
             "unreachable" => {
                 let broker = args.plain[0].parse().unwrap();
                 let epoch = args.number("epoch", self.epoch(broker));
-                self.event(&Event::BrokerUnreachable { broker, epoch })
+                self.event(&Event::ProcessEnded { broker, epoch })
             }
             "rebalance" => self.event(&Event::RebalanceDue),
             "unclean-elections" => self.event(&Event::UncleanElectionDue),

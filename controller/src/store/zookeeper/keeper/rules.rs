@@ -113,7 +113,7 @@ enum Stage {
     ReadingEpoch(Holder),
     /// Waiting for `/controller` to change. The fields are the current controller's epoch and broker id.
     Standby(Epoch, Option<i32>),
-    /// Deleting `/controller`, because its owner looks dead.
+    /// Deleting `/controller`, because its owner's process has ended.
     DeletingController,
     CreatingEpoch,
     /// Writing the multi that wins the election.
@@ -160,7 +160,7 @@ pub(crate) struct KeeperRules {
     holder: Option<i32>,
     /// The session that owns `/controller`.
     owner: i64,
-    /// The session id of a controller that looks dead. It is kept until `/controller` has been read again, so
+    /// The session id of a controller whose process has ended. It is kept until `/controller` has been read again, so
     /// that the deletion of that znode can be retried.
     dead_owner: Option<i64>,
     request: Option<KeeperRequest>,
@@ -249,7 +249,7 @@ impl KeeperRules {
         if let Stage::Standby(_, holder) = self.stage { holder } else { None }
     }
 
-    /// Deletes the `/controller` znode of a controller that looks dead. The multi also checks the version of
+    /// Deletes the `/controller` znode of a controller whose process has ended. The multi also checks the version of
     /// `/controller_epoch`, so it fails if another node has become the controller in the meantime.
     fn delete_dead_controller(&mut self, epoch: Epoch) {
         let check = Op::Check { path: ControllerEpochZnode::PATH.to_owned(), version: epoch.version };

@@ -3,8 +3,9 @@
 //! If a process has exited, the OS refuses connections to its port. If the process hangs, the OS still
 //! accepts connections, but no response comes. So the probe sends ApiVersions, which every Kafka listener
 //! serves before authentication. A TLS listener gets a ClientHello instead.
-
-pub mod lifeline;
+//!
+//! A response proves that a process is alive. A refusal or silence does not prove the opposite, so a failover
+//! uses the [lifeline](crate::lifeline) instead.
 
 use std::io;
 use std::net::SocketAddr;
