@@ -34,7 +34,7 @@ use storage::TopicPartition;
 use storage::dirs::{DirError, LogDir};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{MissedTickBehavior, timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -70,6 +70,7 @@ use crate::replica::manager::load::{Loaded, load_logs};
 use crate::replica::manager::{ReplicaManager, TaskReceivers, channels};
 use crate::replica::partition::Partition;
 use crate::replica::quota::Throttles;
+use crate::replica::rules::{Acks, Contact};
 use crate::server::BrokerService;
 use crate::share::{self, Persister, SharePartitions};
 use crate::tasks::{
@@ -80,6 +81,8 @@ use crate::verification::TransactionVerifier;
 
 /// How long a stopping broker waits for its tasks to end.
 const STOP_GRACE: Duration = Duration::from_secs(5);
+/// How long a stopping leader waits for its followers to copy its last records.
+const REPLICATION_GRACE: Duration = Duration::from_secs(3);
 
 /// How long a starting broker waits for the group coordinator to load its groups before it serves clients.
 /// Most groups load within this time, so their members see no error. The wait is limited so that a large
@@ -444,7 +447,7 @@ impl Broker {
     /// Performs a controlled shutdown: moves the leaderships to other brokers while this one still serves
     /// clients.
     ///
-    /// Returns false without doing anything if `controlled.shutdown.enable` is off, or if no other broker is
+    /// Returns false without a handover if `controlled.shutdown.enable` is off, or if no other broker is
     /// alive. In the second case the partitions would be left without a leader, which clients handle worse
     /// than a closed connection.
     pub async fn hand_over(&self) -> bool {
@@ -455,7 +458,15 @@ impl Broker {
         let image = self.ctx.metadata.image();
         let is_alone = MetadataCache::alive(&image).all(|broker| broker.id == self.ctx.config.node_id);
         let is_enabled = self.ctx.zk_metadata.is_some() || self.ctx.settings().controlled_shutdown_enable;
-        if !is_enabled || is_alone {
+        if is_alone {
+            return false;
+        }
+
+        // From now on, acks=1 waits for the ISR. The followers first get what was acknowledged before.
+        self.ctx.replicas.update_contact(Contact::leaving);
+        let _ =
+            timeout(REPLICATION_GRACE, group_commit::wait_for_writes(&self.ctx.replicas, Acks::All)).await;
+        if !is_enabled {
             return false;
         }
 
@@ -470,7 +481,7 @@ impl Broker {
         let has_left = self.hand_over().await || self.lifecycle.is_leaving();
 
         // Let producers that are waiting for an fsync get their responses, so that they need not retry.
-        let _ = tokio::time::timeout(STOP_GRACE, group_commit::wait_for_syncs(&self.ctx.replicas)).await;
+        let _ = timeout(STOP_GRACE, group_commit::wait_for_writes(&self.ctx.replicas, Acks::Leader)).await;
         let running = self.serving.stop(STOP_GRACE).await;
         if running > 0 {
             tracing::warn!("{running} connections did not close in time");

@@ -107,6 +107,8 @@ pub(crate) struct SessionReader {
     /// For a consumer that may read from followers, the leaders that this broker has lost. No partition notifies
     /// its waiters of that loss.
     pub(crate) lost_leaders: BTreeSet<i32>,
+    /// For a consumer, whether this broker has lost contact with the controller.
+    pub(crate) has_lost_controller: bool,
 }
 
 /// The fetch session of one client.

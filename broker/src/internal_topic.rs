@@ -14,7 +14,6 @@ use storage::{AppendOrigin, ProducerArgs};
 
 use crate::clock;
 use crate::replica::manager::ReplicaManager;
-use crate::replica::rules::Acks;
 
 /// Appends to the partitions of an internal topic that this broker leads.
 pub(crate) struct InternalTopic {
@@ -53,7 +52,7 @@ impl TopicLog for InternalTopic {
         if state.leader_epoch != leader_epoch {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        partition.writable(&state, Acks::All)?;
+        partition.writable(&state)?;
         if batch.len() > state.settings.log.max_message_bytes as usize {
             return Err(ErrorCode::MESSAGE_TOO_LARGE);
         }

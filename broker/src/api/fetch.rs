@@ -637,6 +637,7 @@ fn session_request(
     };
     let reader = SessionReader {
         lost_leaders,
+        has_lost_controller: limits.follower.is_none() && ctx.replicas.has_lost_contact(),
         follower: limits.follower.map(|follower| (follower.id, follower.broker_epoch)),
         version: limits.version,
         isolation_level: request.isolation_level,

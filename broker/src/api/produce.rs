@@ -457,10 +457,13 @@ impl Appending<'_> {
         {
             return result.reject_for_space(follower);
         }
-        if let Err(error) = partition.writable(&state, self.acks) {
-            result.error = error;
-            return;
-        }
+        let acks = match partition.admit(&state, self.acks) {
+            Ok(acks) => acks,
+            Err(error) => {
+                result.error = error;
+                return;
+            }
+        };
         if self.is_overtaking((topic, result.index), batch, &state.log) {
             return result.reject_for_order();
         }
@@ -478,7 +481,7 @@ impl Appending<'_> {
         };
 
         reserve.record_write(info.bytes);
-        result.ack = partition.await_write(&state, self.acks, info.last_offset + 1, &mut self.ack);
+        result.ack = partition.await_write(&state, acks, info.last_offset + 1, &mut self.ack);
         drop(state);
 
         // Remember that this partition has waiting fetches. The connection wakes them later, so that

@@ -75,6 +75,11 @@ pub trait ControllerChannel: Send + Sync + 'static {
     fn registered_epoch(&self) -> Option<i64> {
         None
     }
+
+    /// In ZooKeeper mode, the timeout of this broker's session, which replaces `broker.session.timeout.ms`.
+    fn session_timeout_ms(&self) -> Option<i64> {
+        None
+    }
 }
 
 /// The reason why a call has no usable response.

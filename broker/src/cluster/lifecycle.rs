@@ -32,6 +32,7 @@ use crate::cluster::controller_channel::{CallError, ControllerChannel, Origin, s
 use crate::config::{BrokerConfig, BrokerSettings};
 use crate::metadata_cache::MetadataCache;
 use crate::replica::manager::ReplicaManager;
+use crate::replica::rules::Timing;
 
 const BROKER_REGISTRATION_VERSION: i16 = 4;
 /// The time between two warnings that the broker is not registered yet.
@@ -66,6 +67,7 @@ pub(crate) struct Lifecycle {
     metadata: Arc<MetadataCache>,
     replicas: Arc<ReplicaManager>,
     node_id: i32,
+    timing: Timing,
     rules: Mutex<LifecycleRules>,
     /// The start of the clock for `rules`, which gets all times as milliseconds since this instant.
     began: Instant,
@@ -97,6 +99,11 @@ impl Lifecycle {
             metadata,
             replicas,
             node_id: id,
+            timing: Timing {
+                session_ms: settings.broker_session_timeout_ms.into(),
+                heartbeat_interval_ms: settings.broker_heartbeat_interval_ms.into(),
+                fetch_wait_ms: settings.replica_fetch_wait_max_ms.into(),
+            },
             rules: Mutex::new(LifecycleRules::new(id, settings, previous_epoch, 0)),
             began: Instant::now(),
             state: watch::Sender::new(BrokerState::Registering),
@@ -301,15 +308,30 @@ impl Lifecycle {
         let version =
             1 + i16::from(self.metadata.image().features.metadata_version().is_cordoned_log_dirs_supported());
         let client_id = self.node_id.to_string();
+        let sent_ms = net::monotonic_ms();
         let (response, _) = send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
 
-        let is_accepted = response.error_code == 0 && !response.is_fenced;
-        self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
+        if response.error_code == 0 && !response.is_fenced {
+            self.accepted_heartbeats.fetch_add(1, Ordering::Relaxed);
+            let timing = self.timing();
+            self.replicas.update_contact(|contact| contact.renewed(sent_ms, timing, net::monotonic_ms()));
+        }
 
         // Include the epoch of this broker's newest known registration. If it is higher than the epoch in
         // use, the state machine knows that this process's registration was replaced.
         let in_metadata = || self.metadata.image().cluster.broker(self.node_id).map(|known| known.epoch);
         Ok(LifecycleInput::Heartbeat(response, self.channel.registered_epoch().or_else(in_metadata)))
+    }
+
+    /// The timing that is in effect now.
+    fn timing(&self) -> Timing {
+        let mut timing = self.timing;
+        timing.session_ms = self.channel.session_timeout_ms().unwrap_or(timing.session_ms);
+        if self.metadata.leniency.waits_for_slow_nodes() {
+            timing.heartbeat_interval_ms =
+                timing.heartbeat_interval_ms.max(LENIENT_HEARTBEAT.as_millis() as i64);
+        }
+        timing
     }
 }
 

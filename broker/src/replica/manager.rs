@@ -70,6 +70,7 @@ use crate::replica::leader_contacts::LeaderContacts;
 use crate::replica::overtaking::RejectedBatches;
 use crate::replica::partition::{FoundLog, NodeShared, Partition, ReplicaSet};
 use crate::replica::reserve::Reserve;
+use crate::replica::rules::Contact;
 use crate::replica::stale_markers::MarkerConnections;
 use crate::replica::stall_detector::StallDetector;
 
@@ -187,6 +188,7 @@ impl ReplicaManager {
         let shared = NodeShared {
             node_id,
             metadata,
+            contact: Arc::default(),
             stall_detector: Arc::new(StallDetector::new(dirs.len())),
             quarantined_bytes: Arc::default(),
         };
@@ -238,6 +240,16 @@ impl ReplicaManager {
     /// The reserved space of the replica's log directory.
     pub(crate) fn reserve_of(&self, partition: &Partition) -> &Reserve {
         &self.dirs[partition.log_dir()].reserve
+    }
+
+    /// Changes what the leaders know about this broker's contact with the controller.
+    pub(crate) fn update_contact(&self, change: impl Fn(Contact) -> Contact) {
+        self.shared.contact.rcu(|contact| change(**contact));
+    }
+
+    /// Whether this broker has not heard from a controller for a long time.
+    pub(crate) fn has_lost_contact(&self) -> bool {
+        self.shared.contact.load().is_lost(net::monotonic_ms())
     }
 
     /// The detector that tracks which log directories are stalled.

@@ -22,7 +22,7 @@ pub(crate) fn append_for_all(
     ack: &mut Option<Arc<PendingAck>>,
 ) -> Result<Option<AckEntry>, ErrorCode> {
     let mut state = partition.lock_unless_hung().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
-    partition.writable(&state, Acks::All)?;
+    partition.writable(&state)?;
 
     let appended = partition.append_as_leader(&mut state, batch, by, now_ms);
     let end = appended.as_ref().ok().map(|appended| appended.info.last_offset + 1);

@@ -38,7 +38,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::Traffic;
 use crate::replica::acks::AckQueue;
 use crate::replica::loss::Loss;
-use crate::replica::rules::{Input, LogView, Replica};
+use crate::replica::rules::{Contact, Input, LogView, Replica};
 use crate::replica::stall_detector::StallDetector;
 use crate::replica::waiters::Waiters;
 
@@ -87,6 +87,7 @@ pub(crate) struct FoundLog {
 pub(crate) struct NodeShared {
     pub(crate) node_id: i32,
     pub(crate) metadata: Arc<MetadataCache>,
+    pub(crate) contact: Arc<ArcSwap<Contact>>,
     /// Tracks which log directories are stalled.
     pub(crate) stall_detector: Arc<StallDetector>,
     /// The total size in bytes of the backups that log repairs have made before truncating, since startup.
@@ -465,6 +466,7 @@ pub(crate) mod tests {
         let shared = NodeShared {
             node_id: 1,
             metadata,
+            contact: Arc::default(),
             stall_detector: Arc::new(StallDetector::new(2)),
             quarantined_bytes: Arc::default(),
         };

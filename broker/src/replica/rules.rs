@@ -12,6 +12,7 @@
 //! The scripts in `broker/tests/replication` show each rule at work.
 
 mod commit;
+mod doubt;
 mod isr;
 pub(crate) mod leadership;
 mod recovering;
@@ -35,6 +36,7 @@ use crate::replica::loss::Loss;
 use crate::replica::recovery::{Comparison, LogEnd};
 
 pub(crate) use commit::{Acks, Awaited};
+pub(crate) use doubt::{Contact, Timing};
 pub(crate) use isr::{CommittedIsr, IsrChange};
 pub(crate) use roles::Applied;
 pub(crate) use syncs::{NextSync, expiring_end};
@@ -68,6 +70,8 @@ pub(crate) struct Replica {
     pub(crate) high_watermark: i64,
     /// Whether the controller may elect this replica: it is in the ISR or is an eligible leader replica.
     pub(crate) may_be_elected: bool,
+    /// Whether the partition has eligible leader replicas outside its ISR (KIP-966).
+    has_eligible_replicas: bool,
     /// Whether a reassignment is adding this replica.
     pub(crate) is_being_added: bool,
     /// Whether a reassignment is still copying the partition to this replica. It is set if the replica is
@@ -110,6 +114,8 @@ pub(crate) trait ClusterView {
     fn has_elr(&self) -> bool;
 
     fn is_zookeeper_mode(&self) -> bool;
+
+    fn contact(&self) -> Contact;
 }
 
 /// Something that has happened to a replica. The [`LogView`] already shows any change of the log.
@@ -245,6 +251,7 @@ impl Replica {
             isr: Brokers::new(),
             high_watermark,
             may_be_elected: false,
+            has_eligible_replicas: false,
             is_being_added: false,
             is_copy: false,
             loss,

@@ -75,12 +75,14 @@ pub(crate) async fn run(
     }
 }
 
-/// Waits until the records that are currently waiting for a sync have been synced.
-pub(crate) async fn wait_for_syncs(replicas: &ReplicaManager) {
+/// Waits until the leaders' present records are as safe as `acks` requires. Skips the partitions that cannot
+/// achieve that.
+pub(crate) async fn wait_for_writes(replicas: &ReplicaManager, acks: Acks) {
     let mut ack = None;
     let wait = |partition: &Arc<Partition>| {
         let state = partition.lock_unless_stalled()?;
-        partition.await_write(&state, Acks::Leader, state.log.log_end_offset(), &mut ack)
+        state.check_write(acks, &state.settings).ok()?;
+        partition.await_write(&state, acks, state.log.log_end_offset(), &mut ack)
     };
     let _registrations: Vec<_> =
         replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();

@@ -185,6 +185,18 @@ impl ZkBroker {
         brokers.flat_map(|broker| broker.listeners).collect()
     }
 
+    /// Whether ZooKeeper confirms that this process is registered as broker `id`.
+    pub(crate) async fn is_registered(&self, id: i32) -> bool {
+        let Ok(client) = self.client_now() else { return false };
+        let registration = client.exists(&BrokerZnode::path(id)).await;
+        registration.ok().flatten().is_some_and(|stat| stat.czxid == *self.shared.epoch.borrow())
+    }
+
+    /// The session timeout that ZooKeeper has granted. `None` while there is no session.
+    pub(crate) fn session_timeout(&self) -> Option<Duration> {
+        Some(self.client_now().ok()?.session().timeout)
+    }
+
     /// Reads znodes. This waits until ZooKeeper responds.
     pub async fn read(&self, paths: Vec<String>) -> Znodes {
         self.retry(|client| configs::read_newest(client, paths.clone())).await

@@ -4,7 +4,7 @@
 //! | request of the broker | becomes |
 //! |---|---|
 //! | BrokerRegistration | the znode `/brokers/ids/N` |
-//! | BrokerHeartbeat | nothing: the ZooKeeper session shows that the broker is alive |
+//! | BrokerHeartbeat | a read of that znode, which shows that the broker's session is alive |
 //! | BrokerHeartbeat that wants a shutdown | ControlledShutdown |
 //! | AssignReplicasToDirs | nothing: ZooKeeper does not store log directories |
 //! | AssignReplicasToDirs that reports a lost replica | a new registration, which removes the broker from every ISR |
@@ -123,6 +123,11 @@ impl ZkChannel {
             heartbeat_epoch: Arc::new(AtomicI64::new(-1)),
             reported: Arc::default(),
         }
+    }
+
+    /// The session timeout that ZooKeeper has granted. `None` while there is no session.
+    pub fn session_timeout_ms(&self) -> Option<i64> {
+        self.member.session_timeout()?.as_millis().try_into().ok()
     }
 
     /// Sends a request of this broker.
@@ -560,9 +565,12 @@ impl ZkChannel {
         }
 
         let may_stop = request.want_shut_down && self.may_shut_down(&request, timeout).await;
+        let is_registered = self.member.is_registered(request.broker_id.0);
+        let is_alive =
+            !request.want_shut_down && tokio::time::timeout(timeout, is_registered).await == Ok(true);
         BrokerHeartbeatResponse::default()
             .with_is_caught_up(true)
-            .with_is_fenced(false)
+            .with_is_fenced(!is_alive)
             .with_should_shut_down(may_stop)
     }
 

@@ -280,6 +280,10 @@ impl ControllerChannel for MemberLink {
     fn registered_epoch(&self) -> Option<i64> {
         Some(self.channel.broker_epoch())
     }
+
+    fn session_timeout_ms(&self) -> Option<i64> {
+        self.channel.session_timeout_ms()
+    }
 }
 
 fn to_controller_response(

@@ -20,6 +20,11 @@ use crate::replica::waiters::{IdleRegistration, WaitsFor};
 /// Marks partitions as idle, so that later requests of the session skip them. `quiet` lists the partitions
 /// that had nothing new in this fetch. Each is checked again under its lock before it is marked.
 pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[UnchangedPartition]) {
+    // No partition notifies its waiters when its leader is cut off.
+    if limits.follower.is_none() && ctx.replicas.has_lost_contact() {
+        return;
+    }
+
     let registrations = quiet.iter().filter_map(|quiet| {
         let request = &quiet.request;
         let partition = ctx.replicas.find(&request.key.0, request.key.1).ok()?;

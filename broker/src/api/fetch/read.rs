@@ -285,13 +285,14 @@ fn has_fallen_out(ctx: &Context, partition: &Partition, leader: i32) -> bool {
         || ctx.replicas.leader_contacts.is_lost(leader, limit_ms, net::monotonic_ms())
 }
 
-/// Records that a consumer waits at this replica, or sends it back to the leader if no more records will come.
+/// Records that a consumer waits at this replica, or sends it away if no more records will come.
 fn let_consumer_wait(
     ctx: &Context,
     partition: &Arc<Partition>,
     state: &PartitionState,
 ) -> Result<(), ErrorCode> {
-    if state.role.is_follower() && has_fallen_out(ctx, partition, state.leader) {
+    let has_fallen_out = state.role.is_follower() && has_fallen_out(ctx, partition, state.leader);
+    if has_fallen_out || state.is_cut_off(&**partition, net::monotonic_ms()) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
 

@@ -9,7 +9,7 @@ use storage::{Log, StorageError, is_shortage};
 
 use super::{Partition, PartitionState};
 use crate::config::TopicSettings;
-use crate::replica::rules::{ClusterView, Effects, Input, IsrChange, LogView, Notice};
+use crate::replica::rules::{ClusterView, Contact, Effects, Input, IsrChange, LogView, Notice};
 
 /// An ISR change to send to the controller.
 pub(crate) struct IsrProposal {
@@ -49,6 +49,10 @@ impl ClusterView for Partition {
 
     fn is_zookeeper_mode(&self) -> bool {
         self.shared.metadata.is_zookeeper_mode()
+    }
+
+    fn contact(&self) -> Contact {
+        **self.shared.contact.load()
     }
 }
 

@@ -21,12 +21,20 @@ pub(crate) struct Appended {
 }
 
 impl Partition {
-    /// Checks that the partition accepts writes with these `acks`.
-    pub(crate) fn writable(&self, state: &PartitionState, acks: Acks) -> Result<(), ErrorCode> {
+    /// Checks that the partition accepts a client's write, and returns the `acks` that apply to it.
+    pub(crate) fn admit(&self, state: &PartitionState, acks: Acks) -> Result<Acks, ErrorCode> {
         if self.is_offline() {
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         }
-        state.check_write(acks, &state.settings)
+        state.admit(acks, &state.settings, self, net::monotonic_ms())
+    }
+
+    /// Checks that the partition accepts a write of the broker itself.
+    pub(crate) fn writable(&self, state: &PartitionState) -> Result<(), ErrorCode> {
+        if self.is_offline() {
+            return Err(ErrorCode::KAFKA_STORAGE_ERROR);
+        }
+        state.check_write(Acks::All, &state.settings)
     }
 
     /// Appends validated batches as the leader.

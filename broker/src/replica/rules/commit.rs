@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `acks=all` | it is committed. So are the writes of coordinators, and transaction markers |
 //! | `acks=1` | it is on the leader's disk |
+//! | `acks=1`, at a leader that is handing over or [may have been replaced](super::doubt) | it is committed |
 //! | `acks=0` | never |
 //!
 //! If `flush.messages` turns syncs off, a record counts as being on the disk once it is appended
@@ -18,7 +19,7 @@
 
 use protocol::ErrorCode;
 
-use super::{LogView, Replica, Role, Step};
+use super::{ClusterView, LogView, Replica, Role, Step};
 use crate::config::TopicSettings;
 
 /// The `acks` of a write.
@@ -52,6 +53,24 @@ pub(crate) enum Awaited {
 }
 
 impl Replica {
+    /// Checks that this replica accepts a client's write, and returns the `acks` that apply to it.
+    pub(crate) fn admit(
+        &self,
+        requested: Acks,
+        settings: &TopicSettings,
+        cluster: &dyn ClusterView,
+        now_ms: i64,
+    ) -> Result<Acks, ErrorCode> {
+        // A producer with acks=0 would not send its records again.
+        if requested != Acks::None && self.is_cut_off(cluster, now_ms) {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+
+        let waits_for_isr = requested == Acks::Leader && self.is_in_doubt(cluster, now_ms);
+        let acks = if waits_for_isr { Acks::All } else { requested };
+        self.check_write(acks, settings).map(|()| acks)
+    }
+
     /// Checks that this replica accepts a write with these `acks`.
     pub(crate) fn check_write(&self, acks: Acks, settings: &TopicSettings) -> Result<(), ErrorCode> {
         if !self.is_leader() {

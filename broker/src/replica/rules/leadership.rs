@@ -196,6 +196,13 @@ impl Leadership {
         }
     }
 
+    /// When any follower has last fetched, or when this epoch began.
+    pub(crate) fn last_heard_ms(&self) -> i64 {
+        let fetches = self.followers.values().map(|follower| follower.fetched_at_ms);
+        let idle_fetches = self.idle.iter().map(|(_, last_fetch_ms)| last_fetch_ms.load(Ordering::Relaxed));
+        fetches.chain(idle_fetches).fold(self.began_ms, i64::max)
+    }
+
     /// Whether all these replicas have fetched in this epoch.
     pub(crate) fn have_all_fetched(&self, replicas: &[i32]) -> bool {
         self.followers.iter().all(|(id, f)| f.log_end_offset != UNKNOWN_OFFSET || !replicas.contains(id))

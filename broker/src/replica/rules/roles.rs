@@ -68,6 +68,7 @@ impl Replica {
         self.replicas = Brokers::from(&registration.replicas[..]);
         self.isr = Brokers::from(&registration.isr[..]);
         self.may_be_elected = registration.may_elect(self.me);
+        self.has_eligible_replicas = !registration.elr.is_empty();
         self.sync.syncs_epochs = self.replicas.len() > 1 && !step.cluster.has_elr();
         self.track_reassignment(registration, &step.log);
 
