@@ -125,8 +125,10 @@ pub(crate) fn handle_request(request: Request<'_>, out: &mut Outbox) -> RequestO
     }
 
     let written_bytes = received.frame.len();
+    // A producer with acks=0 may disconnect while its later requests are still unread.
+    let has_records = received.request.acks == 0;
     connection.retained =
-        RetainedMemory { written_bytes, ..RetainedMemory::bytes(received.request.memory()) };
+        RetainedMemory { written_bytes, has_records, ..RetainedMemory::bytes(received.request.memory()) };
     handle(ctx, received, produced, out)
 }
 
@@ -168,18 +170,8 @@ fn handle(
     }
     let ack = appending.ack;
 
-    // With acks=0 there is no response, so closing the connection is the only way to report an error.
     if acks == Acks::None {
-        report_results(&request.topics);
-        let failed = request.topics.iter().flat_map(|t| &t.partitions).find(|p| p.error != ErrorCode::NONE);
-        return match failed {
-            None => RequestOutcome::NoResponse,
-            Some(failed) => RequestOutcome::Close(format!(
-                "a produce with acks=0 from client {:?} failed with {}",
-                header.client_id(frame).unwrap_or_default(),
-                failed.error.name()
-            )),
-        };
+        return without_response(header, frame, request, ack);
     }
 
     // Respond at once if no batch is waiting for replication or an fsync.
@@ -202,6 +194,33 @@ fn handle(
         let mut out = Outbox::new();
         encode(&ctx.metadata.leaders(&listener), version, correlation_id, &topics, &mut out);
         Some(out)
+    }))
+}
+
+/// Completes a request with acks=0.
+fn without_response(
+    header: &HeaderView,
+    frame: &[u8],
+    request: ProduceRequest,
+    ack: Option<Arc<PendingAck>>,
+) -> RequestOutcome {
+    // Closing the connection is the only way to report an error.
+    report_results(&request.topics);
+    let failed = request.topics.iter().flat_map(|t| &t.partitions).find(|p| p.error != ErrorCode::NONE);
+    if let Some(failed) = failed {
+        let client_id = header.client_id(frame).unwrap_or_default();
+        let error = failed.error.name();
+        return RequestOutcome::Close(format!(
+            "a produce with acks=0 from client {client_id:?} failed with {error}"
+        ));
+    }
+
+    // Not reading the connection is the only way to slow the producer down.
+    let Some(ack) = ack else { return RequestOutcome::NoResponse };
+    RequestOutcome::Exclusive(Box::pin(async move {
+        ack.completed().await;
+        drop(request);
+        Some(Outbox::new())
     }))
 }
 

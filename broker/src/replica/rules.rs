@@ -133,7 +133,9 @@ pub(crate) enum Input<'a> {
 
     /// The leader has appended a batch.
     Appended {
+        bytes: usize,
         is_marker: bool,
+        has_rolled: bool,
     },
     /// The leader has rejected a write, because its disk is nearly full.
     OutOfSpace,
@@ -285,9 +287,9 @@ impl Replica {
             Input::MetadataRestored => self.assume_lost_tail(),
             Input::Changed => {}
 
-            Input::Appended { is_marker } => {
+            Input::Appended { bytes, is_marker, has_rolled } => {
                 self.shrink_isr_for_space(is_marker, step);
-                self.count_append(step);
+                self.count_append(bytes, has_rolled, step);
             }
             Input::OutOfSpace => self.offer_leadership(step),
             Input::FollowerFetched(fetch) => self.follower_fetched(fetch, step),

@@ -70,7 +70,8 @@ impl Partition {
             return Ok(Appended { info, wakes_followers: false });
         }
 
-        let effects = self.step(state, Input::Appended { is_marker });
+        let has_rolled = info.rolled_at.is_some();
+        let effects = self.step(state, Input::Appended { bytes: info.bytes, is_marker, has_rolled });
         if effects.high_watermark.is_some() {
             // Report how many bytes have become readable for waiting consumers. That is the size of this
             // batch only if a client wrote it and there are no followers. Otherwise the number is unknown: a

@@ -12,7 +12,7 @@
 //! | `acks=all` | it is committed. So are the writes of coordinators, and transaction markers |
 //! | `acks=1` | it is on the leader's disk |
 //! | `acks=1`, at a leader that is handing over or [may have been replaced](super::doubt) | it is committed |
-//! | `acks=0` | never |
+//! | `acks=0` | never. If the disk is far behind, the producer's next request waits for a sync |
 //!
 //! If `flush.messages` turns syncs off, a record counts as being on the disk once it is appended
 //! ([`super::syncs`]). A write that is still waiting when the leadership ends gets NOT_LEADER_OR_FOLLOWER.
@@ -85,7 +85,7 @@ impl Replica {
     /// What the write that ends at `end` must wait for. `None` if the write is complete.
     pub(crate) fn awaited(&self, acks: Acks, end: i64, log: &LogView<'_>) -> Option<Awaited> {
         match acks {
-            Acks::None => None,
+            Acks::None => self.sync.backlog_end(log).map(Awaited::Sync),
             Acks::Leader => (self.durable_end(log) < end).then_some(Awaited::Sync(end)),
             Acks::All => (self.high_watermark < end).then(|| {
                 let times_out = self.isr.len() > 1 || !self.must_sync(log);

@@ -38,6 +38,12 @@ const MAX_LINGER: Duration = Duration::from_millis(5);
 /// by default.
 const WRITEBACK_MS: i64 = 60_000;
 
+/// Producers with acks=0 are slowed down while a log has more unsynced bytes than this. Other producers are
+/// limited by the requests that their connections may have waiting.
+const MAX_BACKLOG_BYTES: usize = 32 << 20;
+/// What a new segment adds to the backlog, because it needs syncs of its own.
+const BYTES_PER_ROLL: usize = MAX_BACKLOG_BYTES / 8;
+
 /// The progress of a partition's group commit.
 #[derive(Default)]
 pub(super) struct SyncState {
@@ -46,16 +52,22 @@ pub(super) struct SyncState {
     is_scheduled: bool,
     /// Whether the first records of each leader epoch must be synced.
     pub(super) syncs_epochs: bool,
-    /// The number of appends that share the running sync.
-    running: u32,
-    /// The number of appends that have requested a sync since the last sync began.
-    waiting: u32,
-    /// Set while the next sync waits for more appends: the value of `waiting` that it waits for.
+    /// The appends that share the running sync.
+    running: Appends,
+    /// The appends that have requested a sync since the last sync began.
+    waiting: Appends,
+    /// Set while the next sync waits for more appends: the number that it waits for.
     expected: Option<NonZeroU32>,
     /// Followers may fetch the records below this offset without waiting for the next sync to begin.
     released_to: i64,
     /// The highest [`expiring_end`] so far.
     expiring_end: i64,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Appends {
+    count: u32,
+    backlog_bytes: usize,
 }
 
 /// When the next sync of a log begins.
@@ -78,6 +90,13 @@ pub(crate) fn expiring_end(records: &[u8], now_ms: i64) -> Option<i64> {
 }
 
 impl SyncState {
+    /// If the backlog is too large, the offset up to which it must be synced before more is added.
+    pub(super) fn backlog_end(&self, log: &LogView<'_>) -> Option<i64> {
+        let is_too_large = self.running.backlog_bytes + self.waiting.backlog_bytes > MAX_BACKLOG_BYTES;
+        let of_next_sync = if self.released_to > log.synced { self.released_to } else { log.end };
+        (is_too_large && log.synced < log.end).then_some(of_next_sync)
+    }
+
     pub(super) fn expires_before(&mut self, end: Option<i64>) {
         self.expiring_end = end.unwrap_or(self.expiring_end);
     }
@@ -89,15 +108,15 @@ impl SyncState {
     /// next sync waits for as many new appends, but for at most half of `took`. With a single producer,
     /// there is no such delay.
     fn next(&mut self, took: Duration, must_sync: bool) -> NextSync {
-        let released = mem::take(&mut self.running);
-        let expected = released.saturating_add(self.waiting);
+        let released = mem::take(&mut self.running).count;
+        let expected = released.saturating_add(self.waiting.count);
         if released > 0 && expected > 1 {
             self.expected = NonZeroU32::new(expected);
             NextSync::Linger(MAX_LINGER.min(took / 2))
         } else if must_sync {
             NextSync::Now
         } else {
-            (self.is_scheduled, self.waiting, self.released_to) = (false, 0, 0);
+            (self.is_scheduled, self.waiting, self.released_to) = (false, Appends::default(), 0);
             NextSync::None
         }
     }
@@ -140,22 +159,23 @@ impl Replica {
     }
 
     /// Lets the leader's new batch join the next sync. If no sync is needed, the followers get the batch at once.
-    pub(super) fn count_append(&mut self, step: &mut Step<'_>) {
+    pub(super) fn count_append(&mut self, bytes: usize, has_rolled: bool, step: &mut Step<'_>) {
         if !self.must_sync(&step.log) {
             step.effects.wake_followers = self.replicas.len() > 1;
             return;
         }
 
         let SyncState { waiting, expected, .. } = &mut self.sync;
-        *waiting = waiting.saturating_add(1);
-        step.effects.end_linger = expected.take_if(|expected| *waiting >= expected.get()).is_some();
+        waiting.count = waiting.count.saturating_add(1);
+        waiting.backlog_bytes += bytes + usize::from(has_rolled) * BYTES_PER_ROLL;
+        step.effects.end_linger = expected.take_if(|expected| waiting.count >= expected.get()).is_some();
     }
 
     /// Releases the waiting appends to the followers, which then sync them at the same time as the leader.
     pub(super) fn begin_sync(&mut self, step: &mut Step<'_>) {
         let must_sync = self.must_sync(&step.log);
         let waiting = mem::take(&mut self.sync.waiting);
-        self.sync.running = if must_sync { waiting } else { 0 };
+        self.sync.running = if must_sync { waiting } else { Appends::default() };
         self.sync.expected = None;
 
         self.sync.released_to = step.log.end;
@@ -167,7 +187,7 @@ impl Replica {
 
         // The beginning of the next sync releases the appends that have arrived meanwhile, if there is one.
         let must_sync = self.must_sync(&step.log);
-        step.effects.wake_followers = !must_sync && self.sync.waiting > 0;
+        step.effects.wake_followers = !must_sync && self.sync.waiting.count > 0;
         step.effects.next_sync = self.sync.next(took, must_sync);
     }
 }
