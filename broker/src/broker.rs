@@ -95,9 +95,9 @@ const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extends [`METADATA_TIMEOUT`] for each unopened log, by about the time that it would take to open it.
 const TIMEOUT_PER_LOG: Duration = Duration::from_micros(200);
 
-/// At shutdown, up to this many logs are synced individually. Syncing the whole file system is faster for
-/// many logs, but also flushes the data of other programs.
-const MAX_SINGLE_LOG_SYNCS: usize = 16;
+/// At shutdown, up to this many segments are synced individually. Syncing the whole file system is faster for
+/// more, but also flushes the data of other programs.
+const MAX_SINGLE_SYNCS: usize = 16;
 
 /// The reason why a broker failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -929,10 +929,13 @@ fn in_each_dir(replicas: &ReplicaManager, work: impl Fn(&LogDir) -> Result<(), D
     }
 }
 
-/// Syncs a few logs one by one, or many logs with a single sync of their file system.
+/// Syncs a few segments one by one, or many with a single sync of their file system.
 fn close_dir(dir: &LogDir, partitions: &[&Arc<Partition>]) -> Result<(), DirError> {
-    let unsynced = |p: &&Arc<Partition>| p.lock().log.has_unsynced_files();
-    if partitions.iter().copied().filter(unsynced).count() <= MAX_SINGLE_LOG_SYNCS {
+    let unsynced_segments = |partition: &&Arc<Partition>| {
+        let log = &partition.lock().log;
+        usize::from(log.has_unsynced_files()) + log.unsealed_segments()
+    };
+    if partitions.iter().map(unsynced_segments).sum::<usize>() <= MAX_SINGLE_SYNCS {
         return partitions.iter().try_for_each(|p| Ok(p.lock().log.close()?));
     }
 

@@ -109,9 +109,11 @@ pub(crate) struct Partition {
     is_locked_for_syncs: AtomicBool,
     /// Locked while files of the log are replaced, by compaction or by a move to another directory.
     pub(crate) files: Mutex<()>,
-    /// Locked during a sync of the log, so that two syncs never overlap. The kernel would report a failed
+    /// Locked during a sync of the log's records, so that two syncs never overlap. The kernel would report a failed
     /// write to only one of them, and the other would appear to succeed.
     pub(crate) syncing: Mutex<()>,
+    /// The same for the indexes of finished segments, for which no writer waits.
+    sealing: Mutex<()>,
     shared: NodeShared,
     state: Mutex<PartitionState>,
     /// A copy of the settings in `state`, which can be read without the lock.
@@ -187,6 +189,7 @@ impl Partition {
             is_locked_for_syncs: AtomicBool::new(false),
             files: Mutex::new(()),
             syncing: Mutex::new(()),
+            sealing: Mutex::new(()),
             shared,
             settings: ArcSwap::new(settings.clone()),
             high_watermark: AtomicI64::new(high_watermark),

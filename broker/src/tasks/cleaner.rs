@@ -35,9 +35,9 @@ use crate::clock::millis;
 use crate::context::Context;
 use crate::limits::memory::MemoryShares;
 use crate::metadata_cache::is_internal;
-use crate::replica::manager::{FlushRequest, ReplicaManager};
+use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{LockedLog, Partition};
-use crate::tasks::{maintenance, retention};
+use crate::tasks::retention;
 
 /// The longest single sleep for `log.cleaner.io.max.bytes.per.second`. The worker reads the property again
 /// after each sleep.
@@ -245,7 +245,7 @@ impl Cleaner {
         // The marker that ends the record's transaction must be durable too, and can be anywhere below the
         // high watermark.
         let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
-        maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
+        while partition.flush(replicas, up_to) && !self.cancel.is_cancelled() {}
         let cleaned =
             if partition.lock_unless_offline().is_ok_and(|state| state.log.recovery_point() >= up_to) {
                 self.clean(claim, cleanable)

@@ -85,7 +85,9 @@ pub(crate) async fn run(
         let next_removal = pending_removals.next();
         tokio::select! {
             () = cancel.cancelled() => return,
-            Some(request) = flushes.recv() => run_with_timeout(move || flush(&replicas, &request)).await,
+            Some(FlushRequest { partition, up_to }) = flushes.recv() => {
+                run_with_timeout(move || _ = partition.flush(&replicas, up_to)).await;
+            }
             Some(removal) = removed.recv() => match removal {
                 Removal::After(path, delay_ms) => pending_removals.add(vec![path], delay_ms),
                 Removal::AllNow(done) => {
@@ -100,6 +102,7 @@ pub(crate) async fn run(
                     // Recovery points advance with every sync, and a crash costs time for each record after
                     // the checkpointed ones.
                     replicas.write_checkpoint(Checkpoint::RecoveryPoint);
+                    replicas.active().iter().for_each(|partition| partition.flush_unsealed());
                     replicas.find_idle();
                 })
                 .await;
@@ -178,15 +181,6 @@ async fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
     let _ = tokio::time::timeout(JOB_WAIT_TIMEOUT, blocking(work)).await;
 }
 
-/// Syncs the log below `up_to`. Does nothing if the log directory is stalled, because a later flush will
-/// cover these records.
-pub(crate) fn flush(replicas: &ReplicaManager, request: &FlushRequest) {
-    if !request.partition.is_stalled() {
-        // No request waits for the result.
-        let _ = request.partition.sync_log(replicas, request.up_to);
-    }
-}
-
 fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
     let up_to = {
         let Some(state) = partition.lock_unless_stalled() else { return };
@@ -195,7 +189,7 @@ fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
         (due && state.log.synced_offset() < log_end).then_some(log_end)
     };
     if let Some(up_to) = up_to {
-        flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
+        partition.flush(replicas, up_to);
     }
 }
 

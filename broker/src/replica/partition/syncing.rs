@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use protocol::ErrorCode;
-use storage::StorageError;
+use storage::{FlushJob, Log, StorageError};
 
-use super::Partition;
+use super::{Partition, PartitionState};
 use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::rules::{Input, NextSync};
 
@@ -32,7 +32,8 @@ impl Partition {
 
         let began = Instant::now();
         if needs_sync {
-            self.sync_log(replicas, i64::MAX).inspect_err(|error| self.notify(Input::SyncFailed(*error)))?;
+            self.sync_records(replicas, i64::MAX)
+                .inspect_err(|error| self.notify(Input::SyncFailed(*error)))?;
         }
 
         // Acknowledge nothing if the directory went offline during the sync. Another replica may be the
@@ -57,35 +58,70 @@ impl Partition {
         }
     }
 
-    /// Syncs the log below `up_to`. An IO error may take the directory offline.
-    pub(crate) fn sync_log(&self, replicas: &ReplicaManager, up_to: i64) -> Result<(), ErrorCode> {
+    /// Requests a flush if any finished segment still needs one, as after a request that found the queue full.
+    pub(crate) fn flush_unsealed(&self) {
+        if let Some(state) = self.lock_unless_stalled().filter(|state| state.log.unsealed_segments() > 0) {
+            self.flush_rolled(Some(state.log.active_segment_base_offset()));
+        }
+    }
+
+    /// Moves the recovery point towards `up_to`, by a few segments at most. Returns whether another call can move
+    /// it further. Does nothing if the log directory is stalled.
+    pub(crate) fn flush(&self, replicas: &ReplicaManager, up_to: i64) -> bool {
+        if self.is_stalled() || self.sync_records(replicas, up_to).is_err() {
+            return false;
+        }
+
+        let only_seal = self.sealing.lock();
+        let sealed = self.run_job(replicas, |state| state.log.prepare_seal());
+        drop(only_seal);
+
+        let is_behind = |log: &Log| log.recovery_point() < up_to.min(log.log_end_offset());
+        sealed.is_ok() && self.lock_unless_stalled().is_some_and(|state| is_behind(&state.log))
+    }
+
+    fn sync_records(&self, replicas: &ReplicaManager, up_to: i64) -> Result<(), ErrorCode> {
         let _only_sync = self.syncing.lock();
+        let began = Instant::now();
+        let has_synced = self.run_job(replicas, |state| {
+            state.flushed_at_ms = net::monotonic_ms();
+            state.log.prepare_sync(up_to)
+        })?;
+
+        if has_synced {
+            self.traffic.flushed(began);
+        }
+        Ok(())
+    }
+
+    /// Prepares a job under the partition's lock, and runs it without. Returns whether there was one. An IO error
+    /// may take the directory offline.
+    fn run_job(
+        &self,
+        replicas: &ReplicaManager,
+        prepare: impl FnOnce(&mut PartitionState) -> Result<Option<FlushJob>, StorageError>,
+    ) -> Result<bool, ErrorCode> {
         if self.is_offline() {
-            // Do not sync an offline log. If an earlier sync has failed, a new one would report success, although
-            // writes were lost.
+            // If an earlier sync has failed, a new one would report success, although writes were lost.
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         }
 
-        // Prepare the job under the partition's lock.
-        let (log_dir, syncs_always, job) = {
-            let mut state = self.lock_unless_offline()?;
-            state.flushed_at_ms = net::monotonic_ms();
-            (self.log_dir(), state.settings.log.flush_messages == 1, state.log.prepare_flush(up_to))
-        };
+        let mut state = self.lock_unless_offline()?;
+        let log_dir = self.log_dir();
+        let syncs_always = state.settings.log.flush_messages == 1;
+        let job = prepare(&mut state);
+        drop(state);
         let failed = |error| replicas.storage_failed_in(log_dir, self, &error);
-        let Some(job) = job.map_err(failed)? else { return Ok(()) };
+        let Some(job) = job.map_err(failed)? else { return Ok(false) };
 
         // If the log syncs only now and then, the kernel has probably written most of these bytes already.
         let dirty_bytes = if syncs_always { job.bytes() } else { 0 };
-
-        let began = Instant::now();
         let work = replicas.stall_detector().work_of_size(log_dir, dirty_bytes);
         let result = job.run_with_progress(|| work.record_progress());
         drop(work);
-        self.traffic.flushed(began);
 
         // Record the result. It has no effect if the replica has moved to another directory in the meantime.
         let completed = self.lock_unless_offline()?.log.complete_flush(job, result);
-        completed.map_err(failed)
+        completed.map(|()| true).map_err(failed)
     }
 }

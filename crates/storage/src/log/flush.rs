@@ -3,6 +3,10 @@
 //! A sync takes milliseconds, so it runs without the log's lock: [`Log::prepare_flush`] collects the files,
 //! [`FlushJob::run`] syncs them, and [`Log::complete_flush`] advances the synced offset.
 //!
+//! Writers wait only for their records. So a flush can also be done in two parts, which may run at the same time
+//! because they sync different files: [`Log::prepare_sync`] for the records, and [`Log::prepare_seal`] for the
+//! indexes of finished segments.
+//!
 //! After a failed sync, the log rejects all appends, because the kernel may have dropped the dirty pages and
 //! would report the next sync as successful. Running out of file descriptors before a sync is harmless, and
 //! the next flush simply tries again.
@@ -12,6 +16,7 @@
 //! recovery point stays inside the old segment until a flush has synced that segment's indexes. A
 //! checkpoint from before the roll may still name the segment's end, so recovery also consults the manifest.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -41,10 +46,13 @@ pub struct FlushJob {
     /// Indexes and producer snapshots of sealed segments. A file that was deleted in the meantime is skipped.
     others: Vec<PathBuf>,
     dirs: Vec<PathBuf>,
-    /// The base offset of the segment in which the flush ends.
+    /// The job seals the segments below this offset.
     sealed_to: i64,
     listing: Option<Listing>,
 }
+
+/// The most segments in one part of a flush, so that a backlog shrinks in steps, and a shutdown can interrupt it.
+const MAX_SEGMENTS_PER_PART: usize = 8;
 
 const INDEXES: [FileKind; 3] = [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex];
 
@@ -106,7 +114,7 @@ impl Log {
             return self.synced_offset;
         }
 
-        let first_unsynced = self.segment_index(self.sealed_to.max(self.first_segment_base_offset()));
+        let first_unsynced = self.first_segment_from(self.sealed_to);
         self.synced_offset.min(self.offset_limit(first_unsynced) - 1)
     }
 
@@ -114,47 +122,75 @@ impl Log {
     /// it already is. The caller runs the job without the log's lock, then passes it to
     /// [`Log::complete_flush`].
     pub fn prepare_flush(&mut self, up_to: i64) -> Result<Option<FlushJob>, StorageError> {
-        let up_to = up_to.min(self.log_end_offset);
         let recovery_point = self.recovery_point();
-        if up_to <= recovery_point {
+        let Some(mut job) = self.job_for_records(recovery_point..up_to)? else { return Ok(None) };
+
+        let last = self.segment_index(job.up_to);
+        job.sealed_to = self.segments[last].base_offset();
+        if last > 0 && job.sealed_to > self.listed_to {
+            job.listing = self.listing(job.sealed_to);
+        }
+
+        // Only sealed segments need durable indexes. After a crash, the active segment is recovered anyway.
+        let first = self.first_segment_from(recovery_point);
+        let active = self.segments.len() - 1;
+        for at in first..active.min(first + job.logs.len()) {
+            self.segments[at].write_indexes()?;
+            job.others.extend(INDEXES.map(|kind| self.segments[at].path(kind)));
+            job.others.push(self.segments[at + 1].path(FileKind::Snapshot));
+        }
+        Ok(Some(job))
+    }
+
+    /// Like [`Log::prepare_flush`], but only for the records, and for a limited number of segments.
+    pub fn prepare_sync(&mut self, up_to: i64) -> Result<Option<FlushJob>, StorageError> {
+        self.job_for_records(self.synced_offset..up_to.min(self.end_of_part(self.synced_offset)))
+    }
+
+    /// Like [`Log::prepare_flush`], for a limited number of finished segments whose records are synced.
+    pub fn prepare_seal(&mut self) -> Result<Option<FlushJob>, StorageError> {
+        let synced_segment = self.segments[self.first_segment_from(self.synced_offset)].base_offset();
+        let finished_to = synced_segment.min(self.synced_offset);
+        self.prepare_flush(finished_to.min(self.end_of_part(self.recovery_point())))
+    }
+
+    /// The number of finished segments whose records or indexes are not synced.
+    pub fn unsealed_segments(&self) -> usize {
+        self.segments.len() - 1 - self.first_segment_from(self.recovery_point())
+    }
+
+    fn first_segment_from(&self, offset: i64) -> usize {
+        self.segment_index(offset.max(self.first_segment_base_offset()))
+    }
+
+    fn end_of_part(&self, from: i64) -> i64 {
+        let next = self.segments.get(self.first_segment_from(from) + MAX_SEGMENTS_PER_PART);
+        next.map_or(i64::MAX, Segment::base_offset)
+    }
+
+    /// A job that makes the records with these offsets durable. `None` if there are none.
+    fn job_for_records(&mut self, offsets: Range<i64>) -> Result<Option<FlushJob>, StorageError> {
+        let up_to = offsets.end.min(self.log_end_offset);
+        if up_to <= offsets.start {
             return Ok(None);
         }
 
-        let last = self.segment_index(up_to);
-        let sealed_to = self.segments[last].base_offset();
+        let first = self.first_segment_from(offsets.start);
+        let end = self.segments.partition_point(|segment| segment.base_offset() < up_to).max(first + 1);
+        let logs =
+            self.segments[first..end].iter_mut().map(|segment| segment.file()).collect::<Result<_, _>>()?;
         let mut job = FlushJob {
             dir: self.dir.clone(),
             up_to,
-            bytes: std::mem::take(&mut self.unflushed_bytes),
+            bytes: if up_to > self.synced_offset { std::mem::take(&mut self.unflushed_bytes) } else { 0 },
             generation: self.generation,
             dir_changes: self.dir_changes,
-            logs: Vec::new(),
+            logs,
             others: Vec::new(),
             dirs: Vec::new(),
-            sealed_to,
-            listing: if last > 0 && sealed_to > self.listed_to { self.listing(sealed_to) } else { None },
+            sealed_to: 0,
+            listing: None,
         };
-
-        // Collect the segments from the recovery point up to `up_to`.
-        let first = self.segment_index(recovery_point.max(self.segments[0].base_offset()));
-        let active = self.segments.len() - 1;
-        for at in first..self.segments.len() {
-            let segment = &mut self.segments[at];
-            if segment.base_offset() >= up_to && at > first {
-                break;
-            }
-
-            job.logs.push(segment.file()?);
-            if at < active {
-                // Only sealed segments need durable indexes. After a crash, the active segment is recovered
-                // anyway.
-                segment.write_indexes()?;
-                let next = self.segments[at + 1].path(FileKind::Snapshot);
-                let segment = &self.segments[at];
-                job.others.extend(INDEXES.map(|k| segment.path(k)));
-                job.others.push(next);
-            }
-        }
 
         // A new file is only durable once its directory is synced, and a new directory once its parent is.
         if self.dir_changes > self.dir_synced {
@@ -166,7 +202,6 @@ impl Log {
         {
             job.dirs.push(parent.to_path_buf());
         }
-
         Ok(Some(job))
     }
 
