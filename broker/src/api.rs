@@ -3,9 +3,10 @@
 //!
 //! A new API needs a file with its handler and a row in the table. CONTRIBUTING.md lists the steps.
 //!
-//! A request that waits blocks the later requests on its connection, as in Kafka. The exception is a Fetch
-//! that waits for records: later Produce and Fetch requests are processed meanwhile. Requests of other APIs
-//! still wait for that Fetch, so that a response never shows older state than the response before it.
+//! A request that waits blocks the later requests on its connection, as in Kafka. The exceptions are a Fetch
+//! that waits for records, and a write that has taken effect and waits only for its commit: later writes and Fetch
+//! requests are processed meanwhile, so that the writes share their syncs. Requests of other APIs still wait, so that
+//! a response never shows older state than the response before it.
 //!
 //! If a client disconnects, its waiting Fetch or ShareFetch is cancelled. A cancelled ShareFetch acquires no
 //! records.
@@ -55,7 +56,7 @@ use self::admin::alter_requests::ConfigChanges;
 use self::admin::delegation_tokens::TokenChanges;
 use self::call::Call;
 use self::call::long::{self, Attempt};
-pub(crate) use self::call::{Client, Request};
+pub(crate) use self::call::{Client, Request, Write};
 use self::old_versions::zookeeper_offsets::Store;
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
@@ -103,6 +104,8 @@ enum Handler {
     Raw(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
     /// Takes a decoded request, and returns a response to encode.
     Decoded(fn(Call, &mut Outbox) -> RequestOutcome),
+    /// Like [`Handler::Decoded`], for a write to a coordinator that shares its sync with the next ones.
+    Pipelined(fn(Call, &mut Outbox) -> RequestOutcome),
     /// Like [`Handler::Decoded`], for a response that can be far larger than its request. The handler is called
     /// again if the memory for the response is not free.
     Long(fn(Call, &mut Outbox) -> Attempt),
@@ -124,6 +127,7 @@ enum Handler {
 /// 4. The handler, wrapped in the method of [`Call`] that invokes it:
 ///    - `immediate` and `deferred` pass the broker, the client and the request to a synchronous or asynchronous handler.
 ///    - `guarded` is `deferred`, after a function that may close the connection instead.
+///    - `pipelined` is `deferred`, but lets later writes begin once the request has taken effect.
 ///    - `group` passes the group coordinator, the client and the request.
 ///    - `long`, `long_deferred` and `long_group` replace these if the size of the response depends on the broker's
 ///      state. They claim the memory of the response ([`long`]).
@@ -192,6 +196,7 @@ macro_rules! apis {
     };
     (@kind long) => { Handler::Long };
     (@kind long_deferred) => { Handler::Long };
+    (@kind pipelined) => { Handler::Pipelined };
     (@kind $how:ident) => { Handler::Decoded };
     (@$how:ident [$($needs:tt)+] ($handler:expr) $(logs($log:path))?, |$response:ident| $codes:expr) => {
         apis!(@kind $how)(|call, out| {
@@ -216,7 +221,8 @@ apis! {
         }),
         |a| a.topics.iter().flat_map(|t| once(t.error_code).chain(t.partitions.iter().map(|p| p.error_code)));
     OFFSET_COMMIT, BySize, [by_name: authorize::groups::offset_commit, injected_errors::offset_commit],
-        group(groups::offset_commit::handle) logs(change_log::groups::offset_commit),
+        pipelined(|b, client, request| Write::begun(groups::offset_commit::handle(&b.groups, client.version, request)))
+        logs(change_log::groups::offset_commit),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     OFFSET_FETCH, BySize, [by_name: authorize::offsets::offset_fetch],
         long_deferred(|b, client, request| groups::offset_fetch::handle(&b.groups, client.version, request)),
@@ -276,10 +282,7 @@ apis! {
         logs(change_log::partitions::write_txn_markers),
         |a| a.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions).map(|p| p.error_code);
     TXN_OFFSET_COMMIT, BySize, [by_name: authorize::transactions::txn_offset_commit],
-        deferred(|b, client, request| {
-            let log = transactions::txn_offset_commit::OffsetsLog::of(b);
-            transactions::txn_offset_commit::handle(b.groups.clone(), log, client.version, request)
-        }),
+        pipelined(|b, client, request| transactions::txn_offset_commit::handle(b, client.version, request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_ACLS, BySize, [authorize::cluster::describe_acls],
         long(|b, _, request| admin::describe_acls::handle(b, &request)), |a| once(a.error_code);
@@ -399,7 +402,7 @@ apis! {
         |a| a.groups.iter().map(|g| g.error_code);
     SHARE_FETCH, BySize, [handler], raw(share_groups::share_fetch::handle_request);
     SHARE_ACKNOWLEDGE, BySize, [authorize::shares::share_acknowledge],
-        deferred(|b, client, request| share_groups::share_acknowledge::handle(b, &client.access, &request)),
+        pipelined(|b, client, request| share_groups::share_acknowledge::handle(b, &client.access, &request)),
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
     INITIALIZE_SHARE_GROUP_STATE, BySize, [authorize::shares::initialize_state],
         deferred(|b, _, request| share_groups::share_group_state::initialize(&b.share_states, &request)),
@@ -478,6 +481,17 @@ const SERVED_BEFORE_READY: [i16; 7] = [
 /// Whether a request is served before the broker is ready for clients.
 pub(crate) fn is_served_before_ready(frame: &[u8]) -> bool {
     frame.first_chunk().is_none_or(|key| SERVED_BEFORE_READY.contains(&i16::from_be_bytes(*key)))
+}
+
+/// Whether a request may be handled while an earlier one of its connection is parked.
+///
+/// Other requests wait, as in Apache Kafka. Otherwise a ListOffsets sent after a parked Fetch could report an older
+/// log end than that Fetch. The Java consumer would then compute a negative lag, which stops Kafka Streams.
+pub(crate) fn may_overtake(frame: &[u8]) -> bool {
+    let api = frame.first_chunk().and_then(|key| served(i16::from_be_bytes(*key)));
+    api.is_some_and(|api| {
+        matches!((api.key, &api.handler), (ApiKey::PRODUCE | ApiKey::FETCH, _) | (_, Handler::Pipelined(_)))
+    })
 }
 
 /// Returns the table row of an API, or `None` if it is not served. The search is linear, so the table starts
@@ -585,8 +599,8 @@ impl Api {
         let request = Request { ctx, connection, header, frame };
         if let Some(injected_error) = &request.connection.injected_error
             && injected_error.only.is_none()
-            && let (Handler::Raw(_) | Handler::Decoded(_) | Handler::Long(_), Some(inject_error)) =
-                (&self.handler, self.inject_error)
+            && !matches!(self.handler, Handler::InPlace(_))
+            && let Some(inject_error) = self.inject_error
         {
             let code = injected_error.code;
             return inject_error(request.into_call(), code, out);
@@ -595,6 +609,10 @@ impl Api {
         match self.handler {
             Handler::Raw(handler) | Handler::InPlace(handler) => handler(request, out),
             Handler::Decoded(handler) => handler(request.into_call(), out),
+            Handler::Pipelined(handler) => {
+                request.connection.retained.written_bytes = request.frame.len();
+                handler(request.into_call(), out)
+            }
             Handler::Long(handler) => long::serve(request, handler, handling_bytes, out),
         }
     }

@@ -11,7 +11,6 @@ use net::{ConnectionInfo, ConnectionSetup, Outbox, RequestOutcome, RetainedMemor
 use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
 use protocol::scram::{ScramMechanism, TokenLogin};
-use protocol::versions::ApiKey;
 use security::sasl::server::Credentials;
 use tokio::time::Instant;
 
@@ -85,13 +84,8 @@ impl Service for BrokerService {
         self.serve(connection, frame, out)
     }
 
-    // Only Produce and Fetch may be handled while an earlier request of the connection is parked. All other
-    // requests wait, as in Apache Kafka. Otherwise a ListOffsets sent after a parked Fetch could report an
-    // older log end than that Fetch. The Java consumer would then compute a negative lag, which stops Kafka
-    // Streams.
     fn may_overtake(&self, frame: &[u8]) -> bool {
-        let api_key = frame.first_chunk().copied().map(i16::from_be_bytes);
-        matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
+        api::may_overtake(frame)
     }
 
     fn retained(&self, connection: &mut ConnectionState) -> RetainedMemory {

@@ -147,6 +147,24 @@ pub(super) struct Call {
     body_start: usize,
 }
 
+/// A write to a coordinator. The writes of one connection take effect in the order of their requests.
+pub(crate) struct Write<Res> {
+    response: ResponseFuture<Res>,
+    has_taken_effect: bool,
+}
+
+impl<Res> Write<Res> {
+    /// The write has taken effect, and its response waits only for the commit.
+    pub(crate) fn begun(response: ResponseFuture<Res>) -> Self {
+        Self { response, has_taken_effect: true }
+    }
+
+    /// The write has further steps, so later requests must wait for its response.
+    pub(crate) fn unfinished(response: impl Future<Output = Res> + Send + 'static) -> Self {
+        Self { response: ResponseFuture::Later(Box::pin(response)), has_taken_effect: false }
+    }
+}
+
 /// A decoded request. [`Decoded::check`] removes its unauthorized parts.
 pub(super) struct Decoded<Req, Res> {
     call: Call,
@@ -316,6 +334,29 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
             }
             Ok((_, Checked::Rejected(response))) => responder.respond(&response, codes, out),
             Err(reason) => RequestOutcome::Close(reason),
+        }
+    }
+
+    /// Like [`Decoded::deferred`], but later writes need not wait for a write that has taken effect.
+    pub(super) fn pipelined(
+        self,
+        handler: impl FnOnce(&Context, Client, Req) -> Write<Res>,
+        codes: CodesOf<Res>,
+        out: &mut Outbox,
+    ) -> RequestOutcome
+    where
+        Res: Send + Unpin + 'static,
+    {
+        let mut has_taken_effect = false;
+        let begin = |ctx: &Context, client, request| {
+            let write = handler(ctx, client, request);
+            has_taken_effect = write.has_taken_effect;
+            write.response
+        };
+
+        match self.deferred(begin, codes, out) {
+            RequestOutcome::Exclusive(response) if has_taken_effect => RequestOutcome::Pending(response),
+            outcome => outcome,
         }
     }
 

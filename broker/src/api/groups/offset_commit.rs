@@ -11,7 +11,7 @@
 //! - v10 identifies topics by id.
 
 use coordinator::ResponseFuture;
-use coordinator::group::{ClientContext, CommitRequest, GroupCoordinator, PartitionCommit};
+use coordinator::group::{CommitRequest, GroupCoordinator, PartitionCommit};
 use protocol::ErrorCode;
 use protocol::messages::offset_commit_request::OffsetCommitRequestPartition;
 use protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
@@ -21,7 +21,6 @@ use protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     version: i16,
-    _client: ClientContext<'_>,
     request: OffsetCommitRequest,
 ) -> ResponseFuture<OffsetCommitResponse> {
     // Validate each partition separately, so that an invalid one does not prevent the others from being

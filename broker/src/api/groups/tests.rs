@@ -149,7 +149,7 @@ async fn consumer_responses_match_apache_kafka() {
 
     let (version, mut request, expected) = sent::<OffsetCommitRequest>(8, 0);
     request.member_id = id.clone();
-    let response = offset_commit::handle(&groups, version, CLIENT, request).await;
+    let response = offset_commit::handle(&groups, version, request).await;
     assert_eq!(encoded(version, &response), expected);
 
     let (version, mut request, expected) = sent::<LeaveGroupRequest>(13, 0);
@@ -163,7 +163,7 @@ async fn admin_responses_match_apache_kafka() {
     let groups = coordinator();
     golden(&groups);
     let (version, request, expected) = sent::<OffsetCommitRequest>(8, 1);
-    let response = offset_commit::handle(&groups, version, CLIENT, request).await;
+    let response = offset_commit::handle(&groups, version, request).await;
     assert_eq!(encoded(version, &response), expected);
     let (version, request, expected) = sent::<OffsetDeleteRequest>(47, 0);
     let response = offset_delete::handle(&groups, version, CLIENT, request).await;

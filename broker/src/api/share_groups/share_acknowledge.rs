@@ -6,6 +6,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use coordinator::ResponseFuture;
 use coordinator::share::ShareKey;
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, Resource};
@@ -16,6 +17,7 @@ use protocol::messages::share_groups::{AcknowledgementBatch, LeaderIdAndEpoch};
 use protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
 use super::share_group_heartbeat::is_enabled;
+use crate::api::Write;
 use crate::context::Context;
 use crate::share::{
     AcknowledgeError, Acknowledgement, FINAL_EPOCH, Member, Outcome, SharePartitions, TopicPartition,
@@ -29,7 +31,7 @@ pub(crate) fn handle(
     broker: &Context,
     access: &Access,
     request: &ShareAcknowledgeRequest,
-) -> impl Future<Output = ShareAcknowledgeResponse> + Send + use<> {
+) -> Write<ShareAcknowledgeResponse> {
     let shares = broker.shares.clone();
     let member = match is_enabled(broker) {
         true => validate_member(request.group_id.as_deref(), request.member_id.as_deref()),
@@ -56,7 +58,7 @@ pub(crate) fn handle(
         Ok((apply_acknowledgements(&shares, &member, lock_ms, acks), member, lock_ms))
     });
 
-    async move {
+    let response = async move {
         let (results, member, lock_ms) = match begun {
             Ok(begun) => begun,
             Err(error) => return error_response(error),
@@ -66,6 +68,8 @@ pub(crate) fn handle(
         // are locked to the member again, and ending the session must release those records too.
         let results = results.await;
         if epoch == FINAL_EPOCH {
+            // The connection resumes this request only after the earlier ones, whose writes may fail too.
+            tokio::task::yield_now().await;
             shares.end_session(&member, None);
         }
 
@@ -90,6 +94,12 @@ pub(crate) fn handle(
             responses: topics,
             ..ShareAcknowledgeResponse::default()
         }
+    };
+
+    if epoch == FINAL_EPOCH {
+        Write::unfinished(response)
+    } else {
+        Write::begun(ResponseFuture::Later(Box::pin(response)))
     }
 }
 

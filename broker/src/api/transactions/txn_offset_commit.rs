@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use coordinator::group::{CommitRequest, GroupCoordinator, OFFSETS_TOPIC, PartitionCommit};
-use coordinator::{TransactionWriter, write_error};
+use coordinator::{ResponseFuture, TransactionWriter, write_error};
 use protocol::ErrorCode;
 use protocol::batch::NO_SEQUENCE;
 use protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestPartition;
@@ -24,36 +24,58 @@ use protocol::messages::txn_offset_commit_response::{
 use protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use storage::VerificationGuard;
 
+use crate::api::Write;
 use crate::context::Context;
-use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
 use crate::verification::{OpenTransaction, Protocol, TransactionVerifier};
 
 /// Commits offsets of a group within a transaction.
-pub(crate) async fn handle(
-    groups: Arc<GroupCoordinator>,
-    log: OffsetsLog,
+pub(crate) fn handle(
+    broker: &Context,
     version: i16,
     request: TxnOffsetCommitRequest,
-) -> TxnOffsetCommitResponse {
+) -> Write<TxnOffsetCommitResponse> {
     // Validate each partition. If none of them exists, neither coordinator needs to be involved.
-    let mut codes = codes(&groups, &request);
+    let groups = broker.groups.clone();
+    let codes = codes(&groups, &request);
     if codes.iter().all(|code| *code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
-        return response(&request, &codes);
+        return Write::begun(ResponseFuture::ready(response(&request, &codes)));
     }
 
     // Verify the transaction before writing. If the partition were not in the transaction, it would never get
     // a transaction marker, and the offsets would stay pending.
-    let committed = match request.group_id.is_empty() {
-        true => Err(ErrorCode::INVALID_GROUP_ID),
-        false => {
-            let partition = groups.partition_for(&request.group_id);
-            match log.guard(partition, version, &request).await {
-                Ok(guard) => commit(&groups, version, &request, &codes, guard).await,
-                Err(error) => Err(error),
-            }
+    let verification = match Verification::of(broker, version, &request) {
+        Ok(verification) => verification,
+        Err(error) => {
+            return Write::begun(ResponseFuture::ready(completed(version, &request, codes, Err(error))));
         }
     };
 
+    // The transaction coordinator is not needed if verification is disabled, or the transaction is already open in
+    // this partition.
+    let committed = match verification.begin() {
+        Ok(guard) if is_verified(guard) => commit(&groups, version, &request, &codes, guard),
+        Err(error) => ResponseFuture::ready(Err(error)),
+        Ok(guard) => {
+            return Write::unfinished(async move {
+                let committed = match verification.ask_coordinator(guard).await {
+                    Ok(guard) => commit(&groups, version, &request, &codes, guard).await,
+                    Err(error) => Err(error),
+                };
+                completed(version, &request, codes, committed)
+            });
+        }
+    };
+    Write::begun(committed.map(move |committed| completed(version, &request, codes, committed)))
+}
+
+/// The response after the write has ended.
+fn completed(
+    version: i16,
+    request: &TxnOffsetCommitRequest,
+    mut codes: Vec<ErrorCode>,
+    committed: Result<(), ErrorCode>,
+) -> TxnOffsetCommitResponse {
     // The offsets are written together, so a failure applies to all partitions that exist. Older versions get
     // error codes that their clients can handle.
     if let Err(error) = committed {
@@ -68,7 +90,7 @@ pub(crate) async fn handle(
         let known = codes.iter_mut().filter(|code| **code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         known.for_each(|code| *code = error);
     }
-    response(&request, &codes)
+    response(request, &codes)
 }
 
 /// Validates each partition of the request, in order. NONE means that its offset can be committed.
@@ -90,52 +112,68 @@ fn codes(groups: &GroupCoordinator, request: &TxnOffsetCommitRequest) -> Vec<Err
     of_topic.collect()
 }
 
-/// Verifies transactions that write to this broker's partitions of `__consumer_offsets`.
-pub(crate) struct OffsetsLog {
-    replicas: Arc<ReplicaManager>,
+/// The check that the group's partition of `__consumer_offsets` is in the transaction. It yields a guard, with which
+/// the append detects that the transaction has ended since then.
+struct Verification {
     verifier: Arc<TransactionVerifier>,
+    partition: Arc<Partition>,
+    transaction: OpenTransaction,
+    protocol: Protocol,
 }
 
-impl OffsetsLog {
-    pub(crate) fn of(broker: &Context) -> Self {
-        Self { replicas: broker.replicas.clone(), verifier: broker.verifier.clone() }
-    }
+fn is_verified(guard: Option<VerificationGuard>) -> bool {
+    guard.is_none_or(|guard| guard == VerificationGuard::NONE)
+}
 
-    /// Verifies that this partition of `__consumer_offsets` is in the transaction, and contacts the
-    /// transaction coordinator if necessary. Returns a guard, with which the append detects that the
-    /// transaction has ended since then.
-    async fn guard(
-        &self,
-        partition: i32,
-        version: i16,
-        request: &TxnOffsetCommitRequest,
-    ) -> Result<Option<VerificationGuard>, ErrorCode> {
-        let protocol = Protocol::of_offset_commit(version);
-        let partition = self.replicas.by_name(OFFSETS_TOPIC, partition).map_err(write_error)?;
+impl Verification {
+    fn of(broker: &Context, version: i16, request: &TxnOffsetCommitRequest) -> Result<Self, ErrorCode> {
+        if request.group_id.is_empty() {
+            return Err(ErrorCode::INVALID_GROUP_ID);
+        }
+
+        let index = broker.groups.partition_for(&request.group_id);
+        let partition = broker.replicas.by_name(OFFSETS_TOPIC, index).map_err(write_error)?;
         let transaction = OpenTransaction {
             transactional_id: request.transactional_id.to_string(),
             producer_id: request.producer_id.0,
             producer_epoch: request.producer_epoch,
         };
+        Ok(Self {
+            verifier: broker.verifier.clone(),
+            partition,
+            transaction,
+            protocol: Protocol::of_offset_commit(version),
+        })
+    }
+
+    fn begin(&self) -> Result<Option<VerificationGuard>, ErrorCode> {
+        self.verifier
+            .begin(&self.partition, &self.transaction, NO_SEQUENCE, self.protocol)
+            .map_err(write_error)
+    }
+
+    /// Asks the transaction coordinator to confirm the `guard` that [`Verification::begin`] has returned.
+    async fn ask_coordinator(
+        &self,
+        mut guard: Option<VerificationGuard>,
+    ) -> Result<Option<VerificationGuard>, ErrorCode> {
+        let protocol = self.protocol;
 
         // With transactions v2, the producer's previous transaction may still be completing. Retry for a
         // while, instead of returning CONCURRENT_TRANSACTIONS at once.
         let retries = self.verifier.retries(protocol);
-        let (guard, codes) = loop {
-            // The coordinator is not needed if verification is disabled, or the transaction is already open
-            // in this partition.
-            let guard = self.verifier.begin(&partition, &transaction, NO_SEQUENCE, protocol);
-            let guard = guard.map_err(write_error)?;
-            if guard.is_none_or(|guard| guard == VerificationGuard::NONE) {
-                return Ok(guard);
+        let codes = loop {
+            let partitions = vec![self.partition.name.clone()];
+            let codes = self.verifier.verify(self.transaction.clone(), partitions, protocol).await;
+            if !retries.should_retry(&codes) {
+                break codes;
             }
 
-            let codes =
-                self.verifier.verify(transaction.clone(), vec![partition.name.clone()], protocol).await;
-            if !retries.should_retry(&codes) {
-                break (guard, codes);
-            }
             retries.pause().await;
+            guard = self.begin()?;
+            if is_verified(guard) {
+                return Ok(guard);
+            }
         };
 
         match codes.first() {
@@ -148,14 +186,14 @@ impl OffsetsLog {
     }
 }
 
-/// Writes the offsets whose entry in `codes` is NONE, and waits until the write is committed.
-async fn commit(
+/// Writes the offsets whose entry in `codes` is NONE. The result is ready when the write is committed.
+fn commit(
     groups: &GroupCoordinator,
     version: i16,
     request: &TxnOffsetCommitRequest,
     codes: &[ErrorCode],
     guard: Option<VerificationGuard>,
-) -> Result<(), ErrorCode> {
+) -> ResponseFuture<Result<(), ErrorCode>> {
     let all = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
     let valid = all.zip(codes).filter(|(_, code)| **code == ErrorCode::NONE);
     let leader_epoch = |partition: &TxnOffsetCommitRequestPartition| match version {
@@ -184,8 +222,7 @@ async fn commit(
         }),
         offsets: offsets.collect(),
     };
-    let committed = groups.commit(&request.group_id, commit);
-    committed.await
+    groups.commit(&request.group_id, commit)
 }
 
 /// Builds the response from `codes`, which has one code per partition in request order.
