@@ -1,50 +1,33 @@
 //! The replicas on this node: their logs, their roles and their log directories.
 //!
+//! [`rules`] decides everything about one replica, and `rules/commit.rs` says when a write is committed.
+//! [`partition`] is the shell around those rules, and [`manager`] has all replicas of the node.
+//!
 //! # The path of one `acks=all` write
 //!
 //! ```text
 //!   producer                  leader                         follower
 //!      │── Produce ──────────▶│ 1. append                       │
-//!      │                      │ 2. wake the waiting Fetch       │
-//!      │                      │── Fetch response: records ─────▶│ 3. append
-//!      │                      │◀─ Fetch: the next offset ───────│ 4. acknowledge
-//!      │                      │ 5. advance the high watermark   │
+//!      │                      │ 2. a sync begins                │
+//!      │                      │── Fetch response: records ─────▶│ 3. append and sync
+//!      │                      │ 4. the sync ends                │
+//!      │                      │◀─ Fetch: the next offset ───────│ 5. acknowledge
 //!      │◀─ 6. response ───────│                                 │
 //! ```
 //!
-//! 1. **The leader appends.** In `api/produce.rs`, `handle` passes each batch to `Appending::produce`, and
-//!    `Appending::append` validates it. `Appending::append_validated` locks the partition, checks the
-//!    leadership and `min.insync.replicas` with `writable`, and calls `Partition::append_as_leader`. Under
-//!    the same lock, `Partition::await_commit` adds the batch to the partition's `AckQueue`. `handle` then
-//!    returns a future that waits in `PendingAck::completed`.
-//! 2. **The leader sends the records.** A caught-up follower already has a Fetch request waiting in
-//!    `Fetch::wait` (`api/fetch.rs`). Once the producer's connection has handled its buffered requests,
-//!    `BrokerService::turn_ended` (`server.rs`) wakes that Fetch request, so several appends share one
-//!    wake-up. The request reads up to the log end (`read_loaded`, `read_all` and `read_one` in
-//!    `api/fetch/read.rs`, then `Partition::read`), and `Fetch::respond` writes the response.
-//! 3. **The follower appends.** In `tasks/replica_fetcher/`, `Fetcher::fetched` passes each partition of the
-//!    response to `response::take`. That calls `response::append`, which writes the batches unchanged with
-//!    `Partition::append_as_follower`.
-//! 4. **The follower acknowledges.** There is no separate message for this. `Fetcher::fetch` builds the next
-//!    Fetch request, whose fetch offset is the follower's new log end offset and so acknowledges all earlier
-//!    records.
-//! 5. **The leader commits.** `serve` in `api/fetch.rs` reads the partitions of that request once before it
-//!    waits. In this first read, `read_one` calls `record_follower_fetch` and so
-//!    `Partition::follower_fetched`, which stores the fetch offset (`Leadership::fetched`) and calls
-//!    `Partition::advance_high_watermark`. The new high watermark is the lowest log end offset among the ISR
-//!    and the followers that are about to join it (`Leadership::compute_high_watermark`). Once it has passed
-//!    the batch, `AckQueue::committed` completes the batch, and `Waiters::readable` wakes the consumers.
-//! 6. **The leader responds.** When all batches of the request are complete, `PendingAck::completed` returns.
-//!    `PartitionResult::complete` reads each batch's result, and `encode` writes the response. A batch that
-//!    is still waiting at the request's timeout gets REQUEST_TIMED_OUT. If the broker loses the leadership
-//!    first, `Partition::fail_acks` completes the batch with NOT_LEADER_OR_FOLLOWER.
+//! | Step | Where | Input to the rules | Their effect |
+//! |---|---|---|---|
+//! | 1 | `api/produce.rs`, `Partition::append_as_leader` | `Appended` | Request a sync. The write waits in [`acks`] |
+//! | 2 | `tasks/group_commit.rs`, `Partition::sync_requested` | `SyncBegan` | Wake the followers' waiting fetches |
+//! | 3 | `tasks/replica_fetcher/`, `Partition::append_as_follower` | `Copied` | Request a sync. The fetcher waits for it |
+//! | 4 | `Partition::sync_requested` | `Synced` | Complete the writes with `acks=1` |
+//! | 5 | `api/fetch/read.rs` | `FollowerFetched` | Advance the high watermark, if step 4 is done too |
+//! | 6 | `api/produce.rs` | | Respond, when all batches of the request are complete |
 //!
-//! The follower learns the new high watermark from a later Fetch response
-//! (`Partition::follow_high_watermark`).
+//! The follower learns the new high watermark from a later Fetch response.
 //!
-//! If the leader has no follower and no sync to wait for, `append_as_leader` advances the high watermark itself, and
-//! `handle` responds at once. By default, the commit also waits for an fsync on each replica, and the
-//! leader's sync takes over step 2 (`partition/syncing.rs`).
+//! If syncs are turned off, the append wakes the followers itself. Produce does that once its connection has
+//! handled its buffered requests (`BrokerService::turn_ended`), so several appends share one wake-up.
 //!
 //! # Startup
 //!
@@ -83,7 +66,7 @@
 //! (`HUNG_AFTER`), in case the disk is merely slow, and then fail (`Partition::lock_unless_hung`).
 //!
 //! Syncs normally run without the partition's lock. Truncation, the last step of compaction and a few segment
-//! rolls sync under it, and announce that with `Locked::expect_syncs`.
+//! rolls must order their file changes while nobody else uses the log. So they sync under the lock, and announce that with `Locked::expect_syncs`.
 
 pub(crate) mod acks;
 pub(crate) mod awaited_commits;

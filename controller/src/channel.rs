@@ -146,7 +146,7 @@ impl ActiveController {
         Self { forwarding: Forwarding::Plain, ..self }
     }
 
-    /// Completes when a heartbeat should be sent immediately, because the active controller may suspect that
+    /// Completes when a heartbeat should be sent immediately, because the active controller may assume that
     /// this node is dead. That is the case if, since the last heartbeat, the quorum's leader has changed or
     /// the connection to the leader has closed.
     pub async fn connection_lost(&self) {

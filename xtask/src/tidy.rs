@@ -21,6 +21,7 @@ const FUNCTION_CAP: usize = 70;
 const LAYERS: &[(&str, &[&str])] = &[
     ("protocol", &[]),
     ("planted", &[]),
+    ("scripts", &[]),
     ("text", &[]),
     ("security", &["protocol", "text"]),
     ("metadata", &["protocol", "text"]),
@@ -145,8 +146,11 @@ const NAMED_ELSEWHERE: &[(&str, usize)] = &[
     ("broker/src/api/old_versions.rs", 1),
     ("broker/src/broker.rs", 1),
     ("broker/src/metadata_cache.rs", 2),
-    ("broker/src/replica/partition/recovering.rs", 8),
-    ("broker/src/replica/partition/roles.rs", 2),
+    ("broker/src/replica/partition/effects.rs", 2),
+    ("broker/src/replica/rules.rs", 1),
+    ("broker/src/replica/rules/recovering.rs", 2),
+    ("broker/src/replica/rules/roles.rs", 1),
+    ("broker/src/replica/rules/scripts.rs", 2),
     ("controller/src/controller.rs", 1),
     ("controller/src/decide/rules.rs", 1),
     ("controller/src/lib.rs", 2),
@@ -233,7 +237,7 @@ fn layers(shell: &Shell) -> Result<Vec<String>, Failed> {
             let full = dependency["name"].as_str().unwrap_or_default();
             if let (Some(used), Some(allowed)) = (full.strip_prefix("minikafka-"), allowed)
                 && !allowed.contains(&used)
-                && !(used == TEST_SERVER && dependency["kind"] == "dev")
+                && !([TEST_SERVER, "scripts"].contains(&used) && dependency["kind"] == "dev")
             {
                 complaints.push(format!("{name} may not use {used}: a layer uses what is below it"));
             }

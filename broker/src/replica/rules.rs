@@ -17,6 +17,8 @@ mod isr;
 pub(crate) mod leadership;
 mod recovering;
 mod roles;
+#[cfg(test)]
+mod scripts;
 mod syncs;
 
 use std::ops::Range;

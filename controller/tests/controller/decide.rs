@@ -1,7 +1,4 @@
 //! Golden scripts for `decide`: commands, and the records and responses that they produce.
-//!
-//! A script has blocks of commands, each followed by `---` and the expected output. Comments start with `#`.
-//! `UPDATE_SCRIPTS=1` rewrites the files with the current output.
 
 mod script;
 
@@ -14,39 +11,17 @@ use minikafka_controller::event::Event;
 use protocol::features::MetadataVersion;
 use protocol::records::{ConfigRecord, PartitionChangeRecord, Record, UnregisterBrokerRecord};
 use script::World;
+use scripts::World as _;
 
 #[test]
 fn decisions_in_kraft_mode_match_the_golden_scripts() {
-    assert!(check("scripts", World::new) >= 5);
+    scripts::check("tests/controller/decide/scripts", World::new);
 }
 
 /// The cases in which Apache Kafka 3.9 decides differently in ZooKeeper mode.
 #[test]
 fn decisions_in_zookeeper_mode_match_the_golden_scripts() {
-    assert!(check("zookeeper", World::in_zookeeper_mode) >= 1);
-}
-
-/// Runs the scripts in a folder, and returns their number.
-fn check(dir: &str, world: fn() -> World) -> usize {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/controller/decide").join(dir);
-    let mut failed = Vec::new();
-    let mut count = 0;
-    for entry in std::fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        let text = std::fs::read_to_string(&path).unwrap();
-        let actual = run_in(world(), &text);
-        count += 1;
-        if actual == text {
-            continue;
-        }
-        if std::env::var_os("UPDATE_SCRIPTS").is_some() {
-            std::fs::write(&path, actual).unwrap();
-        } else {
-            failed.push(format!("{}:\n{}", path.display(), difference(&text, &actual)));
-        }
-    }
-    assert!(failed.is_empty(), "{}", failed.join("\n"));
-    count
+    scripts::check("tests/controller/decide/zookeeper", World::in_zookeeper_mode);
 }
 
 /// The same events produce the same records and responses in both modes, except that in ZooKeeper mode more changes
@@ -72,8 +47,8 @@ fn kraft_and_zookeeper_mode_make_the_same_decisions_apart_from_leader_epochs() {
         let path = entry.unwrap().path();
         let text = std::fs::read_to_string(&path).unwrap();
         let [kraft, zookeeper] = [Rules::default(), zookeeper.clone()]
-            .map(|rules| without_leader(&run_in(World::with(rules, level), &text)));
-        assert!(kraft == zookeeper, "{}:\n{}", path.display(), difference(&kraft, &zookeeper));
+            .map(|rules| without_leader(&scripts::run(World::with(rules, level), &text)));
+        assert!(kraft == zookeeper, "{}:\n{}", path.display(), scripts::difference(&kraft, &zookeeper));
     }
 }
 
@@ -81,7 +56,7 @@ fn kraft_and_zookeeper_mode_make_the_same_decisions_apart_from_leader_epochs() {
 #[test]
 fn only_kraft_mode_rejects_a_new_topic_with_more_than_10000_partitions() {
     let commands = "broker 1 unfence\ncreate-topic big partitions=10001 factor=1\n---\n";
-    let is_rejected = |world| run_in(world, commands).contains("POLICY_VIOLATION");
+    let is_rejected = |world| scripts::run(world, commands).contains("POLICY_VIOLATION");
     assert_eq!((is_rejected(World::new()), is_rejected(World::in_zookeeper_mode())), (true, false));
 }
 
@@ -412,40 +387,6 @@ fn obsolete_key_in_a_topic_config_does_not_block_changes_to_other_keys() {
 
 fn is_bare_change(line: &str) -> bool {
     line.starts_with("PartitionChangeRecord") && line.split(' ').count() == 2
-}
-
-fn run_in(mut world: World, text: &str) -> String {
-    let mut out = Vec::new();
-    for block in text.trim_end().split("\n\n") {
-        let commands: Vec<&str> = block.lines().take_while(|line| *line != "---").collect();
-        out.extend(commands.iter().map(|line| (*line).to_owned()));
-        let commands: Vec<&&str> = commands.iter().filter(|line| !line.starts_with('#')).collect();
-        if !commands.is_empty() {
-            out.push("---".to_owned());
-            for command in commands {
-                out.extend(world.run(command));
-            }
-        }
-        out.push(String::new());
-    }
-    let mut joined = out.join("\n");
-    joined.truncate(joined.trim_end().len());
-    joined.push('\n');
-    joined
-}
-
-fn difference(expected: &str, actual: &str) -> String {
-    let mut lines = Vec::new();
-    let (expected, actual): (Vec<_>, Vec<_>) = (expected.lines().collect(), actual.lines().collect());
-    for i in 0..expected.len().max(actual.len()) {
-        let (expected, actual) = (expected.get(i), actual.get(i));
-        if expected != actual {
-            lines.push(format!("{:4} - {}", i + 1, expected.unwrap_or(&"")));
-            lines.push(format!("     + {}", actual.unwrap_or(&"")));
-        }
-    }
-    lines.truncate(40);
-    lines.join("\n")
 }
 
 /// A leader whose file lacks the minimum commits alone, so a replica that has left its ISR may lack records.

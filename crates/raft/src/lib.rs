@@ -19,6 +19,8 @@
 //!   durable.
 //! - Everything on disk is in Kafka's formats: record batches, control records and the `quorum-state` file.
 //!
+//! The scripts in `tests/scripts` show three nodes at work, message by message.
+//!
 //! Sources: KIP-595 (Raft), KIP-630 (snapshots), KIP-853 (dynamic voters), KIP-996 (pre-vote), and the
 //! behaviour of Apache Kafka 4.1.
 
@@ -43,6 +45,8 @@ mod golden;
 pub mod memory_log;
 #[cfg(test)]
 mod robustness;
+#[cfg(test)]
+mod scripts;
 #[cfg(test)]
 mod several_voters;
 #[cfg(test)]

@@ -88,7 +88,7 @@ impl Replica {
             Acks::None => self.sync.backlog_end(log).map(Awaited::Sync),
             Acks::Leader => (self.durable_end(log) < end).then_some(Awaited::Sync(end)),
             Acks::All => (self.high_watermark < end).then(|| {
-                let times_out = self.isr.len() > 1 || !self.must_sync(log);
+                let times_out = self.has_successor() || !self.must_sync(log);
                 Awaited::Commit { offset: end, times_out }
             }),
         }

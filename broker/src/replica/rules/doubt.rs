@@ -58,8 +58,10 @@ impl Contact {
 
 impl Replica {
     /// Whether the controller could elect another replica in place of this leader, without an unclean election.
-    fn has_successor(&self) -> bool {
-        self.isr.len() > 1 || self.has_eligible_replicas
+    pub(super) fn has_successor(&self) -> bool {
+        // The controller may have added a proposed member, although its response has not arrived.
+        let has_proposal = matches!(&self.role, Role::Leader(leadership) if leadership.has_pending_isr());
+        self.isr.len() > 1 || self.has_eligible_replicas || has_proposal
     }
 
     /// Whether this leader is handing over, or may have been replaced.

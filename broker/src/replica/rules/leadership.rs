@@ -370,6 +370,10 @@ impl Leadership {
         Some(isr)
     }
 
+    pub(crate) fn has_pending_isr(&self) -> bool {
+        self.pending_isr.is_some()
+    }
+
     /// Forgets the pending ISR, once the controller has committed or rejected it.
     pub(crate) fn clear_pending_isr(&mut self) {
         self.pending_isr = None;
@@ -403,22 +407,6 @@ mod tests {
     }
 
     #[test]
-    fn high_watermark_waits_for_the_slowest_isr_member() {
-        let mut l = leadership();
-        assert_eq!(high_watermark(&l, &[1, 2], 20, NOW), -1);
-        assert!(l.fetched(fetch(2, 15), 20, NOW));
-        assert_eq!(high_watermark(&l, &[1, 2], 20, NOW), 15);
-        assert!(l.fetched(fetch(2, 20), 20, NOW + 1));
-        assert_eq!(high_watermark(&l, &[1, 2], 20, NOW + 1), 20);
-        assert_eq!(
-            high_watermark(&l, &[1], 25, NOW + 1),
-            20,
-            "2 has left the ISR, but it is caught up and will join again"
-        );
-        assert_eq!(l.replicated_end(&[1], 25, NOW + 1, LAG, |id, _| id != 2), 25, "2 is fenced");
-    }
-
-    #[test]
     fn high_watermark_uses_the_maximal_isr() {
         let mut l = leadership();
         l.fetched(fetch(2, 20), 20, NOW);
@@ -446,19 +434,6 @@ mod tests {
     }
 
     #[test]
-    fn follower_that_keeps_up_with_a_growing_log_stays_in_the_isr() {
-        let mut l = leadership();
-        for at in 0..100 {
-            // The follower is always one batch behind. But its fetch
-            // offset is always the leader's log end at its last fetch.
-            l.fetched(fetch(2, at * 10), (at + 1) * 10, NOW + at * 1000);
-        }
-        assert_eq!(l.shrink(&[1, 2], 1_000, NOW + 98_000 + LAG + 1, LAG), Some(vec![1]));
-        l.clear_pending_isr();
-        assert_eq!(l.shrink(&[1, 2], 1_000, NOW + 98_000 + LAG, LAG), None);
-    }
-
-    #[test]
     fn follower_of_an_idle_partition_stays_in_sync_while_its_fetch_session_is_used() {
         let mut l = Leadership::new(1, 0, &[1, 2, 3], &[1, 2, 3], NOW);
         let sessions = [2, 3].map(|id| {
@@ -476,15 +451,6 @@ mod tests {
         sessions[0].store(LATER + LAG, Ordering::Relaxed);
         l.appended(None);
         assert_eq!(l.shrink(&[1, 2], 22, LATER + LAG + 1, LAG), Some(vec![1]));
-    }
-
-    #[test]
-    fn fetch_with_a_stale_broker_epoch_or_from_an_unassigned_replica_is_rejected() {
-        let mut l = leadership();
-        assert!(l.fetched(fetch(2, 5), 20, NOW));
-        assert!(!l.fetched(FollowerFetch { broker_epoch: 6, ..fetch(2, 20) }, 20, NOW));
-        assert!(!l.fetched(fetch(9, 20), 20, NOW), "not assigned");
-        assert_eq!(l.followers[&2].log_end_offset, 5);
     }
 
     #[test]

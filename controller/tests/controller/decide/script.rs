@@ -26,6 +26,7 @@ use protocol::messages::update_features_request::FeatureUpdateKey;
 use protocol::messages::*;
 use protocol::records::{PartitionRecord, Record, TopicRecord};
 use protocol::{ErrorCode, StrBytes};
+use scripts::Args;
 use uuid::Uuid;
 
 const SESSION_MS: i64 = 9_000;
@@ -38,29 +39,6 @@ pub(crate) struct World {
     entropy: Entropy,
     now_ms: i64,
     incarnations: u64,
-}
-
-/// The arguments of a command: `name key=value …`.
-struct Args<'a> {
-    plain: Vec<&'a str>,
-    named: BTreeMap<&'a str, &'a str>,
-}
-
-impl<'a> Args<'a> {
-    fn parse(text: &'a str) -> Self {
-        let (named, plain): (Vec<&str>, Vec<&str>) =
-            text.split_whitespace().partition(|word| word.contains('='));
-        Self { plain, named: named.iter().map(|word| word.split_once('=').unwrap()).collect() }
-    }
-
-    fn number(&self, name: &str, default: i64) -> i64 {
-        self.named.get(name).map_or(default, |value| value.parse().unwrap())
-    }
-
-    fn ids(&self, name: &str) -> Option<Vec<i32>> {
-        let list = self.named.get(name)?;
-        Some(list.split(',').filter(|id| !id.is_empty()).map(|id| id.parse().unwrap()).collect())
-    }
 }
 
 fn text(text: &str) -> StrBytes {
@@ -79,6 +57,60 @@ fn brokers(ids: &[i32]) -> Vec<BrokerId> {
 fn partition(name: &str) -> (&str, i32) {
     let (topic, partition) = name.rsplit_once('-').unwrap();
     (topic, partition.parse().unwrap())
+}
+
+impl scripts::World for World {
+    fn run(&mut self, line: &str) -> Vec<String> {
+        let (command, rest) = line.split_once(' ').unwrap_or((line, ""));
+        let args = Args::parse(rest);
+        match command {
+            "broker" => self.register(&args),
+            "heartbeat" => self.heartbeat(&args),
+            "wait" => {
+                self.now_ms += args.plain[0].parse::<i64>().unwrap();
+                Vec::new()
+            }
+            "sessions-due" => self.event(&Event::SessionsDue),
+            "process-ended" => {
+                let broker = args.plain[0].parse().unwrap();
+                let epoch = args.number("epoch", self.epoch(broker));
+                self.event(&Event::ProcessEnded { broker, epoch })
+            }
+            "rebalance" => self.event(&Event::RebalanceDue),
+            "unclean-elections" => self.event(&Event::UncleanElectionDue),
+            "create-topic" => self.create_topic(&args),
+            "delete-topic" => self.delete_topic(&args),
+            "grow" => self.grow(&args),
+            "set" | "unset" | "append" => self.alter_config(command, &args),
+            "alter-isr" => self.alter_isr(&args),
+            "elect" => self.elect(&args),
+            "force-leader" => self.force_leader(&args),
+            "reassign" => self.reassign(&args),
+            "assign" => self.assign(&args),
+            "says" => self.says(&args),
+            "unregister" => {
+                let broker_id = BrokerId(args.plain[0].parse().unwrap());
+                self.request(0, UnregisterBrokerRequest::default().with_broker_id(broker_id))
+            }
+            "producer-ids" => {
+                let broker = args.plain[0].parse().unwrap();
+                let request = AllocateProducerIdsRequest::default()
+                    .with_broker_id(BrokerId(broker))
+                    .with_broker_epoch(self.epoch(broker));
+                self.request(0, request)
+            }
+            "feature" => {
+                let update = FeatureUpdateKey::default()
+                    .with_feature(text(args.plain[0]))
+                    .with_max_version_level(args.plain[1].parse().unwrap())
+                    .with_upgrade_type(args.number("type", 1) as i8);
+                self.request(1, UpdateFeaturesRequest::default().with_feature_updates(vec![update]))
+            }
+            "quota" => self.quota(&args),
+            "show" => self.show(args.plain[0]),
+            _ => panic!("{line}"),
+        }
+    }
 }
 
 impl World {
@@ -149,59 +181,6 @@ impl World {
         let properties = BTreeMap::from([("zookeeper.connect".to_owned(), "h:2181".to_owned())]);
         world.rules.fixed = Arc::new(StaticConfig::new(properties).unwrap());
         world
-    }
-
-    /// Runs one command and returns its output.
-    pub(crate) fn run(&mut self, line: &str) -> Vec<String> {
-        let (command, rest) = line.split_once(' ').unwrap_or((line, ""));
-        let args = Args::parse(rest);
-        match command {
-            "broker" => self.register(&args),
-            "heartbeat" => self.heartbeat(&args),
-            "wait" => {
-                self.now_ms += args.plain[0].parse::<i64>().unwrap();
-                Vec::new()
-            }
-            "sessions-due" => self.event(&Event::SessionsDue),
-            "unreachable" => {
-                let broker = args.plain[0].parse().unwrap();
-                let epoch = args.number("epoch", self.epoch(broker));
-                self.event(&Event::ProcessEnded { broker, epoch })
-            }
-            "rebalance" => self.event(&Event::RebalanceDue),
-            "unclean-elections" => self.event(&Event::UncleanElectionDue),
-            "create-topic" => self.create_topic(&args),
-            "delete-topic" => self.delete_topic(&args),
-            "grow" => self.grow(&args),
-            "set" | "unset" | "append" => self.alter_config(command, &args),
-            "alter-isr" => self.alter_isr(&args),
-            "elect" => self.elect(&args),
-            "force-leader" => self.force_leader(&args),
-            "reassign" => self.reassign(&args),
-            "assign" => self.assign(&args),
-            "says" => self.says(&args),
-            "unregister" => {
-                let broker_id = BrokerId(args.plain[0].parse().unwrap());
-                self.request(0, UnregisterBrokerRequest::default().with_broker_id(broker_id))
-            }
-            "producer-ids" => {
-                let broker = args.plain[0].parse().unwrap();
-                let request = AllocateProducerIdsRequest::default()
-                    .with_broker_id(BrokerId(broker))
-                    .with_broker_epoch(self.epoch(broker));
-                self.request(0, request)
-            }
-            "feature" => {
-                let update = FeatureUpdateKey::default()
-                    .with_feature(text(args.plain[0]))
-                    .with_max_version_level(args.plain[1].parse().unwrap())
-                    .with_upgrade_type(args.number("type", 1) as i8);
-                self.request(1, UpdateFeaturesRequest::default().with_feature_updates(vec![update]))
-            }
-            "quota" => self.quota(&args),
-            "show" => self.show(args.plain[0]),
-            _ => panic!("{line}"),
-        }
     }
 
     pub(crate) fn epoch(&self, broker: i32) -> i64 {

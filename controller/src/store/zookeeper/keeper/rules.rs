@@ -409,7 +409,7 @@ impl KeeperRules {
     fn take_step(&mut self, now: i64, step: Step, epoch: Epoch) {
         let is_dead = self.dead_owner.take() == Some(self.owner);
         match step {
-            // The session that looked dead still owns `/controller`, so try to delete that znode again. The
+            // The session of the ended process still owns `/controller`, so try to delete that znode again. The
             // first deletion failed its check of `/controller_epoch`, because the controller had claimed a
             // new epoch. This node had missed the new epoch, since it watches only `/controller`, which had
             // not changed.
