@@ -206,6 +206,36 @@ bugs! {
         ),
     ]
 
+    /// A write with acks=1 is acknowledged before the leader's sync.
+    AckBeforeSync = "ack-before-sync" [
+        instead("broker/src/replica/rules/commit.rs", "self.durable_end(log) < end", "false"),
+    ]
+
+    /// The high watermark does not wait for the leader's own disk.
+    CommitBeforeSync = "commit-before-sync" [
+        instead("broker/src/replica/rules/commit.rs", "replicated.min(self.durable_end(log))", "replicated"),
+    ]
+
+    /// The end of a sync also acknowledges the writes that have arrived during it.
+    SyncCoversLaterWrites = "sync-covers-later-writes" [
+        instead("broker/src/replica/rules/syncs.rs", "self.durable_end(&step.log)", "step.log.end"),
+    ]
+
+    /// A follower's fetch acknowledges records that it has not synced.
+    FetchBeforeSync = "fetch-before-sync" [
+        instead("broker/src/tasks/replica_fetcher/fetcher.rs", "state.needs_sync()", "false"),
+    ]
+
+    /// A leader that is cut off goes on acknowledging acks=1 alone.
+    LeaderWithoutDoubt = "leader-without-doubt" [
+        instead("broker/src/replica/rules/doubt.rs", "self.isr.len() > 1 || self.has_eligible_replicas || has_proposal", "false"),
+    ]
+
+    /// The sync of the records in a new segment leaves out the segment's name.
+    NewSegmentUnsynced = "new-segment-unsynced" [
+        instead("crates/storage/src/log/flush.rs", "self.dir_changes > self.dir_synced", "false"),
+    ]
+
     /// A replica with damage in the middle of its log keeps the records after the damage, although
     /// other replicas have all records.
     TailAfterDamage = "tail-after-damage" [

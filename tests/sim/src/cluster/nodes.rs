@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use minikafka::simulation::{self, Failure};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{CHANGING_TOPIC, CLUSTER_ID, Mode, Plan, ZOOKEEPER};
@@ -38,6 +39,8 @@ pub(super) struct Node {
     pub(super) is_busy: bool,
     /// Whether its disk may have corrupt records, which it serves as Apache Kafka would.
     pub(super) is_corrupt: bool,
+    /// Since when it has no link to any other node.
+    pub(super) isolated_since: Option<Instant>,
     pub(super) refetch: Refetch,
     checked_changes: usize,
 }
@@ -54,6 +57,7 @@ impl Nodes {
                 is_formatted: Arc::new(AtomicBool::new(plan.mode != Mode::KRaft)),
                 is_busy: false,
                 is_corrupt: false,
+                isolated_since: None,
                 refetch: Refetch::default(),
                 checked_changes: 0,
             };
@@ -137,12 +141,15 @@ impl Nodes {
 
         let mut node = self.node(id);
         node.checked_changes += changes.len();
-        for Change { path, bytes, .. } in &changes {
+        for (number, Change { call, path, bytes, covered }) in (checked..).zip(&changes) {
             // A topic that is created again starts with the same offsets and epochs.
             if !path.contains(CHANGING_TOPIC) {
                 node.refetch.check_write(id, path, bytes);
             }
-            self.copies.borrow_mut().note_write(id, path, bytes);
+            match call {
+                FileCall::Sync => self.copies.borrow_mut().note_sync(id, *covered, path),
+                _ => self.copies.borrow_mut().note_write(id, number, path, bytes),
+            }
         }
     }
 
@@ -170,7 +177,20 @@ impl Nodes {
 
         // Followers skip what the operator has removed from the leader, and a retry is acknowledged all the same.
         let kept = records.iter().filter(|id| !self.ledger.borrow().is_deletable(**id));
-        kept.for_each(|id| self.copies.borrow().check_committed(*id, partition, self.plan.min_isr()));
+        for id in kept {
+            self.copies.borrow().check_committed(*id, partition, self.plan.min_isr());
+            if self.plan.syncs_every_write() {
+                self.copies.borrow().check_synced(*id, partition, self.plan.min_isr());
+            }
+        }
+    }
+
+    /// Checks records that `leader` has acknowledged with `acks=1`.
+    pub(super) fn check_on_leaders_disk(&self, partition: &str, records: &[RecordId], leader: i32) {
+        if self.plan.syncs_every_write() {
+            self.check_writes(leader);
+            records.iter().for_each(|id| self.copies.borrow().check_on_leaders_disk(*id, partition, leader));
+        }
     }
 
     /// Sends SIGTERM, and waits until the node has exited.

@@ -5,7 +5,7 @@
 //! | Module | Rule |
 //! |---|---|
 //! | [`records`] | Nothing acknowledged is lost, doubled or reordered. No aborted record or deleted key comes back |
-//! | [`copies`] | An acknowledged record has been written by `min.insync.replicas` brokers |
+//! | [`copies`] | An acknowledged record has been written by `min.insync.replicas` brokers, and synced if the plan has syncs |
 //! | [`reading`] | A `read_committed` consumer sees a transaction exactly if its marker says "commit" |
 //! | [`lookups`] | Offsets by time and by leader epoch match the log, and the latest offset never goes back |
 //! | [`offsets`] | No committed offset goes backwards, and no deleted one returns |

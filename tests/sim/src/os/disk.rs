@@ -52,6 +52,8 @@ pub(crate) struct Disk {
     pub(crate) has_failed: bool,
     /// How many syncs succeed before one fails.
     pub(crate) failing_sync: Option<u64>,
+    /// How much longer each sync takes. With [`Disk::HANGING`], syncs block until the delay is lowered.
+    pub(crate) sync_delay_ms: u64,
     /// Whether every operation blocks.
     pub(crate) is_stalled: bool,
     /// Whether opening a file fails as if the process had run out of descriptors.
@@ -62,6 +64,7 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) const LARGE: u64 = 1 << 34;
+    pub(crate) const HANGING: u64 = u64::MAX;
 
     pub(crate) fn new() -> Self {
         Self {
@@ -71,6 +74,7 @@ impl Disk {
             capacity: Self::LARGE,
             has_failed: false,
             failing_sync: None,
+            sync_delay_ms: 0,
             is_stalled: false,
             refuses_to_open: false,
             has_misbehaved: false,

@@ -55,14 +55,14 @@ impl Call {
         bytes: &[u8],
     ) -> Result<&mut Disk, Errno> {
         self.access(index)?;
-        self.record(Change { call, path, bytes: bytes.to_vec() });
+        self.record(Change { call, path, bytes: bytes.to_vec(), covered: 0 });
         Ok(self.disk(index))
     }
 
     fn record(&mut self, change: Change) {
         let machine = self.machine();
         if self.settings.prints_changes {
-            let (seconds, Change { call, path, bytes }) = (self.now as f64 / 1e9, &change);
+            let (seconds, Change { call, path, bytes, .. }) = (self.now as f64 / 1e9, &change);
             let length =
                 if *call == FileCall::Write { format!(", {} bytes", bytes.len()) } else { String::new() };
             println!("{seconds:8.3} s  {:10}   {call:?} {path}{length}", self.machines[machine].name);
@@ -106,7 +106,12 @@ impl Call {
         let (inode, is_new) = match self.access(disk)?.find(on_disk) {
             Ok(_) if has(libc::O_CREAT | libc::O_EXCL) => return Err(Errno::EXIST),
             Err(Errno::NOENT) if has(libc::O_CREAT) => {
-                self.record(Change { call: FileCall::Create, path: path.clone(), bytes: Vec::new() });
+                self.record(Change {
+                    call: FileCall::Create,
+                    path: path.clone(),
+                    bytes: Vec::new(),
+                    covered: 0,
+                });
                 (self.disk(disk).create(on_disk, false)?, true)
             }
             found => (found?, false),
@@ -195,12 +200,22 @@ impl Call {
     pub(super) fn sync(&mut self, fd: Fd, is_whole_disk: bool) -> Result<(), Errno> {
         let file = self.file(fd)?.clone();
         let up_to = self.disk(file.disk).latest_change();
+        let covered = self.machines[self.machine()].changes.len();
         let sync_us = self.settings.sync_us;
         let duration = self.random.skewed(sync_us) * MICROSECOND;
         self.sleep(duration);
 
-        let disk = self.change(file.disk, FileCall::Sync, file.path, &[])?;
-        disk.sync((!is_whole_disk).then_some(file.inode), up_to)
+        let mut delayed_ms = 0;
+        while delayed_ms < self.disk(file.disk).sync_delay_ms {
+            self.disk(file.disk).has_misbehaved = true;
+            self.sleep(50 * MILLISECOND);
+            delayed_ms += 50;
+        }
+
+        self.access(file.disk)?;
+        let path = if is_whole_disk { "/".into() } else { file.path };
+        self.record(Change { call: FileCall::Sync, path, bytes: Vec::new(), covered });
+        self.disk(file.disk).sync((!is_whole_disk).then_some(file.inode), up_to)
     }
 
     pub(super) fn evict(&mut self, fd: Fd, range: Range<usize>) -> Result<(), Errno> {

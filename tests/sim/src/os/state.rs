@@ -197,6 +197,8 @@ pub(crate) struct Change {
     pub(crate) path: Arc<str>,
     /// What was written.
     pub(crate) bytes: Vec<u8>,
+    /// For a sync, how many changes the machine had made when the sync began. It covers only those.
+    pub(crate) covered: usize,
 }
 
 pub(super) struct Process {

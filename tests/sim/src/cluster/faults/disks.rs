@@ -26,7 +26,8 @@ async fn inject(
     world.nodes.with_disk(id, disk, fault);
 
     sleep(random.millis(200..=4_000)).await;
-    if random.one_in(4) && !world.nodes.with_disk(id, disk, |disk| disk.is_stalled) {
+    let blocks = |disk: &mut Disk| disk.is_stalled || disk.sync_delay_ms == Disk::HANGING;
+    if random.one_in(4) && !world.nodes.with_disk(id, disk, blocks) {
         world.nodes.stop(id).await;
         world.nodes.start(id);
         sleep(random.millis(200..=2_000)).await;
@@ -40,6 +41,7 @@ pub(super) async fn repair(world: &World, id: i32, disk: usize) {
     world.nodes.with_disk(id, disk, |disk| {
         (disk.capacity, disk.has_failed, disk.failing_sync, disk.is_stalled) =
             (Disk::LARGE, false, None, false);
+        disk.sync_delay_ms = 0;
     });
     world.nodes.stop(id).await;
     world.nodes.start(id);
@@ -81,8 +83,15 @@ pub(super) async fn fail(world: &World, random: &mut Random, id: i32) {
     repair(world, id, disk).await;
 }
 
+/// Either all operations block, or only the syncs do, or the syncs are slow.
 pub(super) async fn stall(world: &World, random: &mut Random, id: i32) {
-    let disk = inject(world, random, id, "stall", |disk| disk.is_stalled = true).await;
+    let disk = match random.pick(&[0, 0, 100, 300, Disk::HANGING]) {
+        0 => inject(world, random, id, "stall", |disk| disk.is_stalled = true).await,
+        Disk::HANGING => {
+            inject(world, random, id, "hang in syncs", |disk| disk.sync_delay_ms = Disk::HANGING).await
+        }
+        ms => inject(world, random, id, "sync slowly", |disk| disk.sync_delay_ms = ms).await,
+    };
     if random.one_in(3) {
         sleep(random.millis(0..=10_000)).await;
         return repair(world, id, disk).await;
@@ -90,7 +99,7 @@ pub(super) async fn stall(world: &World, random: &mut Random, id: i32) {
 
     // After a short stall, the node continues without a restart.
     history::note(format_args!("lets {} of node {id} respond again", MOUNTS[disk]));
-    world.nodes.with_disk(id, disk, |disk| disk.is_stalled = false);
+    world.nodes.with_disk(id, disk, |disk| (disk.is_stalled, disk.sync_delay_ms) = (false, 0));
 }
 
 pub(super) async fn run_out_of_descriptors(world: &World, random: &mut Random, id: i32) {

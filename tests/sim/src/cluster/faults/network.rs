@@ -56,6 +56,13 @@ pub(in crate::cluster) fn set_links(
     direction: Direction,
     is_up: bool,
 ) {
+    let nodes = world.plan.nodes();
+    if is_up {
+        others.iter().chain([&id]).for_each(|node| world.nodes.node(*node).isolated_since = None);
+    } else if nodes.iter().all(|node| *node == id || others.contains(node)) {
+        world.nodes.node(id).isolated_since.get_or_insert_with(Instant::now);
+    }
+
     for other in others.iter().filter(|other| **other != id) {
         let (own, other) = (world.nodes.machine(id), world.nodes.machine(*other));
         if direction != Direction::Incoming {

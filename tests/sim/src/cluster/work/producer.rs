@@ -8,6 +8,7 @@ use protocol::ErrorCode;
 use protocol::messages::describe_producers_request::TopicRequest;
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{DescribeProducersRequest, InitProducerIdRequest, ProduceRequest, TransactionalId};
+use tokio::time::Instant;
 
 use super::consumer;
 use crate::cluster::client::{Attempt, Client, Coordinator, TIMEOUT_MS, check, send, text, topic_name};
@@ -26,6 +27,9 @@ pub(super) const TRANSACTION_TIMEOUT: Duration = Duration::from_millis(3_000);
 const OLD_RECORDS: u64 = 60;
 /// Longer than a leader can go on without noticing that it has been replaced.
 const STALE_LEADER_TIME: Duration = Duration::from_secs(20);
+
+/// A broker that is cut off doubts its leaderships after this time, even if it was the controller too.
+const DOUBT_TIME: Duration = Duration::from_secs(3);
 
 /// After these errors, a producer needs a new id or epoch.
 pub(super) const FATAL_ERRORS: [ErrorCode; 8] = [
@@ -185,6 +189,7 @@ impl Session {
         // From version 12 on, a request adds its partition to the transaction.
         let version = if client.world.plan.work.has_transactions_v2 { 12 } else { 11 };
         let leader_changes = os::occurrences(Situation::LeaderAndIsr);
+        let sent = Instant::now();
         let mut in_flight = Vec::new();
         for batch in std::mem::take(batches) {
             let data =
@@ -219,8 +224,9 @@ impl Session {
                 ),
             );
             match offset {
-                // With `acks=1`, an acknowledgement promises nothing.
-                Ok(_) if self.id < 0 => {}
+                Ok(_) if self.id < 0 => {
+                    check_leader_ack(client.world, &name((topic, index)), records, leader, sent)
+                }
                 Ok(offset) => acknowledge(client.world, (topic, index), records, offset, leader_changes),
                 Err(error) => {
                     if error == ErrorCode::NOT_ENOUGH_REPLICAS {
@@ -233,6 +239,22 @@ impl Session {
             result = result.and(offset.map(drop));
         }
         result
+    }
+}
+
+/// With `acks=1`, the records are on the leader's disk. A leader that was cut off and replaced acknowledges none.
+fn check_leader_ack(world: &World, partition: &str, records: &[RecordId], leader: i32, sent: Instant) {
+    world.nodes.check_on_leaders_disk(partition, records, leader);
+
+    let is_cut_off = world.nodes.node(leader).isolated_since.is_some_and(|since| sent > since + DOUBT_TIME);
+    if is_cut_off && !world.plan.has(Feature::UncleanElections) && !world.plan.has(Feature::SlowNetwork) {
+        world.nodes.check_writes(leader);
+        let epoch = world.nodes.copies.borrow().leader_epoch(records[0]).unwrap();
+        assert!(
+            !world.leaders.borrow().is_replaced(partition, leader, epoch),
+            "broker {leader} has acknowledged record {} of {partition} long after it was cut off and replaced",
+            records[0]
+        );
     }
 }
 

@@ -35,6 +35,11 @@ impl Leaders {
         assert!(known == *leader, "{partition} has the leaders {known} and {leader} in epoch {leader_epoch}");
     }
 
+    /// Whether another broker than `leader` is known to have led the partition after `epoch`.
+    pub(crate) fn is_replaced(&self, partition: &str, leader: i32, epoch: i32) -> bool {
+        self.0.iter().any(|((_, name, later), other)| name == partition && *later > epoch && *other != leader)
+    }
+
     /// The last epoch before a view in which another broker is known to have led.
     pub(crate) fn predecessor_epoch(&self, view: &View) -> Option<i32> {
         let key = |epoch| (view.topic_id, view.partition.clone(), epoch);

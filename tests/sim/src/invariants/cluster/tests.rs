@@ -184,7 +184,7 @@ fn record_must_keep_its_key_and_value() {
 fn only_appends_to_segments_on_different_brokers_count_as_copies() {
     let mut copies = Copies::default();
     for (broker, path) in [(1, "/a/t-0/0.log"), (1, "/b/t-0/0.log"), (2, "/a/t-0/0.log.cleaned")] {
-        copies.note_write(broker, path, &batch(PRODUCER, 0, 0));
+        copies.note_write(broker, 0, path, &batch(PRODUCER, 0, 0));
     }
     copies.check_committed(0, NAME, 2);
 }
@@ -193,7 +193,7 @@ fn only_appends_to_segments_on_different_brokers_count_as_copies() {
 #[should_panic(expected = "broker 1 is in the ISR of t-0, but it ends at offset 1, and not at 2")]
 fn member_of_the_isr_must_have_the_committed_records() {
     let mut copies = Copies::default();
-    copies.note_write(1, "/a/t-0/0.log", &batch(PRODUCER, 0, 0));
+    copies.note_write(1, 0, "/a/t-0/0.log", &batch(PRODUCER, 0, 0));
     copies.check_in_sync(1, NAME, 1);
     copies.check_in_sync(1, NAME, 2);
 }
@@ -241,4 +241,13 @@ fn producer_state_must_match_the_log_unless_a_marker_has_raised_the_epoch() {
     for state in [(0, 0), (1, -1), (0, 1)] {
         replicas::check_producers(&reading(&[(0, 0)]), &[(7, state)].into(), &ledger(Policy::Keep));
     }
+}
+
+#[test]
+#[should_panic(expected = "has acknowledged record 0 of t-0 before its sync")]
+fn sync_does_not_cover_a_write_that_came_after_its_beginning() {
+    let mut copies = Copies::default();
+    copies.note_write(1, 5, "/a/t-0/0.log", &batch(PRODUCER, 0, 0));
+    copies.note_sync(1, 5, "/a/t-0/0.log");
+    copies.check_on_leaders_disk(0, "t-0", 1);
 }
