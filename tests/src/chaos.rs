@@ -46,6 +46,7 @@ pub mod reader;
 mod replicas;
 pub mod sharers;
 pub mod soak;
+mod sole_replicas;
 pub mod stage;
 pub mod successors;
 
@@ -195,13 +196,17 @@ impl<S: Stage + ?Sized> Run<S> {
 
     /// Creates a topic with three replicas.
     fn create_topic(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {
+        self.create_with_replicas(topic, partitions, 3, settings);
+    }
+
+    fn create_with_replicas(&self, topic: &str, partitions: i32, replicas: i16, settings: &[(&str, &str)]) {
         let config = |(key, value): &(&str, &str)| {
             CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
         };
         let wanted = CreatableTopic::default()
             .with_name(name(topic))
             .with_num_partitions(partitions)
-            .with_replication_factor(3)
+            .with_replication_factor(replicas)
             .with_configs(settings.iter().map(config).collect());
         let request = CreateTopicsRequest::default().with_topics(vec![wanted]).with_timeout_ms(30_000);
         // In ZooKeeper mode, only the controller creates topics.

@@ -24,7 +24,7 @@ use super::producer::{Care, Producer};
 use super::reader::{Ends, Reader};
 use super::stage::{Stage, second_log_dir};
 use super::{AFTERWARDS, AtEnd, COMBINED, LOOK_AGAIN, PARTITIONS, Run, SHOWN};
-use super::{acknowledged, compacted, limits, observer, replicas, successors};
+use super::{acknowledged, compacted, limits, observer, replicas, sole_replicas, successors};
 use crate::cluster::{Cluster, Mode, Role};
 use crate::faults::power::{LoopDisk, PrivateMounts};
 use crate::node::{NO_SYNCS, Node, Target};
@@ -185,6 +185,9 @@ impl Round {
         self.run.create(TOPIC, &self.history);
         self.run.create_topic(&compacted::topic_beside(TOPIC), 1, compacted::SETTINGS);
         self.run.create_topic(TRANSACTIONS, 1, &[("segment.ms", "250")]);
+        if plan.loses_only_power() {
+            self.run.create_with_replicas(sole_replicas::TOPIC, PARTITIONS, 1, &[("retention.ms", "-1")]);
+        }
         self.under_load(plan);
 
         let history = self.history.clone();
@@ -218,7 +221,7 @@ impl Round {
         let compacted = &compacted::topic_beside(TOPIC);
         thread::scope(|scope| {
             let _end = AtEnd { flags: [stop, watched], ends };
-            let [a, b, c, d, e] = [(); 5].map(|()| self.random.fork());
+            let [a, b, c, d, e, f] = [(); 6].map(|()| self.random.fork());
             let mut writers = vec![
                 scope.spawn(|| compacted::transact(brokers, compacted, history, a, stop)),
                 scope.spawn(|| compacted::transact(brokers, TRANSACTIONS, transactions, b, stop)),
@@ -230,6 +233,8 @@ impl Round {
                 let mut producer = Producer::new(partition as u32 + 1, place, care, brokers, history, random);
                 writers.push(scope.spawn(move || producer.run(stop)));
             }
+            let to_sole_replicas =
+                plan.loses_only_power().then(|| scope.spawn(|| sole_replicas::produce(brokers, f, stop)));
             scope.spawn(|| Reader::new(50, TOPIC, 0..PARTITIONS, false, brokers, history, e).run(ends));
             scope.spawn(|| observer::watch(&nodes, TOPIC, history, watched));
 
@@ -245,6 +250,13 @@ impl Round {
             self.wait_for(After::InSync);
             self.run.recover(TOPIC, history, &mut self.random);
             writers.into_iter().for_each(|writer| writer.join().expect("a client does not fail"));
+            if let Some(writer) = to_sole_replicas {
+                sole_replicas::assert_kept(
+                    brokers,
+                    self.random.fork(),
+                    &writer.join().expect("it does not fail"),
+                );
+            }
         });
     }
 

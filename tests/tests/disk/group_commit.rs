@@ -15,10 +15,12 @@ use minikafka_tests::scrape::{Scrape, get};
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
-use protocol::batch::BatchBuilder;
+use protocol::batch::{BatchBuilder, batches};
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
-use protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequest, WriteTxnMarkersRequest};
+use protocol::messages::{
+    FindCoordinatorRequest, GroupId, OffsetCommitRequest, OffsetFetchRequest, WriteTxnMarkersRequest,
+};
 
 /// How long a test looks for a response that must not come.
 const SILENCE: Duration = Duration::from_millis(100);
@@ -156,7 +158,7 @@ fn a_log_is_synced_when_its_unsynced_records_reach_flush_messages() {
 #[test]
 #[ignore = "needs strace"]
 fn a_batch_is_not_acknowledged_or_visible_before_it_is_synced() {
-    let it = Synced::start("1");
+    let it = Synced::with(&[]);
     let mut records = BatchBuilder::new(0).producer(7, 0, 0);
     records.push_pair(1_700_000_000_000, None, Some(b"value"));
     let request = produce_request("t", 0, records.build().freeze());
@@ -208,22 +210,35 @@ fn a_transaction_marker_waits_for_its_sync() {
 
 #[test]
 #[ignore = "needs strace"]
-fn an_offset_commit_waits_for_its_sync() {
+fn offset_commits_of_one_connection_wait_for_a_shared_sync_and_keep_their_order() {
     let it = Synced::with(&[]);
-    let partition = OffsetCommitRequestPartition::default().with_committed_offset(1);
-    let topic = OffsetCommitRequestTopic::default().with_name(name("t")).with_partitions(vec![partition]);
-    let commit = OffsetCommitRequest::default().with_group_id(GroupId(text("g"))).with_topics(vec![topic]);
+    let commit = |offset| {
+        let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+        let topic = OffsetCommitRequestTopic::default().with_name(name("t")).with_partitions(vec![partition]);
+        OffsetCommitRequest::default().with_group_id(GroupId(text("g"))).with_topics(vec![topic])
+    };
     let mut wire = it.wire();
     wait_for("the group has a coordinator", || {
         wire.call(3, &FindCoordinatorRequest::default().with_key(text("g"))).expect("a response");
-        wire.call(8, &commit).expect("a response").topics[0].partitions[0].error_code == 0
+        wire.call(8, &commit(0)).expect("a response").topics[0].partitions[0].error_code == 0
     });
+    let appended = || batches(&log_bytes(&it.node.data(), "__consumer_offsets", 0)).count();
+    let before = appended();
+
     let held = hold_syncs(&it.node, "__consumer_offsets-0");
-    let id = wire.send(8, &commit).expect("it listens");
+    let ids: Vec<_> = (1..=200).map(|offset| wire.send(8, &commit(offset)).expect("it listens")).collect();
+    let fetch = OffsetFetchRequest::default().with_group_id(GroupId(text("g"))).with_topics(None);
+    let fetch_id = wire.send(5, &fetch).expect("it listens");
+    wait_for("all commits are appended", || appended() == before + ids.len());
     assert_waits(&mut wire);
+
     drop(held);
-    let response = wire.receive::<OffsetCommitRequest>(8, id).expect("a response");
-    assert_eq!(response.topics[0].partitions[0].error_code, 0);
+    for id in ids {
+        let response = wire.receive::<OffsetCommitRequest>(8, id).expect("a response");
+        assert_eq!(response.topics[0].partitions[0].error_code, 0);
+    }
+    let fetched = wire.receive::<OffsetFetchRequest>(5, fetch_id).expect("a response");
+    assert_eq!(fetched.topics[0].partitions[0].committed_offset, 200);
 }
 
 #[test]
@@ -257,9 +272,8 @@ fn a_slow_sync_delays_only_the_writers_that_wait_for_it() {
     let waiting_id = send(&mut waiting, 0, -1);
     it.wait_for_slow_disk_warning();
 
-    let mut wire = it.wire();
-    let id = send(&mut wire, 0, 1);
-    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 2));
+    send(&mut it.wire(), 0, 0);
+    wait_for("an append goes on", || log_bytes(&it.node.data(), "t", 0).len() == 3 * batch(&["value"]).len());
     assert_eq!(it.fetch("t", 0), (1, true));
     assert_eq!(get(&it.metrics, "/health/ready").expect("a response").status, 200);
 
@@ -318,11 +332,42 @@ fn a_synced_log_rolls_without_waiting_for_the_disk() {
     let mut records = BatchBuilder::new(0);
     records.push_pair(1_750_000_000_000, None, Some(b"value"));
     let _held = hold_syncs(&it.node, "t-0");
-    let id =
-        wire.send(9, &produce_request("t", 0, records.build().freeze()).with_acks(1)).expect("it listens");
+    wire.send(9, &produce_request("t", 0, records.build().freeze()).with_acks(0)).expect("it listens");
 
-    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
-    assert!(it.node.data().join("t-0/00000000000000000001.log").exists());
+    wait_for("the log rolls", || it.node.data().join("t-0/00000000000000000001.log").exists());
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn writes_after_a_roll_do_not_wait_for_the_indexes() {
+    let it = Synced::with(&[]);
+    let mut wire = it.wire();
+    let _held = hold_syncs_of(&it.node, &[it.node.data().join("t-0/00000000000000000000.index")]);
+    assert_eq!(wire.set_config((TOPIC, "t"), "internal.segment.bytes", Some("100")), ErrorCode::NONE);
+
+    (1..10).for_each(|offset| assert_eq!(it.produce(0), (ErrorCode::NONE, offset)));
+    assert!(it.node.data().join("t-0/00000000000000000009.log").exists());
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn producer_with_acks_0_is_slowed_down_while_the_disk_is_behind() {
+    let it = Synced::with(&[]);
+    let large = batch(&[vec![b'x'; 1_000_000]]);
+    let request = produce_request("t", 0, large.clone()).with_acks(0);
+    let segment = it.node.data().join("t-0/00000000000000000000.log");
+    let appended = || segment.metadata().expect("it exists").len() as usize / large.len();
+    let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
+
+    // The producer disconnects as soon as it has sent everything.
+    let producer = std::thread::spawn(move || (0..40).try_for_each(|_| wire.send(9, &request).map(drop)));
+    it.wait_for_slow_disk_warning();
+    wait_for("the backlog exceeds 32 MiB", || appended() >= 34);
+    assert_eq!(appended(), 34);
+
+    drop(held);
+    producer.join().expect("it ends").expect("it sends");
+    wait_for("all records are appended", || appended() == 40);
 }
 
 /// The first roll of a log with unsynced records syncs its manifest, and holds the partition's lock meanwhile.

@@ -40,6 +40,23 @@ fn recovery_point_stays_in_a_rolled_segment_until_its_indexes_are_synced() {
 }
 
 #[test]
+fn records_and_indexes_are_synced_separately_and_eight_segments_at_a_time() {
+    let temp = temp_dir();
+    let mut log = synced(&temp.path().join("t-0"), 5);
+    (5..105).for_each(|offset| follow(&mut log, offset, 0));
+    let mut run = |is_seal: bool| {
+        let job = if is_seal { log.prepare_seal() } else { log.prepare_sync(i64::MAX) }.unwrap()?;
+        let result = job.run();
+        log.complete_flush(job, result).unwrap();
+        Some((log.synced_offset(), log.recovery_point(), log.unsealed_segments()))
+    };
+
+    assert_eq!(run(true), None, "no finished segment has synced records");
+    assert_eq!([false; 3].map(&mut run), [Some((80, 9, 10)), Some((105, 9, 10)), None]);
+    assert_eq!([true; 3].map(&mut run), [Some((105, 89, 2)), Some((105, 105, 0)), None]);
+}
+
+#[test]
 fn indexes_of_a_segment_that_ends_at_the_recovery_point_are_trusted_only_after_a_flush() {
     // The first roll happens without a manifest, and the second with one.
     for (end, is_flushed) in [(10, false), (10, true), (20, false), (20, true)] {

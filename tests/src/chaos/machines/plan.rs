@@ -161,6 +161,11 @@ pub(super) struct Plan {
 }
 
 impl Plan {
+    /// Whether every write is synced, and no disk has an accident.
+    pub(super) fn loses_only_power(&self) -> bool {
+        self.durability == Durability::Synced && self.accident.is_none()
+    }
+
     /// Rounds alternate between the file systems.
     pub(super) fn with_power_loss(
         round: u64,
