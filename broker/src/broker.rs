@@ -16,6 +16,7 @@ pub(crate) mod probe;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use std::{iter, panic, thread};
 
 use arc_swap::ArcSwap;
 use coordinator::group::{GroupCoordinator, OFFSETS_TOPIC};
@@ -28,6 +29,7 @@ use metadata::image::MetadataImage;
 use metadata::tokens::{TokenLogins, TokenSettings};
 use net::BindError;
 use net::tasks::Tasks;
+use parking_lot::Mutex;
 use protocol::throttle::rate::Window;
 use protocol::versions::Listener;
 use storage::TopicPartition;
@@ -66,11 +68,11 @@ use crate::metadata_source::MetadataSource;
 use crate::metadata_source::zookeeper::ZkMetadata;
 use crate::replica::awaited_commits::AwaitedCommits;
 use crate::replica::dir_state::DirState;
+use crate::replica::handover;
 use crate::replica::manager::load::{Loaded, load_logs};
 use crate::replica::manager::{ReplicaManager, TaskReceivers, channels};
 use crate::replica::partition::Partition;
 use crate::replica::quota::Throttles;
-use crate::replica::rules::{Acks, Contact};
 use crate::server::BrokerService;
 use crate::share::{self, Persister, SharePartitions};
 use crate::tasks::{
@@ -81,8 +83,6 @@ use crate::verification::TransactionVerifier;
 
 /// How long a stopping broker waits for its tasks to end.
 const STOP_GRACE: Duration = Duration::from_secs(5);
-/// How long a stopping leader waits for its followers to copy its last records.
-const REPLICATION_GRACE: Duration = Duration::from_secs(3);
 
 /// How long a starting broker waits for the group coordinator to load its groups before it serves clients.
 /// Most groups load within this time, so their members see no error. The wait is limited so that a large
@@ -98,6 +98,9 @@ const TIMEOUT_PER_LOG: Duration = Duration::from_micros(200);
 /// At shutdown, up to this many segments are synced individually. Syncing the whole file system is faster for
 /// more, but also flushes the data of other programs.
 const MAX_SINGLE_SYNCS: usize = 16;
+/// At shutdown, this many threads seal the logs of a directory. A log that has rolled syncs its manifest then, and
+/// a disk completes concurrent syncs together.
+const SEALING_THREADS: usize = 32;
 
 /// The reason why a broker failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -346,6 +349,7 @@ impl Broker {
             &settings,
             channel,
             metadata.clone(),
+            node.zk_metadata.clone(),
             replicas.clone(),
             previous_epoch,
         );
@@ -462,10 +466,7 @@ impl Broker {
             return false;
         }
 
-        // From now on, acks=1 waits for the ISR. The followers first get what was acknowledged before.
-        self.ctx.replicas.update_contact(Contact::leaving);
-        let _ =
-            timeout(REPLICATION_GRACE, group_commit::wait_for_writes(&self.ctx.replicas, Acks::All)).await;
+        handover::prepare(&self.ctx.replicas).await;
         if !is_enabled {
             return false;
         }
@@ -481,7 +482,7 @@ impl Broker {
         let has_left = self.hand_over().await || self.lifecycle.is_leaving();
 
         // Let producers that are waiting for an fsync get their responses, so that they need not retry.
-        let _ = timeout(STOP_GRACE, group_commit::wait_for_writes(&self.ctx.replicas, Acks::Leader)).await;
+        let _ = timeout(STOP_GRACE, group_commit::wait_for_syncs(&self.ctx.replicas)).await;
         let running = self.serving.stop(STOP_GRACE).await;
         if running > 0 {
             tracing::warn!("{running} connections did not close in time");
@@ -939,16 +940,20 @@ fn close_dir(dir: &LogDir, partitions: &[&Arc<Partition>]) -> Result<(), DirErro
         return partitions.iter().try_for_each(|p| Ok(p.lock().log.close()?));
     }
 
-    for partition in partitions {
+    let seal = |partition: &&Arc<Partition>| {
         let log = &mut partition.lock().log;
-        if log.has_unsynced_files() && log.dir().is_symlink() {
-            // Sync this log on its own. Its partition directory is a symbolic link that may lead to another
-            // file system, which the file system sync below would miss.
-            log.close()?;
-        } else {
-            log.seal()?;
-        }
-    }
+        // The sync below would miss a partition directory that is a link to another file system.
+        if log.has_unsynced_files() && log.dir().is_symlink() { log.close() } else { log.seal() }
+    };
+    let remaining = Mutex::new(partitions.iter());
+    let seal_remaining = || iter::from_fn(|| remaining.lock().next()).try_for_each(seal);
+    thread::scope(|scope| {
+        // If a thread cannot be started, the others do its work.
+        let spawn = |_| thread::Builder::new().spawn_scoped(scope, seal_remaining).ok();
+        let threads: Vec<_> = (1..SEALING_THREADS.min(partitions.len())).filter_map(spawn).collect();
+        seal_remaining()?;
+        threads.into_iter().try_for_each(|thread| thread.join().unwrap_or_else(|e| panic::resume_unwind(e)))
+    })?;
 
     dir.sync_filesystem()?;
     partitions.iter().for_each(|p| p.lock().log.set_flushed());

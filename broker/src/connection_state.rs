@@ -26,6 +26,9 @@ use crate::wire::TopicKey;
 
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
+/// How long a new connection to a leader that is cut off stays open, so that the last broker can still be read.
+const CUT_OFF_CONNECTION_MS: i64 = 5_000;
+
 /// The state of one connection to a client.
 pub struct ConnectionState {
     /// A sequence number. Connections that were opened later have higher numbers.
@@ -93,6 +96,8 @@ pub(crate) struct Produced {
     pub(crate) decompression: DecompressionBudget,
     /// For each partition of the Produce request that is being handled, whether its batch may be appended.
     pub(crate) permits: Option<Permits>,
+    /// Whether a write or a fetch has found a leader cut off. See [`ConnectionState::is_sent_away`].
+    pub(crate) has_met_cut_off_leader: bool,
 }
 
 impl ConnectionState {
@@ -118,6 +123,13 @@ impl ConnectionState {
             counted: None,
             _open: Some(open),
         }
+    }
+
+    /// Whether to close the connection, because its last request has found a leader cut off. An error is not
+    /// enough: librdkafka would ask the same broker for the metadata, and be told that it still leads.
+    pub(crate) fn is_sent_away(&mut self) -> bool {
+        std::mem::take(&mut self.produced.has_met_cut_off_leader)
+            && net::monotonic_ms() - self.opened_ms > CUT_OFF_CONNECTION_MS
     }
 
     /// The counters of this connection's user with `client_id`, which rarely changes between requests.

@@ -72,6 +72,7 @@ pub(crate) mod acks;
 pub(crate) mod awaited_commits;
 pub(crate) mod dir_state;
 pub(crate) mod followed_leader;
+pub(crate) mod handover;
 pub(crate) mod leader_contacts;
 pub(crate) mod loss;
 pub(crate) mod manager;

@@ -76,6 +76,11 @@ impl Service for BrokerService {
         if !self.ctx.gate.is_open() && !api::is_served_before_ready(frame) {
             return self.ctx.gate.hold();
         }
+        if connection.is_sent_away() {
+            return RequestOutcome::Close(
+                "this broker is cut off, and the client may find a new leader".into(),
+            );
+        }
         if self.ctx.client_quotas.is_on() {
             return throttling::call(&self.ctx, connection, frame, out, |connection, frame, out| {
                 self.serve(connection, frame, out)

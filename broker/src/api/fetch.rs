@@ -183,6 +183,7 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
     };
 
     let results = read_all(&fetch.ctx, &fetch.session.partitions, &fetch.limits, ReadPass::First);
+    connection.produced.has_met_cut_off_leader |= results.iter().any(|result| result.is_cut_off);
     let is_cold = results.iter().any(|result| result.cold.is_some());
     let may_wait = !max_wait.is_zero() && (fetch.session.has_idle || !fetch.session.partitions.is_empty());
     let is_due = !may_wait || is_enough(&results, min_bytes);

@@ -169,6 +169,7 @@ pub fn encode_fetch(
             behind: false,
             is_held_back: false,
             is_stalled: false,
+            is_cut_off: false,
             cold: None,
         }
     });

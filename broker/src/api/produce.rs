@@ -479,6 +479,7 @@ impl Appending<'_> {
         let acks = match partition.admit(&state, self.acks) {
             Ok(acks) => acks,
             Err(error) => {
+                self.produced.has_met_cut_off_leader |= state.is_cut_off(&**partition, net::monotonic_ms());
                 result.error = error;
                 return;
             }

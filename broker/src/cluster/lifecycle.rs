@@ -31,6 +31,7 @@ use crate::clock::millis;
 use crate::cluster::controller_channel::{CallError, ControllerChannel, Origin, send};
 use crate::config::{BrokerConfig, BrokerSettings};
 use crate::metadata_cache::MetadataCache;
+use crate::metadata_source::zookeeper::ZkMetadata;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::rules::Timing;
 
@@ -65,6 +66,7 @@ pub enum RegistrationError {
 pub(crate) struct Lifecycle {
     channel: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
+    zk_metadata: Option<ZkMetadata>,
     replicas: Arc<ReplicaManager>,
     node_id: i32,
     timing: Timing,
@@ -90,6 +92,7 @@ impl Lifecycle {
         settings: &BrokerSettings,
         channel: Arc<dyn ControllerChannel>,
         metadata: Arc<MetadataCache>,
+        zk_metadata: Option<ZkMetadata>,
         replicas: Arc<ReplicaManager>,
         previous_epoch: i64,
     ) -> Result<Self, RegistrationError> {
@@ -97,6 +100,7 @@ impl Lifecycle {
         let lifecycle = Self {
             channel,
             metadata,
+            zk_metadata,
             replicas,
             node_id: id,
             timing: Timing {
@@ -309,10 +313,15 @@ impl Lifecycle {
             1 + i16::from(self.metadata.image().features.metadata_version().is_cordoned_log_dirs_supported());
         let client_id = self.node_id.to_string();
         let sent_ms = net::monotonic_ms();
+        self.replicas.update_contact(|contact| contact.asked(sent_ms));
         let (response, _) = send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
 
-        if response.error_code == 0 && !response.is_fenced {
-            self.accepted_heartbeats.fetch_add(1, Ordering::Relaxed);
+        // A new registration in ZooKeeper does not show that the controller can reach this broker.
+        let is_accepted = response.error_code == 0 && !response.is_fenced;
+        let is_informed =
+            self.zk_metadata.as_ref().is_none_or(|zk| zk.informed_epoch() == request.broker_epoch);
+        self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
+        if is_accepted && is_informed {
             let timing = self.timing();
             self.replicas.update_contact(|contact| contact.renewed(sent_ms, timing, net::monotonic_ms()));
         }

@@ -103,6 +103,7 @@ struct Shared {
 
 struct Inner {
     state: ZkState,
+    informed_epoch: i64,
     changes: mpsc::UnboundedSender<Arc<MetadataDelta>>,
     /// The receiver for `changes`, until [`ZkMetadata::source`] takes it.
     unread: Option<mpsc::UnboundedReceiver<Arc<MetadataDelta>>>,
@@ -112,7 +113,7 @@ impl ZkMetadata {
     /// Starts with empty metadata. The controller is reached on `inter_broker_listener`.
     pub fn new(node_id: i32, inter_broker_listener: &str, znodes: Arc<dyn ZnodeReader>) -> Self {
         let (changes, unread) = mpsc::unbounded_channel();
-        let inner = Inner { state: ZkState::new(node_id), changes, unread: Some(unread) };
+        let inner = Inner { state: ZkState::new(node_id), informed_epoch: -1, changes, unread: Some(unread) };
         Self {
             shared: Arc::new(Shared {
                 inter_broker_listener: inter_broker_listener.to_owned(),
@@ -280,6 +281,11 @@ impl ZkMetadata {
         self.apply_control_request(Stamp::from(request), arrival, |state| state.stop_replica(request, logs))
     }
 
+    /// The epoch that this broker had when it applied the latest control request. -1 before the first.
+    pub(crate) fn informed_epoch(&self) -> i64 {
+        self.shared.inner.lock().informed_epoch
+    }
+
     /// The roles of all local replicas.
     pub(crate) fn roles(&self) -> LocalChanges {
         self.shared.inner.lock().state.roles()
@@ -294,6 +300,7 @@ impl ZkMetadata {
     ) -> Result<(i64, T), ErrorCode> {
         let mut inner = self.shared.inner.lock();
         inner.state.admit(stamp, arrival)?;
+        inner.informed_epoch = arrival.own_epoch;
         let (delta, result) = apply(&mut inner.state);
         self.shared.publish(&inner, delta);
         Ok((inner.state.offset(), result))

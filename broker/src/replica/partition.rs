@@ -113,7 +113,7 @@ pub(crate) struct Partition {
     /// write to only one of them, and the other would appear to succeed.
     pub(crate) syncing: Mutex<()>,
     /// The same for the indexes of finished segments, for which no writer waits.
-    sealing: Mutex<()>,
+    pub(crate) sealing: Mutex<()>,
     shared: NodeShared,
     state: Mutex<PartitionState>,
     /// A copy of the settings in `state`, which can be read without the lock.

@@ -156,6 +156,8 @@ pub(crate) enum Input<'a> {
     },
     /// It is time to look for followers that lag.
     LagCheck,
+    /// The leader is about to hand over, and may have acknowledged the records below this offset.
+    HandoverDue(i64),
 
     /// A follower has told a recovering leader where its log ends.
     FollowerReported {
@@ -302,6 +304,7 @@ impl Replica {
                 self.isr_response((leader_epoch, partition_epoch), committed, step);
             }
             Input::LagCheck => self.remove_lagging(step),
+            Input::HandoverDue(end) => self.remove_behind(end, step),
 
             Input::FollowerReported { id, broker_epoch, end, comparison } => {
                 self.follower_reported(id, broker_epoch, (end, comparison));

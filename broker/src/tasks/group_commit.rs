@@ -75,14 +75,12 @@ pub(crate) async fn run(
     }
 }
 
-/// Waits until the leaders' present records are as safe as `acks` requires. Skips the partitions that cannot
-/// achieve that.
-pub(crate) async fn wait_for_writes(replicas: &ReplicaManager, acks: Acks) {
+/// Waits until the leaders' present records are on the disk.
+pub(crate) async fn wait_for_syncs(replicas: &ReplicaManager) {
     let mut ack = None;
     let wait = |partition: &Arc<Partition>| {
-        let state = partition.lock_unless_stalled()?;
-        state.check_write(acks, &state.settings).ok()?;
-        partition.await_write(&state, acks, state.log.log_end_offset(), &mut ack)
+        let state = partition.lock_unless_stalled().filter(|state| state.is_leader())?;
+        partition.await_write(&state, Acks::Leader, state.log.log_end_offset(), &mut ack)
     };
     let _registrations: Vec<_> =
         replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();

@@ -188,6 +188,11 @@ impl ZkBroker {
     /// Whether ZooKeeper confirms that this process is registered as broker `id`.
     pub(crate) async fn is_registered(&self, id: i32) -> bool {
         let Ok(client) = self.client_now() else { return false };
+
+        // A server that has lost its quorum still answers reads for a while, but not a sync.
+        if client.sync().await.is_err() {
+            return false;
+        }
         let registration = client.exists(&BrokerZnode::path(id)).await;
         registration.ok().flatten().is_some_and(|stat| stat.czxid == *self.shared.epoch.borrow())
     }

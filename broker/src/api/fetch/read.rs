@@ -77,6 +77,8 @@ pub(crate) struct ReadResult {
     /// Whether the partition's log directory is stalled. If so, the other fields say nothing about the
     /// partition.
     pub(crate) is_stalled: bool,
+    /// Whether the reader is a consumer that has all records of a leader that is cut off.
+    pub(crate) is_cut_off: bool,
     /// Set if the data is not in the page cache. It holds the index of the partition's log directory, and the
     /// part of the log that must be loaded into the cache before the partition is read again.
     pub(crate) cold: Option<(usize, ColdPart)>,
@@ -123,6 +125,7 @@ impl ReadResult {
             owner: None,
             behind: false,
             is_held_back: false,
+            is_cut_off: false,
             is_stalled: false,
             cold: None,
         }
@@ -291,8 +294,7 @@ fn let_consumer_wait(
     partition: &Arc<Partition>,
     state: &PartitionState,
 ) -> Result<(), ErrorCode> {
-    let has_fallen_out = state.role.is_follower() && has_fallen_out(ctx, partition, state.leader);
-    if has_fallen_out || state.is_cut_off(&**partition, net::monotonic_ms()) {
+    if state.role.is_follower() && has_fallen_out(ctx, partition, state.leader) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
 
@@ -374,6 +376,7 @@ fn read_one(
     // advance.
     if slice.len == 0 && limits.follower.is_none() {
         let_consumer_wait(ctx, partition, &state)?;
+        result.is_cut_off = state.is_cut_off(&**partition, net::monotonic_ms());
     }
 
     // A read_committed consumer needs the aborted transactions to filter the records.

@@ -471,8 +471,11 @@ impl ReplicaManager {
         }
         let Some(_files) = partition.files.try_lock() else { return Ok(Progress::Copied(0)) };
         // Do not swap the logs while an fsync of the old log is running. If that fsync hung, it would hold
-        // `syncing` forever, and the log could never be synced in its new directory.
+        // its lock forever, and the log could never be synced in its new directory.
         let Some(_syncing) = partition.syncing.try_lock_for(SYNC_TIMEOUT) else {
+            return Ok(Progress::Copied(0));
+        };
+        let Some(_sealing) = partition.sealing.try_lock_for(SYNC_TIMEOUT) else {
             return Ok(Progress::Copied(0));
         };
         let Ok(mut state) = partition.lock_unless_offline() else { return Ok(Progress::Copied(0)) };

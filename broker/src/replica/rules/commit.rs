@@ -4,7 +4,8 @@
 //! moves its high watermark past a record when all of these hold:
 //!
 //! 1. The record is on the leader's disk.
-//! 2. Every follower in the ISR has fetched beyond the record. A follower does that only after its own sync.
+//! 2. Every follower in the ISR has fetched beyond the record, which it does only after its own sync. A follower
+//!    that is proposed for the ISR, or has caught up and may join it, counts too.
 //! 3. The ISR has at least `min.insync.replicas` members (KIP-966).
 //!
 //! | A write with | is **acknowledged** when |
@@ -13,6 +14,9 @@
 //! | `acks=1` | it is on the leader's disk |
 //! | `acks=1`, at a leader that is handing over or [may have been replaced](super::doubt) | it is committed |
 //! | `acks=0` | never. If the disk is far behind, the producer's next request waits for a sync |
+//!
+//! A leader that no replica could replace has no doubt. A write that must be committed is refused while the ISR
+//! is too small. A leader that is [cut off](Replica::is_cut_off) refuses all writes except those with `acks=0`.
 //!
 //! If `flush.messages` turns syncs off, a record counts as being on the disk once it is appended
 //! ([`super::syncs`]). A write that is still waiting when the leadership ends gets NOT_LEADER_OR_FOLLOWER.
@@ -47,8 +51,8 @@ impl Acks {
 pub(crate) enum Awaited {
     /// The records below this offset must be on this replica's disk.
     Sync(i64),
-    /// The high watermark must reach `offset`. As in Kafka, a request's timeout applies only to replication. If
-    /// the leader's own disk hangs, the stall detector ends the wait.
+    /// The high watermark must reach `offset`. As in Kafka, a request's timeout applies only to replication, so
+    /// `times_out` is false if only the leader's own disk is awaited. If that hangs, the stall detector ends the wait.
     Commit { offset: i64, times_out: bool },
 }
 

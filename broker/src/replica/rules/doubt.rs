@@ -6,13 +6,19 @@
 
 use super::{ClusterView, Replica, Role};
 
+/// How long a heartbeat must be unanswered before it shows that the controller is out of reach. The clock alone
+/// does not show that, because this process may have been paused.
+const UNANSWERED_MS: i64 = 1_000;
+
 /// A broker's contact with the controller, or with ZooKeeper. All times are on the monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Contact {
     /// The broker is sure of its leaderships from this time on, until `lost_at_ms`.
     sure_from_ms: i64,
     lost_at_ms: i64,
-    /// How long all followers must be silent before a leader without contact counts as cut off.
+    /// When the first heartbeat after the last accepted one was sent.
+    asked_ms: i64,
+    /// How long a follower must be silent before a leader without contact counts as cut off.
     patience_ms: i64,
     /// Whether the broker is handing its leaderships over.
     is_leaving: bool,
@@ -30,11 +36,22 @@ pub(crate) struct Timing {
 impl Default for Contact {
     /// The contact before the first heartbeat, when the broker serves no clients yet.
     fn default() -> Self {
-        Self { sure_from_ms: i64::MIN, lost_at_ms: i64::MAX, patience_ms: i64::MAX, is_leaving: false }
+        Self {
+            sure_from_ms: i64::MIN,
+            lost_at_ms: i64::MAX,
+            asked_ms: i64::MAX,
+            patience_ms: i64::MAX,
+            is_leaving: false,
+        }
     }
 }
 
 impl Contact {
+    /// The contact after a heartbeat has been sent.
+    pub(crate) fn asked(self, now_ms: i64) -> Self {
+        Self { asked_ms: self.asked_ms.min(now_ms), ..self }
+    }
+
     /// The contact after the controller has accepted a heartbeat that was sent at `sent_ms`.
     pub(crate) fn renewed(self, sent_ms: i64, timing: Timing, now_ms: i64) -> Self {
         let valid_ms = (timing.session_ms * 2 / 3).max(timing.heartbeat_interval_ms * 3 / 2);
@@ -43,7 +60,7 @@ impl Contact {
         // metadata with any new leaders can arrive.
         let sure_from_ms = if self.is_lost(now_ms) { now_ms + valid_ms } else { self.sure_from_ms };
         let patience_ms = valid_ms.max(timing.fetch_wait_ms * 2);
-        Self { sure_from_ms, lost_at_ms: sent_ms + valid_ms, patience_ms, ..self }
+        Self { sure_from_ms, lost_at_ms: sent_ms + valid_ms, asked_ms: i64::MAX, patience_ms, ..self }
     }
 
     /// The contact of a broker that has begun to shut down.
@@ -71,13 +88,16 @@ impl Replica {
         self.has_successor() && is_unsure(cluster.contact())
     }
 
-    /// Whether this leader hears neither a controller nor a follower. It can commit nothing, so it sends its
-    /// clients away to look for a new leader.
+    /// Whether this leader hears no controller, and misses a follower that it needs. It can neither commit nor
+    /// shrink its ISR, so it sends its clients away to look for a new leader.
     pub(crate) fn is_cut_off(&self, cluster: &dyn ClusterView, now_ms: i64) -> bool {
         let Role::Leader(leadership) = &self.role else { return false };
-        let is_alone = |contact: Contact| {
-            contact.is_lost(now_ms) && now_ms - leadership.last_heard_ms() > contact.patience_ms
+        let is_stuck = |contact: Contact| {
+            let is_silent = |heard_ms| now_ms - heard_ms > contact.patience_ms;
+            contact.is_lost(now_ms)
+                && contact.asked_ms <= now_ms - UNANSWERED_MS
+                && leadership.all_heard_ms(&self.isr).is_none_or(is_silent)
         };
-        self.has_successor() && is_alone(cluster.contact())
+        self.has_successor() && is_stuck(cluster.contact())
     }
 }

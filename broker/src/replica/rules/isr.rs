@@ -89,6 +89,30 @@ impl Replica {
         step.effects.notice = step.effects.propose.is_some().then_some(Notice::FollowersLag);
     }
 
+    /// The followers that the controller could elect, although they lack records below `end`.
+    pub(crate) fn successors_behind(&self, end: i64) -> Vec<i32> {
+        match &self.role {
+            Role::Leader(leadership) if self.high_watermark < end => {
+                leadership.members_behind(&self.isr, end)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Before a handover, proposes an ISR without the followers that lack records below `end`. If all do, the
+    /// ISR stays, because the partition would be offline otherwise.
+    pub(super) fn remove_behind(&mut self, end: i64, step: &mut Step<'_>) {
+        let behind = self.successors_behind(end);
+        let remaining: Vec<i32> = self.isr.iter().copied().filter(|id| !behind.contains(id)).collect();
+        let Role::Leader(leadership) = &mut self.role else { return };
+        if remaining.len() == self.isr.len() || remaining.len() == 1 {
+            return;
+        }
+
+        step.effects.propose = leadership.propose(remaining).map(|isr| self.change_to(isr));
+        step.effects.notice = step.effects.propose.is_some().then_some(Notice::FollowersLag);
+    }
+
     /// After an append, proposes an ISR without the followers that have no disk space for the new records, so
     /// that these followers cannot be elected while they lack the records.
     pub(super) fn shrink_isr_for_space(&mut self, is_marker: bool, step: &mut Step<'_>) {

@@ -196,11 +196,21 @@ impl Leadership {
         }
     }
 
-    /// When any follower has last fetched, or when this epoch began.
-    pub(crate) fn last_heard_ms(&self) -> i64 {
-        let fetches = self.followers.values().map(|follower| follower.fetched_at_ms);
-        let idle_fetches = self.idle.iter().map(|(_, last_fetch_ms)| last_fetch_ms.load(Ordering::Relaxed));
-        fetches.chain(idle_fetches).fold(self.began_ms, i64::max)
+    /// The time since which every follower in the maximal ISR has fetched, but not before this epoch began.
+    /// `None` if there is no such follower.
+    pub(crate) fn all_heard_ms(&self, isr: &[i32]) -> Option<i64> {
+        let heard_ms = |(id, follower): (&i32, &Follower)| {
+            let idle = self.idle.iter().filter(|(idle, _)| idle == id);
+            let idle_fetches = idle.map(|(_, last_fetch_ms)| last_fetch_ms.load(Ordering::Relaxed));
+            idle_fetches.fold(self.began_ms.max(follower.fetched_at_ms), i64::max)
+        };
+        self.followers.iter().filter(|(id, _)| self.is_in_maximal_isr(isr, **id)).map(heard_ms).min()
+    }
+
+    /// The followers in the maximal ISR that lack records below `end`.
+    pub(crate) fn members_behind(&self, isr: &[i32], end: i64) -> Vec<i32> {
+        let behind = self.followers.iter().filter(|(_, follower)| follower.log_end_offset < end);
+        behind.map(|(id, _)| *id).filter(|id| self.is_in_maximal_isr(isr, *id)).collect()
     }
 
     /// Whether all these replicas have fetched in this epoch.
@@ -361,7 +371,7 @@ impl Leadership {
     }
 
     /// Makes `isr` the pending ISR, unless one is pending already.
-    fn propose(&mut self, isr: Vec<i32>) -> Option<Vec<i32>> {
+    pub(crate) fn propose(&mut self, isr: Vec<i32>) -> Option<Vec<i32>> {
         if self.pending_isr.is_some() {
             return None;
         }

@@ -242,6 +242,7 @@ impl ::scripts::World for World {
             "start" => *self = Self::start(&args),
             "wait" => self.now_ms += rest.parse::<i64>().unwrap(),
             "heartbeat" => self.cluster.contact = contact.renewed(self.now_ms, TIMING, self.now_ms),
+            "lost-heartbeat" => self.cluster.contact = contact.asked(self.now_ms),
             "shut-down" => self.cluster.contact = contact.leaving(),
             "sync-begins" => self.syncing_to = self.end,
             "sync-ends" => self.synced = self.syncing_to,
@@ -250,12 +251,13 @@ impl ::scripts::World for World {
         }
 
         match command {
-            "start" | "wait" | "heartbeat" | "shut-down" => Vec::new(),
+            "start" | "wait" | "heartbeat" | "lost-heartbeat" | "shut-down" => Vec::new(),
             "metadata" => self.register(&args),
             "produce" => self.produce(&args),
             "consume" if self.replica.is_cut_off(&self.cluster, self.now_ms) => {
-                vec!["consumer is sent away".into()]
+                vec![format!("consumer reads up to {}, and is sent away", self.replica.high_watermark)]
             }
+            "hand-over" => self.step(Input::HandoverDue(self.end)),
             "consume" => vec![format!("consumer reads up to {}", self.replica.high_watermark)],
             "fetch" => self.fetch(&args),
             "controller" => self.respond(&args),
