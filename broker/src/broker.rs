@@ -343,11 +343,10 @@ impl Broker {
         // used.
         let settings = settings_source.broker(&MetadataImage::empty());
         probe.enter(Stage::Registering);
-        let channel = node.channel.clone();
         let registering = Lifecycle::register(
             &config,
             &settings,
-            channel,
+            node.channel.clone(),
             metadata.clone(),
             node.zk_metadata.clone(),
             replicas.clone(),

@@ -150,7 +150,7 @@ const NAMED_ELSEWHERE: &[(&str, usize)] = &[
     ("broker/src/replica/rules.rs", 1),
     ("broker/src/replica/rules/recovering.rs", 2),
     ("broker/src/replica/rules/roles.rs", 1),
-    ("broker/src/replica/rules/scripts.rs", 2),
+    ("broker/src/replica/rules/tests.rs", 2),
     ("controller/src/controller.rs", 1),
     ("controller/src/decide/rules.rs", 1),
     ("controller/src/lib.rs", 2),

@@ -17,9 +17,9 @@ mod isr;
 pub(crate) mod leadership;
 mod recovering;
 mod roles;
-#[cfg(test)]
-mod scripts;
 mod syncs;
+#[cfg(test)]
+mod tests;
 
 use std::ops::Range;
 use std::sync::Arc;

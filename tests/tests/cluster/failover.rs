@@ -1,6 +1,8 @@
 //! Tests what a client notices when nodes die and return. `cargo xtask failover` measures the times. This test checks
 //! only what does not depend on the speed of the machine.
 
+mod doubt;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 

@@ -7,7 +7,6 @@ mod balance;
 mod beside_apache;
 mod chaos;
 mod configs;
-mod doubt;
 mod failover;
 mod fetch_and_retention;
 mod fetch_sessions;

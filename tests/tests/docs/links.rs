@@ -79,11 +79,11 @@ fn is_path(code: &str, entries: &[String]) -> bool {
 fn the_path_check_detects_a_path_that_does_not_exist() {
     let entries = markdown::entries("");
     let right =
-        "`broker/src/api.rs`, `replica/leader.rs`, `crates/raft/src/`, [`README.md`](x), broker/src/x.rs";
+        "`broker/src/api.rs`, `replica/rules.rs`, `crates/raft/src/`, [`README.md`](x), broker/src/x.rs";
     let no_paths = "`docs/*.md`, `/v1/`, `apache/kafka`, `target/release/`, `acks=all`";
     assert!(lost_paths(right, &entries).is_empty());
     assert!(lost_paths(no_paths, &entries).is_empty());
-    for wrong in ["broker/src/x.rs", "docs/y.md", "eader.rs", "nowhere/", "docker/Nofile"] {
+    for wrong in ["broker/src/x.rs", "docs/y.md", "ules.rs", "nowhere/", "docker/Nofile"] {
         assert_eq!(lost_paths(&format!("see `{wrong}`."), &entries), [wrong]);
     }
 }
