@@ -52,9 +52,7 @@ use self::older_metadata::Announcement;
 use self::settings::SettingsOfTopics;
 use self::stall_probe::StallProbe;
 use self::stray_folders::Strays;
-pub(crate) use self::task_channels::{
-    DirAssignment, FlushRequest, Removal, TaskReceivers, TaskSenders, channels,
-};
+pub(crate) use self::task_channels::{DirAssignment, Removal, TaskReceivers, TaskSenders, channels};
 use self::unavailable::Unavailable;
 pub(crate) use self::unclaimed::UnclaimedLog;
 use self::unopened::Unopened;
@@ -128,7 +126,7 @@ pub(crate) struct ReplicaManager {
     shared: NodeShared,
     pub(super) settings: Arc<SettingsSource>,
     checkpoints: Checkpoints,
-    pub(super) task_senders: Arc<TaskSenders>,
+    pub(super) task_senders: TaskSenders,
     /// The future logs that were found on disk at startup. Each is the partial copy from an interrupted move
     /// between directories.
     pub(super) future_logs: Mutex<HashMap<TopicPartition, ClosedLog>>,
@@ -223,7 +221,7 @@ impl ReplicaManager {
             checkpoints,
             latest_attempt: AtomicU64::new(0),
             changes: Mutex::default(),
-            task_senders: Arc::new(task_senders),
+            task_senders,
             elsewhere: Traffic::default(),
             rejected_batches: RejectedBatches::default(),
             used_producer_ids: watch::Sender::default(),

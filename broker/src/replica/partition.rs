@@ -42,6 +42,7 @@ use crate::replica::rules::{Contact, Input, LogView, Replica};
 use crate::replica::stall_detector::StallDetector;
 use crate::replica::waiters::Waiters;
 
+pub(crate) use activity::ReplicaSenders;
 pub(crate) use effects::IsrProposal;
 pub(crate) use following::{LeaderOffsets, Truncation, append_copied};
 pub(crate) use lock::{Locked, LockedLog};
@@ -49,6 +50,7 @@ pub(crate) use reading::Reader;
 pub(crate) use repair::Repair;
 pub(crate) use roles::RecoveryStep;
 pub(crate) use set::ReplicaSet;
+pub(crate) use syncing::{FlushRequest, SyncFailures};
 pub(crate) use writing::Appended;
 
 /// The mutable part of a partition. It gives read access to the fields of [`Replica`].

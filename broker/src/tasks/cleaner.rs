@@ -245,7 +245,7 @@ impl Cleaner {
         // The marker that ends the record's transaction must be durable too, and can be anywhere below the
         // high watermark.
         let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
-        while partition.flush(replicas, up_to) && !self.cancel.is_cancelled() {}
+        while partition.flush(&**replicas, up_to) && !self.cancel.is_cancelled() {}
         let cleaned =
             if partition.lock_unless_offline().is_ok_and(|state| state.log.recovery_point() >= up_to) {
                 self.clean(claim, cleanable)

@@ -153,7 +153,7 @@ impl GroupCommit {
             return false;
         }
 
-        let Ok(next) = partition.sync_requested(&self.replicas) else {
+        let Ok(next) = partition.sync_requested(&*self.replicas) else {
             std::thread::sleep(RETRY_BACKOFF);
             return true;
         };

@@ -21,8 +21,8 @@ use tokio_util::sync::CancellationToken;
 use crate::blocking::blocking;
 use crate::clock::{self, millis};
 use crate::context::Context;
-use crate::replica::manager::{FlushRequest, Removal, ReplicaManager};
-use crate::replica::partition::Partition;
+use crate::replica::manager::{Removal, ReplicaManager};
+use crate::replica::partition::{FlushRequest, Partition};
 use crate::tasks::retention;
 
 /// How long the maintenance task waits for one blocking job before it starts the next.
@@ -86,7 +86,7 @@ pub(crate) async fn run(
         tokio::select! {
             () = cancel.cancelled() => return,
             Some(FlushRequest { partition, up_to }) = flushes.recv() => {
-                run_with_timeout(move || _ = partition.flush(&replicas, up_to)).await;
+                run_with_timeout(move || _ = partition.flush(&*replicas, up_to)).await;
             }
             Some(removal) = removed.recv() => match removal {
                 Removal::After(path, delay_ms) => pending_removals.add(vec![path], delay_ms),

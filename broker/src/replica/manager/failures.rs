@@ -8,19 +8,25 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use protocol::ErrorCode;
-use storage::{AppendError, ReadError, is_shortage};
+use storage::{AppendError, ReadError, StorageError, is_shortage};
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::ReplicaManager;
 use crate::metadata_cache::MetadataCache;
-use crate::replica::partition::Partition;
+use crate::replica::partition::{Partition, SyncFailures};
 use crate::replica::stall_detector::HUNG_AFTER;
 
 /// How long a thread may hang in an offline directory before another thread takes over its work.
 const TAKEOVER_DELAY: Duration = Duration::from_secs(3);
 /// The shortest hang that takes a directory offline, even if `replica.lag.time.max.ms` is shorter.
 const MIN_HANG_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl SyncFailures for ReplicaManager {
+    fn sync_failed(&self, log_dir: usize, partition: &Partition, error: &StorageError) -> ErrorCode {
+        self.storage_failed_in(log_dir, partition, error)
+    }
+}
 
 impl ReplicaManager {
     /// How long a directory may hang before it counts as failed.

@@ -144,7 +144,7 @@ impl ReplicaManager {
         }
 
         let partition = Arc::new(partition);
-        partition.attach(&self.active, &self.task_senders);
+        partition.attach(&self.active, &self.task_senders.of_replicas);
         self.update_sets(&partition);
 
         self.record_ages(&partition);

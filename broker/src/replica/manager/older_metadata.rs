@@ -123,7 +123,7 @@ impl ReplicaManager {
     pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
         let change = IsrChange { leader_epoch, partition_epoch: -1, isr: vec![(self.node_id, -1)] };
         // The receiver is dropped only at shutdown.
-        let _ = self.task_senders.isr_proposals.send(IsrProposal { partition, change });
+        let _ = self.task_senders.of_replicas.isr_proposals.send(IsrProposal { partition, change });
     }
 
     /// Allows the signal file of a restore to be removed. Called when the startup has finished, and the

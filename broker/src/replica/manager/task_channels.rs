@@ -9,17 +9,11 @@ use uuid::Uuid;
 use super::ReplicaManager;
 use super::moves::Move;
 use crate::replica::followed_leader::FollowRequest;
-use crate::replica::partition::{IsrProposal, Partition};
+use crate::replica::partition::{FlushRequest, IsrProposal, Partition, ReplicaSenders};
 
 /// The maximum number of flush requests that are queued for the background task. Further requests are
 /// dropped, which is safe because a later flush of the same log covers their data.
 const FLUSH_QUEUE: usize = 1024;
-
-/// A request to sync a segment after the log has rolled.
-pub(crate) struct FlushRequest {
-    pub(crate) partition: Arc<Partition>,
-    pub(crate) up_to: i64,
-}
 
 /// A request to remove deleted files.
 pub(crate) enum Removal {
@@ -41,14 +35,7 @@ pub(crate) struct TaskSenders {
     /// The files and partition directories to remove, each with the delay before its removal.
     pub(crate) removed: mpsc::UnboundedSender<Removal>,
     pub(crate) assignments: mpsc::UnboundedSender<DirAssignment>,
-    /// Requests to sync rolled segments. Requests beyond [`FLUSH_QUEUE`] are dropped, because a later flush
-    /// covers their data.
-    pub(crate) flushes: mpsc::Sender<FlushRequest>,
-    /// The replicas that need a sync for `flush.messages`. A replica is in this queue at most once.
-    pub(crate) syncs: mpsc::UnboundedSender<Arc<Partition>>,
-    /// ISR changes to send to the controller. A leader has at most one expansion or shrink pending for each
-    /// partition.
-    pub(crate) isr_proposals: mpsc::UnboundedSender<IsrProposal>,
+    pub(crate) of_replicas: Arc<ReplicaSenders>,
     /// Newly elected leaders that must compare their logs with their followers' before they serve clients.
     pub(crate) recoveries: mpsc::UnboundedSender<Arc<Partition>>,
     /// Notifies the replica fetchers of the leader that each replica must follow.
@@ -93,9 +80,7 @@ pub(crate) fn channels() -> (TaskSenders, TaskReceivers) {
         TaskSenders {
             removed,
             assignments,
-            flushes,
-            syncs,
-            isr_proposals,
+            of_replicas: Arc::new(ReplicaSenders { flushes, syncs, isr_proposals }),
             recoveries,
             follow_requests,
             moves,

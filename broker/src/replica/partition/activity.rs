@@ -20,9 +20,9 @@
 use std::sync::{Arc, Weak};
 
 use storage::StorageError;
+use tokio::sync::mpsc;
 
-use super::{Partition, PartitionState, ReplicaSet};
-use crate::replica::manager::TaskSenders;
+use super::{FlushRequest, IsrProposal, Partition, PartitionState, ReplicaSet};
 use crate::replica::rules::Role;
 
 /// A replica with a large active segment takes longer to become idle: it must stay unused for one extra
@@ -40,10 +40,19 @@ pub(super) enum Activity {
     Idle,
 }
 
+/// The channels from the replicas to the background tasks.
+pub(crate) struct ReplicaSenders {
+    pub(crate) flushes: mpsc::Sender<FlushRequest>,
+    /// The replicas that need a sync for `flush.messages`. A replica is in this queue at most once.
+    pub(crate) syncs: mpsc::UnboundedSender<Arc<Partition>>,
+    /// ISR changes to send to the controller. A leader has at most one pending for each partition.
+    pub(crate) isr_proposals: mpsc::UnboundedSender<IsrProposal>,
+}
+
 /// The handles with which a replica adds itself to the active set and to the queues of background tasks.
 pub(super) struct TaskHandles {
     active: Arc<ReplicaSet<Partition>>,
-    senders: Arc<TaskSenders>,
+    senders: Arc<ReplicaSenders>,
     replica: Weak<Partition>,
 }
 
@@ -56,7 +65,7 @@ impl TaskHandles {
 
 impl Partition {
     /// Connects a new replica to the background tasks, and adds it to the set `active`.
-    pub(crate) fn attach(self: &Arc<Self>, active: &Arc<ReplicaSet<Self>>, senders: &Arc<TaskSenders>) {
+    pub(crate) fn attach(self: &Arc<Self>, active: &Arc<ReplicaSet<Self>>, senders: &Arc<ReplicaSenders>) {
         let handles = || TaskHandles {
             active: active.clone(),
             senders: senders.clone(),
@@ -66,7 +75,7 @@ impl Partition {
     }
 
     /// Lets `send` pass this replica to a background task.
-    pub(super) fn send(&self, send: impl FnOnce(&TaskSenders, Arc<Self>)) {
+    pub(super) fn send(&self, send: impl FnOnce(&ReplicaSenders, Arc<Self>)) {
         if let Some(handles) = self.handles.get()
             && let Some(replica) = handles.replica.upgrade()
         {

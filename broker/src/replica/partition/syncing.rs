@@ -1,13 +1,25 @@
 //! Runs a replica's syncs. The partition's lock is free while the disk works, so appends and reads go on.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use protocol::ErrorCode;
 use storage::{FlushJob, Log, StorageError};
 
 use super::{Partition, PartitionState};
-use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::rules::{Input, NextSync};
+
+/// A request to sync a segment after the log has rolled.
+pub(crate) struct FlushRequest {
+    pub(crate) partition: Arc<Partition>,
+    pub(crate) up_to: i64,
+}
+
+/// Decides whether a failed sync takes its log directory offline.
+pub(crate) trait SyncFailures {
+    /// Returns the error for the writes that were waiting.
+    fn sync_failed(&self, log_dir: usize, partition: &Partition, error: &StorageError) -> ErrorCode;
+}
 
 impl Partition {
     /// After crash recovery, syncs the log right away if it needs a sync. The high watermark cannot pass
@@ -24,7 +36,7 @@ impl Partition {
     }
 
     /// Runs the sync that the rules have requested, and completes the writes that share it.
-    pub(crate) fn sync_requested(&self, replicas: &ReplicaManager) -> Result<NextSync, ErrorCode> {
+    pub(crate) fn sync_requested(&self, failures: &impl SyncFailures) -> Result<NextSync, ErrorCode> {
         let mut state = self.lock_unless_offline()?;
         self.step(&mut state, Input::SyncBegan);
         let needs_sync = state.needs_sync();
@@ -32,7 +44,7 @@ impl Partition {
 
         let began = Instant::now();
         if needs_sync {
-            self.sync_records(replicas, i64::MAX)
+            self.sync_records(failures, i64::MAX)
                 .inspect_err(|error| self.notify(Input::SyncFailed(*error)))?;
         }
 
@@ -67,23 +79,23 @@ impl Partition {
 
     /// Moves the recovery point towards `up_to`, by a few segments at most. Returns whether another call can move
     /// it further. Does nothing if the log directory is stalled.
-    pub(crate) fn flush(&self, replicas: &ReplicaManager, up_to: i64) -> bool {
-        if self.is_stalled() || self.sync_records(replicas, up_to).is_err() {
+    pub(crate) fn flush(&self, failures: &impl SyncFailures, up_to: i64) -> bool {
+        if self.is_stalled() || self.sync_records(failures, up_to).is_err() {
             return false;
         }
 
         let only_seal = self.sealing.lock();
-        let sealed = self.run_job(replicas, |state| state.log.prepare_seal());
+        let sealed = self.run_job(failures, |state| state.log.prepare_seal());
         drop(only_seal);
 
         let is_behind = |log: &Log| log.recovery_point() < up_to.min(log.log_end_offset());
         sealed.is_ok() && self.lock_unless_stalled().is_some_and(|state| is_behind(&state.log))
     }
 
-    fn sync_records(&self, replicas: &ReplicaManager, up_to: i64) -> Result<(), ErrorCode> {
+    fn sync_records(&self, failures: &impl SyncFailures, up_to: i64) -> Result<(), ErrorCode> {
         let _only_sync = self.syncing.lock();
         let began = Instant::now();
-        let has_synced = self.run_job(replicas, |state| {
+        let has_synced = self.run_job(failures, |state| {
             state.flushed_at_ms = net::monotonic_ms();
             state.log.prepare_sync(up_to)
         })?;
@@ -98,7 +110,7 @@ impl Partition {
     /// may take the directory offline.
     fn run_job(
         &self,
-        replicas: &ReplicaManager,
+        failures: &impl SyncFailures,
         prepare: impl FnOnce(&mut PartitionState) -> Result<Option<FlushJob>, StorageError>,
     ) -> Result<bool, ErrorCode> {
         if self.is_offline() {
@@ -111,12 +123,12 @@ impl Partition {
         let syncs_always = state.settings.log.flush_messages == 1;
         let job = prepare(&mut state);
         drop(state);
-        let failed = |error| replicas.storage_failed_in(log_dir, self, &error);
+        let failed = |error| failures.sync_failed(log_dir, self, &error);
         let Some(job) = job.map_err(failed)? else { return Ok(false) };
 
         // If the log syncs only now and then, the kernel has probably written most of these bytes already.
         let dirty_bytes = if syncs_always { job.bytes() } else { 0 };
-        let work = replicas.stall_detector().work_of_size(log_dir, dirty_bytes);
+        let work = self.shared.stall_detector.work_of_size(log_dir, dirty_bytes);
         let result = job.run_with_progress(|| work.record_progress());
         drop(work);
 
