@@ -9,9 +9,9 @@ use std::{fs, io};
 
 use protocol::messages::MetadataRequest;
 
-use super::chain;
 use super::compacted::{fetch_committed, topic_beside, visit_committed};
 use super::stage::Stage;
+use super::{chain, sole_replicas};
 use crate::cluster::log_bytes;
 use crate::verify::history::{History, PartitionId};
 use crate::wire::Wire;
@@ -48,7 +48,8 @@ pub(super) fn leaders_in_sync(stage: &impl Stage) -> io::Result<BTreeMap<Partiti
 pub(super) fn compare(stage: &impl Stage, history: &History) -> io::Result<()> {
     let connect = |(id, address): (usize, String)| Ok((id, Wire::connect(&address)?));
     let mut wires = stage.addresses().into_iter().map(connect).collect::<io::Result<Vec<_>>>()?;
-    for (place, leader) in leaders_in_sync(stage)? {
+    let is_on_all_brokers = |(place, _): &(PartitionId, usize)| &*place.topic != sole_replicas::TOPIC;
+    for (place, leader) in leaders_in_sync(stage)?.into_iter().filter(is_on_all_brokers) {
         let is_compacted = place.topic.starts_with("__") || place.topic.starts_with(&topic_beside(""));
         let start = history.common_start(&place);
         let mut replicas = BTreeMap::new();
