@@ -96,6 +96,7 @@ fn secured_with(change: impl FnOnce(&Node, &Authority)) -> Secured {
     node.set("ssl.truststore.type", Some("PEM"));
     node.set("ssl.truststore.location", Some(&shown(&authority.certificate())));
     node.set("ssl.client.auth", Some("required"));
+    node.set("listener.name.both.ssl.client.auth", Some("none"));
     change(&node, &authority);
     let credential = |mechanism: &str| format!("{mechanism}=[name=ann,password={PASSWORD}]");
     let (first, second) = (credential("SCRAM-SHA-256"), credential("SCRAM-SHA-512"));

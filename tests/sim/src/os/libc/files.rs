@@ -111,6 +111,11 @@ intercept! {
     fn linkat(_from_directory: c_int, from: *const c_char, _to_directory: c_int, to: *const c_char, _flags: c_int) -> c_int
         => |call| zero(call.link(text(from)?, text(to)?));
 
+    // A simulated disk has no symbolic links, and `std` lets this function allocate the result.
+    fn realpath(path: *const c_char, _out: *mut c_char) -> *mut c_char => |call| {
+        call.status(text(path)?).map(|_| libc::strdup(path))
+    };
+
     fn opendir(path: *const c_char) -> *mut DIR => |call| {
         let fd = call.open_file(text(path)?, libc::O_DIRECTORY)?;
         Listing::open(call, fd)
