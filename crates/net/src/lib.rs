@@ -34,6 +34,7 @@ mod outbox;
 mod platform;
 #[cfg(feature = "tls")]
 mod pool;
+#[cfg(feature = "server")]
 pub mod probe;
 #[cfg(feature = "server")]
 mod quotas;
