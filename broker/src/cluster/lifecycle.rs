@@ -316,11 +316,12 @@ impl Lifecycle {
         self.replicas.update_contact(|contact| contact.asked(sent_ms));
         let (response, _) = send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
 
-        // A new registration in ZooKeeper does not show that the controller can reach this broker.
         let is_accepted = response.error_code == 0 && !response.is_fenced;
+        self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
+
+        // A new registration in ZooKeeper does not show that the controller can reach this broker.
         let is_informed =
             self.zk_metadata.as_ref().is_none_or(|zk| zk.informed_epoch() == request.broker_epoch);
-        self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
         if is_accepted && is_informed {
             let timing = self.timing();
             self.replicas.update_contact(|contact| contact.renewed(sent_ms, timing, net::monotonic_ms()));
