@@ -31,7 +31,6 @@ use crate::clock::millis;
 use crate::cluster::controller_channel::{CallError, ControllerChannel, Origin, send};
 use crate::config::{BrokerConfig, BrokerSettings};
 use crate::metadata_cache::MetadataCache;
-use crate::metadata_source::zookeeper::ZkMetadata;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::rules::Timing;
 
@@ -66,7 +65,6 @@ pub enum RegistrationError {
 pub(crate) struct Lifecycle {
     channel: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
-    zk_metadata: Option<ZkMetadata>,
     replicas: Arc<ReplicaManager>,
     node_id: i32,
     timing: Timing,
@@ -92,7 +90,6 @@ impl Lifecycle {
         settings: &BrokerSettings,
         channel: Arc<dyn ControllerChannel>,
         metadata: Arc<MetadataCache>,
-        zk_metadata: Option<ZkMetadata>,
         replicas: Arc<ReplicaManager>,
         previous_epoch: i64,
     ) -> Result<Self, RegistrationError> {
@@ -100,7 +97,6 @@ impl Lifecycle {
         let lifecycle = Self {
             channel,
             metadata,
-            zk_metadata,
             replicas,
             node_id: id,
             timing: Timing {
@@ -319,10 +315,7 @@ impl Lifecycle {
         let is_accepted = response.error_code == 0 && !response.is_fenced;
         self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
 
-        // A new registration in ZooKeeper does not show that the controller can reach this broker.
-        let is_informed =
-            self.zk_metadata.as_ref().is_none_or(|zk| zk.informed_epoch() == request.broker_epoch);
-        if is_accepted && is_informed {
+        if is_accepted && self.metadata.rules.reaches_broker(request.broker_epoch) {
             let timing = self.timing();
             self.replicas.update_contact(|contact| contact.renewed(sent_ms, timing, net::monotonic_ms()));
         }

@@ -21,6 +21,7 @@ mod state;
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use metadata::image::ConfigResource;
@@ -94,6 +95,8 @@ pub struct ZkMetadata {
 struct Shared {
     inter_broker_listener: String,
     znodes: Arc<dyn ZnodeReader>,
+    /// The epoch that this broker had when it applied the latest control request. -1 before the first.
+    informed_epoch: Arc<AtomicI64>,
     read_lock: Arc<tokio::sync::Mutex<()>>,
     inner: Mutex<Inner>,
     controller: watch::Sender<Option<ControllerNode>>,
@@ -103,7 +106,6 @@ struct Shared {
 
 struct Inner {
     state: ZkState,
-    informed_epoch: i64,
     changes: mpsc::UnboundedSender<Arc<MetadataDelta>>,
     /// The receiver for `changes`, until [`ZkMetadata::source`] takes it.
     unread: Option<mpsc::UnboundedReceiver<Arc<MetadataDelta>>>,
@@ -113,11 +115,12 @@ impl ZkMetadata {
     /// Starts with empty metadata. The controller is reached on `inter_broker_listener`.
     pub fn new(node_id: i32, inter_broker_listener: &str, znodes: Arc<dyn ZnodeReader>) -> Self {
         let (changes, unread) = mpsc::unbounded_channel();
-        let inner = Inner { state: ZkState::new(node_id), informed_epoch: -1, changes, unread: Some(unread) };
+        let inner = Inner { state: ZkState::new(node_id), changes, unread: Some(unread) };
         Self {
             shared: Arc::new(Shared {
                 inter_broker_listener: inter_broker_listener.to_owned(),
                 znodes,
+                informed_epoch: Arc::new(AtomicI64::new(-1)),
                 read_lock: Arc::default(),
                 inner: Mutex::new(inner),
                 controller: watch::Sender::new(None),
@@ -128,10 +131,9 @@ impl ZkMetadata {
 
     /// Returns the source for [`crate::NodeServices`]. Only the source from the first call receives changes.
     pub fn source(&self) -> Box<dyn MetadataSource> {
-        Box::new(Source {
-            changes: self.shared.inner.lock().unread.take(),
-            znodes: self.shared.znodes.clone(),
-        })
+        let Shared { znodes, informed_epoch, inner, .. } = &*self.shared;
+        let rules = Arc::new(ZnodeRules { znodes: znodes.clone(), informed_epoch: informed_epoch.clone() });
+        Box::new(Source { changes: inner.lock().unread.take(), rules })
     }
 
     /// The reader of znodes.
@@ -281,11 +283,6 @@ impl ZkMetadata {
         self.apply_control_request(Stamp::from(request), arrival, |state| state.stop_replica(request, logs))
     }
 
-    /// The epoch that this broker had when it applied the latest control request. -1 before the first.
-    pub(crate) fn informed_epoch(&self) -> i64 {
-        self.shared.inner.lock().informed_epoch
-    }
-
     /// The roles of all local replicas.
     pub(crate) fn roles(&self) -> LocalChanges {
         self.shared.inner.lock().state.roles()
@@ -300,7 +297,7 @@ impl ZkMetadata {
     ) -> Result<(i64, T), ErrorCode> {
         let mut inner = self.shared.inner.lock();
         inner.state.admit(stamp, arrival)?;
-        inner.informed_epoch = arrival.own_epoch;
+        self.shared.informed_epoch.store(arrival.own_epoch, Ordering::Release);
         let (delta, result) = apply(&mut inner.state);
         self.shared.publish(&inner, delta);
         Ok((inner.state.offset(), result))
@@ -333,12 +330,12 @@ fn controller_in(request: &UpdateMetadataRequest, listener: &str) -> Option<Cont
 
 struct Source {
     changes: Option<mpsc::UnboundedReceiver<Arc<MetadataDelta>>>,
-    znodes: Arc<dyn ZnodeReader>,
+    rules: Arc<ZnodeRules>,
 }
 
 impl MetadataSource for Source {
     fn rules(&self) -> Arc<dyn SourceRules> {
-        Arc::new(ZnodeRules(self.znodes.clone()))
+        self.rules.clone()
     }
 
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<Arc<MetadataDelta>>> + Send + '_>> {

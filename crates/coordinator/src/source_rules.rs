@@ -21,6 +21,11 @@ pub trait SourceRules: Send + Sync + 'static {
         ResponseFuture::ready(Vec::new())
     }
 
+    /// Whether metadata reaches the broker that has registered with this epoch, if its heartbeats are accepted.
+    fn reaches_broker(&self, _broker_epoch: i64) -> bool {
+        true
+    }
+
     /// Asks the metadata source whether these replicas are still in the ISR. A follower calls this once its
     /// own metadata has listed them in the ISR for several heartbeats.
     fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> ResponseFuture<bool>;

@@ -3,6 +3,7 @@
 //! contact with the controller. So facts that must be certain are read directly from ZooKeeper.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use coordinator::ResponseFuture;
 use metadata::image::Gaps;
@@ -15,11 +16,14 @@ use crate::metadata_source::{Absence, SourceRules};
 /// The newest version of the committed offset record that Apache Kafka 3.9 writes. It has no topic id.
 const OFFSET_VERSION_OF_3_9: i16 = 3;
 
-pub(super) struct ZnodeRules(pub(super) Arc<dyn ZnodeReader>);
+pub(super) struct ZnodeRules {
+    pub(super) znodes: Arc<dyn ZnodeReader>,
+    pub(super) informed_epoch: Arc<AtomicI64>,
+}
 
 impl ZnodeRules {
     fn read(&self, paths: impl IntoIterator<Item = String>) -> ResponseFuture<Znodes> {
-        ResponseFuture::Later(self.0.read(paths.into_iter().collect()))
+        ResponseFuture::Later(self.znodes.read(paths.into_iter().collect()))
     }
 }
 
@@ -49,6 +53,11 @@ impl SourceRules for ZnodeRules {
             }
             lost
         })
+    }
+
+    // A new registration in ZooKeeper does not show that the controller can reach this broker.
+    fn reaches_broker(&self, broker_epoch: i64) -> bool {
+        self.informed_epoch.load(Ordering::Acquire) == broker_epoch
     }
 
     fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> ResponseFuture<bool> {

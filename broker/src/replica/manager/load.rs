@@ -3,10 +3,9 @@
 //! A node with many logs may open some of them lazily ([`super::unopened`]).
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::convert::Infallible;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::Instant;
 
 use metadata::image::MetadataImage;
@@ -17,6 +16,7 @@ use storage::{Log, LogConfig, OpenArgs, OpenError, RecoveryReport, StorageError,
 use uuid::Uuid;
 
 use crate::blocking::disk_wait::DiskWait;
+use crate::blocking::on_threads;
 use crate::clock;
 use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::replica::dir_state::{DirState, LastState};
@@ -288,7 +288,6 @@ fn is_nearly_full(path: &std::path::Path) -> bool {
 
 fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {
     let opened = Mutex::new(Opened::default());
-    let next = AtomicUsize::new(0);
     let unclean = closed.iter().filter(|log| !log.args.clean_shutdown).count();
     if unclean > 0 {
         tracing::info!(
@@ -296,35 +295,22 @@ fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {
         );
     }
 
-    // Each thread takes the next log from the list until none is left.
     let began = Instant::now();
-    let work = || {
-        while let Some(log) = closed.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let result = open(log, config);
-            let mut opened = opened.lock().unwrap_or_else(|e| e.into_inner());
-            if !log.args.clean_shutdown {
-                opened.count_recovered(unclean, began);
-            }
-            match result {
-                Ok((found, has_lost)) => {
-                    opened.has_lost |= has_lost;
-                    opened.logs.entry(log.name.clone()).or_insert_with(|| Vec::with_capacity(1)).push(found);
-                }
-                Err(error) => opened.failed.push((log.log_dir, Box::new(error))),
-            }
-        }
-    };
-
-    // The calling thread takes part too, so a node with few logs starts no thread.
     let threads = closed.len().div_ceil(LOGS_PER_THREAD).min(net::dev::process::processors());
-    thread::scope(|scope| {
-        for _ in 1..threads {
-            // If no more threads can be started, the existing ones do all the work.
-            if thread::Builder::new().spawn_scoped(scope, work).is_err() {
-                break;
-            }
+    let Ok(()) = on_threads(closed, threads, |log| {
+        let result = open(log, config);
+        let mut opened = opened.lock().unwrap_or_else(|e| e.into_inner());
+        if !log.args.clean_shutdown {
+            opened.count_recovered(unclean, began);
         }
-        work();
+        match result {
+            Ok((found, has_lost)) => {
+                opened.has_lost |= has_lost;
+                opened.logs.entry(log.name.clone()).or_insert_with(|| Vec::with_capacity(1)).push(found);
+            }
+            Err(error) => opened.failed.push((log.log_dir, Box::new(error))),
+        }
+        Ok::<(), Infallible>(())
     });
     opened.into_inner().unwrap_or_else(|e| e.into_inner())
 }
