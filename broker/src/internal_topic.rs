@@ -14,6 +14,7 @@ use storage::{AppendOrigin, ProducerArgs};
 
 use crate::clock;
 use crate::replica::manager::ReplicaManager;
+use crate::replica::rules::Acks;
 
 /// Appends to the partitions of an internal topic that this broker leads.
 pub(crate) struct InternalTopic {
@@ -57,7 +58,7 @@ impl TopicLog for InternalTopic {
             return Err(ErrorCode::MESSAGE_TOO_LARGE);
         }
 
-        let appended = partition.append_as_leader(&mut state, &mut batch, by, clock::now_ms());
+        let appended = partition.append_as_leader(&mut state, &mut batch, by, Acks::All, clock::now_ms());
         drop(state);
 
         let appended = appended.map_err(|error| self.replicas.append_failed(&partition, &error))?;

@@ -489,7 +489,7 @@ impl Appending<'_> {
         }
 
         let producer_args = ProducerArgs { origin: AppendOrigin::Client, guard: self.guard };
-        let appended = partition.append_as_leader(&mut state, records, producer_args, now_ms);
+        let appended = partition.append_as_leader(&mut state, records, producer_args, acks, now_ms);
         let Appended { info, wakes_followers } = match appended {
             Ok(appended) => appended,
             Err(error) => {

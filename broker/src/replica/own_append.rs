@@ -24,7 +24,7 @@ pub(crate) fn append_for_all(
     let mut state = partition.lock_unless_hung().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     partition.writable(&state)?;
 
-    let appended = partition.append_as_leader(&mut state, batch, by, now_ms);
+    let appended = partition.append_as_leader(&mut state, batch, by, Acks::All, now_ms);
     let end = appended.as_ref().ok().map(|appended| appended.info.last_offset + 1);
     let entry = end.and_then(|end| partition.await_write(&state, Acks::All, end, ack));
     drop(state);

@@ -491,7 +491,7 @@ pub(crate) mod tests {
     pub(crate) fn append(partition: &Partition, state: &mut Locked<'_>) -> Result<Appended, AppendError> {
         let mut batch = protocol::batch::BatchBuilder::new(0);
         batch.push_pair(0, None, Some(b"v"));
-        partition.append_as_leader(state, &mut batch.build(), AppendOrigin::Client, 0)
+        partition.append_as_leader(state, &mut batch.build(), AppendOrigin::Client, Acks::All, 0)
     }
 
     #[test]

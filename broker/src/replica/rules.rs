@@ -135,6 +135,7 @@ pub(crate) enum Input<'a> {
 
     /// The leader has appended a batch.
     Appended {
+        acks: Acks,
         bytes: usize,
         is_marker: bool,
         has_rolled: bool,
@@ -156,8 +157,11 @@ pub(crate) enum Input<'a> {
     },
     /// It is time to look for followers that lag.
     LagCheck,
-    /// The leader is about to hand over, and may have acknowledged the records below this offset.
-    HandoverDue(i64),
+    /// The leader has wanted to hand over since `began_ms`, when [`Replica::answered_end`] was `end`.
+    Handover {
+        end: i64,
+        began_ms: i64,
+    },
 
     /// A follower has told a recovering leader where its log ends.
     FollowerReported {
@@ -230,6 +234,7 @@ pub(crate) struct Effects {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
     FollowersLag,
+    HandsOverDespiteLag,
     OffersLeadership,
     WaitsForAnyReplica,
     LeadsDespiteLoss,
@@ -276,6 +281,9 @@ impl Replica {
     ) -> Effects {
         let mut step = Step { log, cluster, now_ms, effects: Effects::default() };
         self.handle(input, &mut step);
+        if let (Some(_), Role::Leader(leadership)) = (&step.effects.propose, &mut self.role) {
+            leadership.proposed_ms = now_ms;
+        }
 
         // Both follow from the state, so they hold after every input.
         self.request_sync(&mut step);
@@ -291,8 +299,8 @@ impl Replica {
             Input::MetadataRestored => self.assume_lost_tail(),
             Input::Changed => {}
 
-            Input::Appended { bytes, is_marker, has_rolled } => {
-                self.shrink_isr_for_space(is_marker, step);
+            Input::Appended { acks, bytes, is_marker, has_rolled } => {
+                self.appended(acks, is_marker, step);
                 self.count_append(bytes, has_rolled, step);
             }
             Input::OutOfSpace => self.offer_leadership(step),
@@ -304,7 +312,7 @@ impl Replica {
                 self.isr_response((leader_epoch, partition_epoch), committed, step);
             }
             Input::LagCheck => self.remove_lagging(step),
-            Input::HandoverDue(end) => self.remove_behind(end, step),
+            Input::Handover { end, began_ms } => self.hand_over(end, began_ms, step),
 
             Input::FollowerReported { id, broker_epoch, end, comparison } => {
                 self.follower_reported(id, broker_epoch, (end, comparison));

@@ -607,6 +607,7 @@ mod tests {
 
     use super::super::tests::{apply, manager, topic};
     use super::*;
+    use crate::replica::rules::Acks;
 
     #[test]
     fn topic_deletion_does_not_wait_for_a_hung_log_dir_move() {
@@ -636,7 +637,7 @@ mod tests {
             batch.push_pair(0, None, Some(b"v"));
         }
         let origin = AppendOrigin::Client;
-        partition.append_as_leader(&mut partition.lock(), &mut batch.build(), origin, 0).unwrap();
+        partition.append_as_leader(&mut partition.lock(), &mut batch.build(), origin, Acks::All, 0).unwrap();
         partition.lock().log.advance_log_start(3);
         manager.begin_move(&partition, 1).unwrap();
         let moving = manager.move_of(&partition).unwrap();

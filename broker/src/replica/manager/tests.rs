@@ -9,6 +9,7 @@ use storage::dirs::{Checkpoint, LogDir};
 
 use super::*;
 use crate::replica::partition::tests::settings_source;
+use crate::replica::rules::Acks;
 use crate::replica::stall_detector::CHECK_INTERVAL;
 
 /// A manager with two empty directories on node 1.
@@ -187,7 +188,13 @@ pub(super) fn with_a_stray(root: &Path) -> (ReplicaManager, TaskReceivers) {
         let mut batch = protocol::batch::BatchBuilder::new(0);
         batch.push_pair(0, Some(b"key"), Some(b"value"));
         partition
-            .append_as_leader(&mut partition.lock(), &mut batch.build(), storage::AppendOrigin::Client, 0)
+            .append_as_leader(
+                &mut partition.lock(),
+                &mut batch.build(),
+                storage::AppendOrigin::Client,
+                Acks::All,
+                0,
+            )
             .unwrap();
     }
     partition.lock().log.advance_log_start(2);

@@ -17,8 +17,8 @@ use super::load::OPENED_AT_ONCE;
 use super::tests::{apply, id_of_dir, manager, topic};
 use super::*;
 use crate::replica::partition::tests::settings_source;
-use crate::replica::rules::Input;
 use crate::replica::rules::leadership::FollowerFetch;
+use crate::replica::rules::{Acks, Input};
 
 fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap())
@@ -42,7 +42,7 @@ fn append(partition: &Partition) -> i64 {
     batch.push_pair(0, None, Some(b"v"));
     let mut state = partition.lock();
     partition
-        .append_as_leader(&mut state, &mut batch.build(), AppendOrigin::Client, 0)
+        .append_as_leader(&mut state, &mut batch.build(), AppendOrigin::Client, Acks::All, 0)
         .unwrap()
         .info
         .first_offset
@@ -273,5 +273,5 @@ fn unopened_log_becomes_a_stray_if_its_topic_is_gone_from_the_first_metadata() {
 /// With 100,000 partitions, each byte here costs a tenth of a megabyte.
 #[test]
 fn partition_struct_stays_within_its_size_budget() {
-    assert!(size_of::<Partition>() <= 1080, "{} bytes", size_of::<Partition>());
+    assert!(size_of::<Partition>() <= 1096, "{} bytes", size_of::<Partition>());
 }

@@ -154,6 +154,9 @@ impl Partition {
         let isr: Vec<i32> = proposed.iter().flat_map(|change| &change.isr).map(|(id, _)| *id).collect();
         match notice {
             Notice::FollowersLag => tracing::info!("{name}: shrinking the ISR to {isr:?}"),
+            Notice::HandsOverDespiteLag => tracing::warn!(
+                "{name}: a follower in the ISR lacks the latest records, which are lost if that follower is elected"
+            ),
             Notice::OffersLeadership => {
                 tracing::info!("{name}: offering the leadership to {isr:?}, which have free space");
             }

@@ -170,6 +170,7 @@ mod tests {
 
     use super::super::tests::partition;
     use super::*;
+    use crate::replica::rules::Acks;
 
     /// `leader` becomes the leader of the partition with replicas 1 and 2.
     fn lead(partition: &Partition, leader: i32, leader_epoch: i32) {
@@ -190,7 +191,8 @@ mod tests {
         batch.push_pair(0, None, Some(b"v"));
         let mut state = partition.lock();
         let origin = AppendOrigin::Client;
-        let info = partition.append_as_leader(&mut state, &mut batch.build(), origin, 0).unwrap().info;
+        let info =
+            partition.append_as_leader(&mut state, &mut batch.build(), origin, Acks::All, 0).unwrap().info;
         (info.duplicate, info.first_offset)
     }
 

@@ -47,6 +47,7 @@ impl Partition {
         state: &mut Locked<'_>,
         records: &mut [u8],
         by: impl Into<ProducerArgs>,
+        acks: Acks,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         debug_assert!(state.is_leader(), "{}: only a leader appends for clients", self.name);
@@ -71,7 +72,7 @@ impl Partition {
         }
 
         let has_rolled = info.rolled_at.is_some();
-        let effects = self.step(state, Input::Appended { bytes: info.bytes, is_marker, has_rolled });
+        let effects = self.step(state, Input::Appended { acks, bytes: info.bytes, is_marker, has_rolled });
         if effects.high_watermark.is_some() {
             // Report how many bytes have become readable for waiting consumers. That is the size of this
             // batch only if a client wrote it and there are no followers. Otherwise the number is unknown: a

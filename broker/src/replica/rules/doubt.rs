@@ -3,6 +3,9 @@
 //! The controller replaces a leader whose session has expired, and a leader that is cut off does not learn of
 //! that. So a leader is *in doubt* from two thirds of a session after its last accepted heartbeat. The margin
 //! allows for a shorter session on the controllers, and a false alarm costs only latency ([`super::commit`]).
+//!
+//! In ZooKeeper mode, heartbeats go to ZooKeeper, so they do not show that the controller can reach the leader. A
+//! leader is therefore also in doubt when its ISR proposal has had no response for as long.
 
 use super::{ClusterView, Replica, Role};
 
@@ -18,7 +21,7 @@ pub(crate) struct Contact {
     lost_at_ms: i64,
     /// When the first heartbeat after the last accepted one was sent.
     asked_ms: i64,
-    /// How long a follower must be silent before a leader without contact counts as cut off.
+    /// How long a follower, or the response to a proposal, may be missing.
     patience_ms: i64,
     /// Whether the broker is handing its leaderships over.
     is_leaving: bool,
@@ -85,7 +88,12 @@ impl Replica {
     pub(super) fn is_in_doubt(&self, cluster: &dyn ClusterView, now_ms: i64) -> bool {
         let is_unsure =
             |contact: Contact| contact.is_leaving || now_ms < contact.sure_from_ms || contact.is_lost(now_ms);
-        self.has_successor() && is_unsure(cluster.contact())
+        self.has_successor() && (is_unsure(cluster.contact()) || self.is_proposal_overdue(cluster, now_ms))
+    }
+
+    fn is_proposal_overdue(&self, cluster: &dyn ClusterView, now_ms: i64) -> bool {
+        let Role::Leader(leadership) = &self.role else { return false };
+        leadership.has_pending_isr() && now_ms - leadership.proposed_ms > cluster.contact().patience_ms
     }
 
     /// Whether this leader hears no controller, and misses a follower that it needs. It can neither commit nor
@@ -94,8 +102,8 @@ impl Replica {
         let Role::Leader(leadership) = &self.role else { return false };
         let is_stuck = |contact: Contact| {
             let is_silent = |heard_ms| now_ms - heard_ms > contact.patience_ms;
-            contact.is_lost(now_ms)
-                && contact.asked_ms <= now_ms - UNANSWERED_MS
+            let is_unanswered = contact.is_lost(now_ms) && contact.asked_ms <= now_ms - UNANSWERED_MS;
+            (is_unanswered || self.is_proposal_overdue(cluster, now_ms))
                 && leadership.all_heard_ms(&self.isr).is_none_or(is_silent)
         };
         self.has_successor() && is_stuck(cluster.contact())

@@ -10,8 +10,11 @@ use std::sync::atomic::AtomicI64;
 use metadata::partition::HANDOVER_PARTITION_EPOCH;
 
 use super::leadership::FollowerFetch;
-use super::{Brokers, Notice, Replica, Role, Step};
+use super::{Acks, Brokers, Notice, Replica, Role, Step};
 use crate::config::TopicSettings;
+
+/// How long a handover waits for all followers, before it goes on with those that have every record.
+const HANDOVER_PATIENCE_MS: i64 = 3_000;
 
 /// An ISR to propose to the controller, and the epochs in which it was chosen.
 #[derive(Clone, Debug)]
@@ -89,35 +92,46 @@ impl Replica {
         step.effects.notice = step.effects.propose.is_some().then_some(Notice::FollowersLag);
     }
 
-    /// The followers that the controller could elect, although they lack records below `end`.
-    pub(crate) fn successors_behind(&self, end: i64) -> Vec<i32> {
-        match &self.role {
-            Role::Leader(leadership) if self.high_watermark < end => {
-                leadership.members_behind(&self.isr, end)
-            }
-            _ => Vec::new(),
-        }
+    /// The offset below which this leader's producers may have gone on without waiting for a commit.
+    pub(crate) fn answered_end(&self) -> Option<i64> {
+        let Role::Leader(leadership) = &self.role else { return None };
+        Some(leadership.answered_end)
     }
 
-    /// Before a handover, proposes an ISR without the followers that lack records below `end`. If all do, the
-    /// ISR stays, because the partition would be offline otherwise.
-    pub(super) fn remove_behind(&mut self, end: i64, step: &mut Step<'_>) {
-        let behind = self.successors_behind(end);
-        let remaining: Vec<i32> = self.isr.iter().copied().filter(|id| !behind.contains(id)).collect();
+    /// Rejects a handover while the controller could elect a follower that lacks records below `end`.
+    pub(super) fn hand_over(&mut self, end: i64, began_ms: i64, step: &mut Step<'_>) {
+        let is_cut_off = self.is_cut_off(step.cluster, step.now_ms);
         let Role::Leader(leadership) = &mut self.role else { return };
-        if remaining.len() == self.isr.len() || remaining.len() == 1 {
+        let behind = leadership.members_behind(&self.isr, end);
+        if self.high_watermark >= end || behind.is_empty() {
             return;
         }
 
-        step.effects.propose = leadership.propose(remaining).map(|isr| self.change_to(isr));
-        step.effects.notice = step.effects.propose.is_some().then_some(Notice::FollowersLag);
+        // A follower that takes longer than this leaves the ISR anyway, if a controller can remove it.
+        let waited_ms = step.now_ms - began_ms;
+        if is_cut_off || waited_ms > step.log.settings.replica_lag_max_ms {
+            step.effects.notice = Some(Notice::HandsOverDespiteLag);
+            return;
+        }
+        step.effects.is_rejected = true;
+
+        // Slow followers are removed once another one has everything. Until then, the partition needs them.
+        let remaining: Vec<i32> = self.isr.iter().copied().filter(|id| !behind.contains(id)).collect();
+        if waited_ms >= HANDOVER_PATIENCE_MS && (2..self.isr.len()).contains(&remaining.len()) {
+            step.effects.propose = leadership.propose(remaining).map(|isr| self.change_to(isr));
+            step.effects.notice = step.effects.propose.is_some().then_some(Notice::FollowersLag);
+        }
     }
 
-    /// After an append, proposes an ISR without the followers that have no disk space for the new records, so
+    /// Records an append. Proposes an ISR without the followers that have no disk space for the new records, so
     /// that these followers cannot be elected while they lack the records.
-    pub(super) fn shrink_isr_for_space(&mut self, is_marker: bool, step: &mut Step<'_>) {
+    pub(super) fn appended(&mut self, acks: Acks, is_marker: bool, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &mut self.role else { return };
         leadership.appended((!is_marker).then_some(step.log.end));
+        if acks != Acks::All {
+            leadership.answered_end = step.log.end;
+        }
+
         if leadership.has_member_out_of_space(&self.isr) {
             self.shrink_isr(step);
         }

@@ -90,10 +90,14 @@ pub(crate) struct Leadership {
     /// The offset after the last batch that is not a transaction marker. It equals `epoch_start_offset` until
     /// such a batch is appended.
     data_end_offset: i64,
+    /// The offset after the last write that does not wait for its commit. Earlier epochs may have had such writes.
+    pub(super) answered_end: i64,
     me: i32,
     followers: BTreeMap<i32, Follower>,
     /// The ISR that was proposed to the controller, until the controller responds.
     pending_isr: Option<Vec<i32>>,
+    /// When the latest proposal was made, on the monotonic clock.
+    pub(super) proposed_ms: i64,
     /// The caught-up followers whose fetch sessions skip this partition because it is idle. Each entry is a
     /// broker id and the time in milliseconds of that session's latest fetch. The time is needed because
     /// `fetched` is not called for these followers.
@@ -112,9 +116,11 @@ impl Leadership {
             epoch_start_offset,
             began_ms: now_ms,
             data_end_offset: epoch_start_offset,
+            answered_end: epoch_start_offset,
             me,
             followers,
             pending_isr: None,
+            proposed_ms: now_ms,
             idle: Vec::new(),
             next_handover_ms: now_ms,
         }

@@ -163,8 +163,8 @@ impl World {
         let offset = self.end;
         self.end += 1;
         let bytes = (args.number("mib", 0) as usize) << 20;
-        let mut lines =
-            self.step(Input::Appended { bytes, is_marker: false, has_rolled: args.plain.contains(&"rolls") });
+        let has_rolled = args.plain.contains(&"rolls");
+        let mut lines = self.step(Input::Appended { acks, bytes, is_marker: false, has_rolled });
 
         let awaited = self.replica.awaited(acks, self.end, &self.log());
         self.writes.extend(awaited.map(|awaited| (offset, awaited)));
@@ -257,7 +257,10 @@ impl ::scripts::World for World {
             "consume" if self.replica.is_cut_off(&self.cluster, self.now_ms) => {
                 vec![format!("consumer reads up to {}, and is sent away", self.replica.high_watermark)]
             }
-            "hand-over" => self.step(Input::HandoverDue(self.end)),
+            "hand-over" => self.step(Input::Handover {
+                end: self.replica.answered_end().unwrap(),
+                began_ms: self.now_ms - args.number("after", 0),
+            }),
             "consume" => vec![format!("consumer reads up to {}", self.replica.high_watermark)],
             "fetch" => self.fetch(&args),
             "controller" => self.respond(&args),
